@@ -93,30 +93,30 @@ Operation = Write | Read
 
 
 @dataclass(frozen=True)
-class Result:
+class OperationResult:
     """The response to a client, with the documents that were found or replaced."""
 
     succeeded: bool
     documents: tuple[tuple[Key, Document], ...] = ()
 
 
-def apply(store: Store, operation: Operation) -> tuple[Store, Result]:
+def apply(store: Store, operation: Operation) -> tuple[Store, OperationResult]:
     """Return the next store and the result of the operation. `store` itself is not changed."""
     match operation:
         case Get(key):
-            return store, Result(key in store, _found(store, key))
+            return store, OperationResult(key in store, _found(store, key))
         case ListPrefix(prefix):
             found = sorted((key, stored) for key, stored in store.items() if key.startswith(prefix))
-            return store, Result(True, tuple(found))
+            return store, OperationResult(True, tuple(found))
         case Put(key, new):
-            return {**store, key: new}, Result(True, _found(store, key))
+            return {**store, key: new}, OperationResult(True, _found(store, key))
         case Delete(key):
             rest = {other: stored for other, stored in store.items() if other != key}
-            return rest, Result(key in store, _found(store, key))
+            return rest, OperationResult(key in store, _found(store, key))
         case CompareAndSet(key, expected, new):
             matches = store.get(key) == expected
             after = {**store, key: new} if matches else store
-            return after, Result(matches, _found(store, key))
+            return after, OperationResult(matches, _found(store, key))
 
 
 def _found(store: Store, key: Key) -> tuple[tuple[Key, Document], ...]:

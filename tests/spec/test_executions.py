@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from raftproof.prove.safety.executions import ActionStep, GuardError, SpecExecution, usual_operation
 from raftproof.prove.safety.finite import state_propositions
 from raftspec.logic import Specification
-from raftspec.logic.evaluator import Evaluator
+from raftspec.logic.evaluator import FormulaEvaluator
 from raftspec.proof import RAFT
 from raftspec.universe import Entry, VoterSets, cluster
 from tests.checker.prove.safety.controls.cluster import Cluster, broken, broken_by_last_step
@@ -248,7 +248,7 @@ def walker(
     specification: Specification, servers: int, guided: float, configurations: Sequence[VoterSets] = ()
 ) -> Walker:
     universe = cluster(servers, terms=4, indexes=3, messages=6, values=2, configurations=configurations)
-    return Walker(Evaluator(specification, universe), guided)
+    return Walker(FormulaEvaluator(specification, universe), guided)
 
 
 def broken_in_walks(walker: Walker, walks: int, length: int) -> list[str]:
@@ -273,7 +273,7 @@ CHANGES = (*voters((0, 1, 2), (0, 1), (1, 2), (2,)), VoterSets(frozenset({2}), f
 @pytest.mark.parametrize("when_appended", [False, True])
 def test_random_membership_changes_keep_the_invariants(when_appended: bool) -> None:
     universe = cluster(3, terms=5, indexes=4, messages=10, configurations=CHANGES, when_appended=when_appended)
-    assert broken_in_walks(Walker(Evaluator(RAFT, universe), guided=0.95), cases(20, part=20), length=80) == []
+    assert broken_in_walks(Walker(FormulaEvaluator(RAFT, universe), guided=0.95), cases(20, part=20), length=80) == []
 
 
 WALKER = walker(RAFT, servers=3, guided=0.95)
@@ -299,7 +299,7 @@ RATES = {1: 0.95, 2: 0.85, 3: 0.9, 4: 0.85, 5: 0.85}
 @pytest.mark.parametrize("servers", thorough_except(RATES, 3))
 def test_guided_executions_commit(servers: int) -> None:
     universe = cluster(servers, terms=6, indexes=3, messages=12, values=2)
-    guided = Walker(Evaluator(RAFT, universe), guided=1.0)
+    guided = Walker(FormulaEvaluator(RAFT, universe), guided=1.0)
     walks = 30
     commits = 0
     for seed in range(walks):
@@ -310,7 +310,7 @@ def test_guided_executions_commit(servers: int) -> None:
 @pytest.mark.parametrize("seed", range(cases(4, part=2)))
 def test_enabled_steps_are_those_that_no_guard_refuses(seed: int) -> None:
     """Against trying all arguments; of the messages that were not sent, one stands for all."""
-    evaluator = Evaluator(RAFT, cluster(3, terms=3, indexes=2, messages=3))
+    evaluator = FormulaEvaluator(RAFT, cluster(3, terms=3, indexes=2, messages=3))
     enabled = Enabled(evaluator)
     for position, run in enumerate(Walker(evaluator, guided=0.9).walk(Random(seed), 40)):
         if position % 8 < 7:

@@ -2,33 +2,44 @@ from typing import Any
 
 import pytest
 
-from raftspec.keyvalue import CompareAndSet, Delete, Get, ListPrefix, Operation, Put, Result, Store, apply, document
+from raftspec.keyvalue import (
+    CompareAndSet,
+    Delete,
+    Get,
+    ListPrefix,
+    Operation,
+    OperationResult,
+    Put,
+    Store,
+    apply,
+    document,
+)
 
 ONE = document({"n": 1})
 TWO = document({"n": 2})
 
-EXAMPLES: list[tuple[Store, Operation, Store, Result]] = [
-    ({}, Put("a", ONE), {"a": ONE}, Result(True)),
-    ({"a": ONE}, Put("a", TWO), {"a": TWO}, Result(True, (("a", ONE),))),
-    ({"a": ONE, "b": TWO}, Put("a", TWO), {"a": TWO, "b": TWO}, Result(True, (("a", ONE),))),
-    ({}, Delete("a"), {}, Result(False)),
-    ({"a": ONE, "b": TWO}, Delete("a"), {"b": TWO}, Result(True, (("a", ONE),))),
-    ({}, CompareAndSet("a", None, ONE), {"a": ONE}, Result(True)),
-    ({"a": ONE}, CompareAndSet("a", None, TWO), {"a": ONE}, Result(False, (("a", ONE),))),
-    ({"a": ONE}, CompareAndSet("a", ONE, TWO), {"a": TWO}, Result(True, (("a", ONE),))),
-    ({"a": ONE}, CompareAndSet("a", TWO, TWO), {"a": ONE}, Result(False, (("a", ONE),))),
-    ({}, CompareAndSet("a", ONE, TWO), {}, Result(False)),
-    ({"a": ONE}, Get("a"), {"a": ONE}, Result(True, (("a", ONE),))),
-    ({"a": ONE}, Get("b"), {"a": ONE}, Result(False)),
+EXAMPLES: list[tuple[Store, Operation, Store, OperationResult]] = [
+    ({}, Put("a", ONE), {"a": ONE}, OperationResult(True)),
+    ({"a": ONE}, Put("a", TWO), {"a": TWO}, OperationResult(True, (("a", ONE),))),
+    ({"a": ONE, "b": TWO}, Put("a", TWO), {"a": TWO, "b": TWO}, OperationResult(True, (("a", ONE),))),
+    ({}, Delete("a"), {}, OperationResult(False)),
+    ({"a": ONE, "b": TWO}, Delete("a"), {"b": TWO}, OperationResult(True, (("a", ONE),))),
+    ({}, CompareAndSet("a", None, ONE), {"a": ONE}, OperationResult(True)),
+    ({"a": ONE}, CompareAndSet("a", None, TWO), {"a": ONE}, OperationResult(False, (("a", ONE),))),
+    ({"a": ONE}, CompareAndSet("a", ONE, TWO), {"a": TWO}, OperationResult(True, (("a", ONE),))),
+    ({"a": ONE}, CompareAndSet("a", TWO, TWO), {"a": ONE}, OperationResult(False, (("a", ONE),))),
+    ({}, CompareAndSet("a", ONE, TWO), {}, OperationResult(False)),
+    ({"a": ONE}, Get("a"), {"a": ONE}, OperationResult(True, (("a", ONE),))),
+    ({"a": ONE}, Get("b"), {"a": ONE}, OperationResult(False)),
     ({"b/2": TWO, "b/1": ONE, "c": ONE}, ListPrefix("b/"), {"b/2": TWO, "b/1": ONE, "c": ONE},
-     Result(True, (("b/1", ONE), ("b/2", TWO)))),
-    ({"b": TWO, "a": ONE}, ListPrefix(), {"b": TWO, "a": ONE}, Result(True, (("a", ONE), ("b", TWO)))),
-    ({}, ListPrefix("x"), {}, Result(True)),
+     OperationResult(True, (("b/1", ONE), ("b/2", TWO)))),
+    ({"b": TWO, "a": ONE}, ListPrefix(), {"b": TWO, "a": ONE}, OperationResult(True, (("a", ONE), ("b", TWO)))),
+    ({}, ListPrefix("x"), {}, OperationResult(True)),
 ]  # fmt: skip
 
 
 @pytest.mark.parametrize(("before", "operation", "after", "result"), EXAMPLES)
-def test_operations(before: Store, operation: Operation, after: Store, result: Result) -> None:
+def test_operations(before: Store, operation: Operation, after: Store, result: OperationResult) -> None:
     untouched = dict(before)
     assert apply(before, operation) == (after, result)
     assert before == untouched

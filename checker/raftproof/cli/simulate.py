@@ -21,7 +21,7 @@ from raftproof.files import require_directory, require_writable, write_file
 from raftproof.model.files import blaming, load_model
 from raftproof.raft.rules import code_of, variant_name, variant_named, variant_text
 from raftproof.raft.selection import select_properties
-from raftproof.raft.simulation import SHARES, Recorder, budgets
+from raftproof.raft.simulation import SHARES, WalkRecorder, budgets
 from raftproof.raft.walks import RaftWalks
 from raftproof.report.json_text import json_lines
 from raftproof.tasks import tasks_on
@@ -92,7 +92,7 @@ def simulate(
     simulation.validate(seed, walks)
 
     source = f"raftproof {__version__} simulate, seed {seed}{variant_text(variant)}"
-    recorder = Recorder(bounds, variant_class, source) if trace else None
+    recorder = WalkRecorder(bounds, variant_class, source) if trace else None
     with (
         progress_on_stderr("simulate", walk_progress) as progress,
         tasks_on(workers, ray, partial(code_of, rules)) as tasks,

@@ -9,7 +9,7 @@ from raftproof.history.events import (
     process_text,
 )
 from raftproof.history.explanation import (
-    Explanation,
+    HistoryExplanation,
 )
 from raftproof.history.models.base import INVARIANTS, Anomaly, Model
 from raftproof.history.parts import HistoryPart
@@ -28,7 +28,7 @@ Detail = tuple[str, Any]
 """A name and a value for `Judgement.details`."""
 
 
-def search_violation(explanation: Explanation, model: Model, advice: str) -> Violation:
+def search_violation(explanation: HistoryExplanation, model: Model, advice: str) -> Violation:
     """Return the violation of a history that has no linearization."""
     call = explanation.call
     keys = keys_text(explanation.part)
@@ -124,7 +124,7 @@ def outcome_details(history: ClientHistory) -> Iterator[Detail]:
     yield from history.notes.items()
 
 
-def explanation_details(explanation: Explanation) -> Iterator[Detail]:
+def explanation_details(explanation: HistoryExplanation) -> Iterator[Detail]:
     if explanation.is_first:
         tried = f"with it, all {explanation.found.configurations:,} configurations were tried"
         if not explanation.found.is_searched:
@@ -142,7 +142,7 @@ def explanation_details(explanation: Explanation) -> Iterator[Detail]:
     yield f"longest order before it ({len(order)} operations)", tuple(lines)
 
 
-def needed_lines(explanation: Explanation) -> tuple[str, ...]:
+def needed_lines(explanation: HistoryExplanation) -> tuple[str, ...]:
     """Return the lines of a contradiction. Of a large one, the end says most: it has the impossible operation."""
     total = len(explanation.needed)
     if total <= MAX_OPERATIONS:

@@ -49,7 +49,7 @@ class LimitedSearcher:
 
 
 @dataclass(frozen=True)
-class Explanation:
+class HistoryExplanation:
     """The first event after which the operations of a part are not linearizable, and the reason.
 
     Attributes:
@@ -75,7 +75,7 @@ class Explanation:
         return sorted(self.needed or [self.call], key=lambda call: call.end)[-count:]
 
 
-def first_impossible(part: HistoryPart, whole: SearchResult, searcher: LimitedSearcher) -> Explanation:
+def first_impossible(part: HistoryPart, whole: SearchResult, searcher: LimitedSearcher) -> HistoryExplanation:
     """Return the first event after which a part is not linearizable. `whole` is the search result for the whole part.
 
     That search passed all completions before `whole.blocked`, so the history up to there is linearizable. Every
@@ -84,7 +84,7 @@ def first_impossible(part: HistoryPart, whole: SearchResult, searcher: LimitedSe
     """
     assert whole.blocked is not None
     if not whole.is_searched:  # unique values have shown the event itself
-        return Explanation(part, whole.blocked.end, whole.blocked, whole, is_first=True)
+        return HistoryExplanation(part, whole.blocked.end, whole.blocked, whole, is_first=True)
     ends = sorted(call.end for call in part.calls if call.completed is not None and call.end >= whole.blocked.end)
     low = 0
     high = len(ends) - 1  # the history up to ends[high] is not linearizable
@@ -103,11 +103,11 @@ def first_impossible(part: HistoryPart, whole: SearchResult, searcher: LimitedSe
             found_at_high = found
         middle = (low + high) // 2
     call = next(call for call in part.calls if call.completed == ends[high])
-    return Explanation(part, ends[high], call, found_at_high, is_first)
+    return HistoryExplanation(part, ends[high], call, found_at_high, is_first)
 
 
 def initial_value_advice(
-    rejected: Explanation,
+    rejected: HistoryExplanation,
     parts: Sequence[HistoryPart],
     model: Model,
     text: Callable[[Hashable], str],

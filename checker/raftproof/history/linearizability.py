@@ -66,7 +66,7 @@ IMPOSSIBLE = -1
 
 
 @dataclass(slots=True, eq=False)
-class Configuration:
+class SearchConfiguration:
     """A point of the search. The first four fields decide its future; the last two record how it was reached.
 
     Attributes:
@@ -84,7 +84,7 @@ class Configuration:
     state: int
     used: int
     call: ClientCall | None
-    parent: "Configuration | None" = field(repr=False)
+    parent: "SearchConfiguration | None" = field(repr=False)
 
     def order(self) -> tuple[ClientCall, ...]:
         """Return the operations that have taken effect, the earliest first."""
@@ -155,7 +155,7 @@ class Effect(dict[int, int]):
 
 @dataclass(slots=True)
 class EqualWrites:
-    """Unknown operations with the same request. `members` has their bits, as in `Configuration.used`."""
+    """Unknown operations with the same request. `members` has their bits, as in `SearchConfiguration.used`."""
 
     effect: Effect
     members: int = 0
@@ -175,7 +175,7 @@ class SearchResult:
     """
 
     linearizable: bool | None
-    furthest: Sequence[Configuration] = field(repr=False, compare=False)
+    furthest: Sequence[SearchConfiguration] = field(repr=False, compare=False)
     blocked: ClientCall | None = None
     configurations: int = 0
     inconclusive_reason: str = ""
@@ -235,7 +235,7 @@ def search_all(
     return list(results.values())
 
 
-Candidates = tuple[int, int, Iterator[Configuration]]
+Candidates = tuple[int, int, Iterator[SearchConfiguration]]
 """The next configurations after one, behind their cost and a falling serial number: an item of a heap."""
 
 
@@ -264,7 +264,7 @@ class LinearizationSearch:
         self._serials = count(0, -1)
         self._reachable = self._explore()
         self._progress_at = 0  # the number of configurations when the furthest position was reached
-        self._furthest: list[Configuration] = []
+        self._furthest: list[SearchConfiguration] = []
         self._furthest_position = 0
         self.configurations = 0
 
@@ -305,9 +305,9 @@ class LinearizationSearch:
             blocked = None if order is not None else self._unique_values.first_impossible()
             if blocked:
                 order = self._unique_values.linearization(until=blocked.end - 1)
-            end = Configuration(0, 0, INITIAL_STATE, 0, None, None)
+            end = SearchConfiguration(0, 0, INITIAL_STATE, 0, None, None)
             for call in order or ():
-                end = Configuration(0, 0, INITIAL_STATE, 0, call, end)
+                end = SearchConfiguration(0, 0, INITIAL_STATE, 0, call, end)
             return SearchResult(blocked is None, [end], blocked, is_searched=False)
         if self._steps.model.is_plainly_stale(self._known[self._furthest_position], self._simplified):
             return self._not_linearizable()
@@ -317,10 +317,10 @@ class LinearizationSearch:
     def _unique_values(self) -> UniqueValues | None:
         return self._steps.model.unique_values(self._calls)
 
-    def _explore(self) -> Iterator[Configuration]:
+    def _explore(self) -> Iterator[SearchConfiguration]:
         """Yield all reachable configurations. Both heaps have the same iterators, so no step is taken twice."""
-        found: Configuration | None
-        found = Configuration(0, self._opened_at[0], INITIAL_STATE, used=0, call=None, parent=None)
+        found: SearchConfiguration | None
+        found = SearchConfiguration(0, self._opened_at[0], INITIAL_STATE, used=0, call=None, parent=None)
         self._is_new(found.position, found.pending, found.state, found.used)
         while True:
             if found:
@@ -334,7 +334,7 @@ class LinearizationSearch:
             if found is None:
                 heappop(heap)
 
-    def _push(self, steps: Iterator[Configuration], position: int, unknown: int, delay: int = 0) -> None:
+    def _push(self, steps: Iterator[SearchConfiguration], position: int, unknown: int, delay: int = 0) -> None:
         serial = next(self._serials)
         heappush(self._rounds, (unknown, serial, steps))
         if self._unknown_writes:
@@ -351,7 +351,7 @@ class LinearizationSearch:
         self._seen[key] = (*others, used)
         return True
 
-    def _known_steps(self, before: Configuration) -> Iterator[Configuration]:
+    def _known_steps(self, before: SearchConfiguration) -> Iterator[SearchConfiguration]:
         """Yield the new configurations after an open operation. The first to complete is tried first."""
         state = before.state
         choices: dict[int, int] = {}  # for each effect, the bit of the first open operation that has it
@@ -385,16 +385,18 @@ class LinearizationSearch:
                 pending = (pending >> 1) | self._opened_at[position]
             if self._is_new(position, pending, after, before.used):
                 call = self._originals[self._known[number].number]
-                yield Configuration(position, pending, after, before.used, call, before)
+                yield SearchConfiguration(position, pending, after, before.used, call, before)
 
-    def _helpful_steps(self, before: Configuration) -> Iterator[Configuration]:
+    def _helpful_steps(self, before: SearchConfiguration) -> Iterator[SearchConfiguration]:
         """Yield the new configurations after an unknown operation that makes an open one possible."""
         pending = (self._effects[before.position + bit] for bit in bits_of(before.pending))
         blocked = [effect for effect in pending if effect[before.state] == IMPOSSIBLE]
         if blocked:
             yield from self._unknown_steps(before, blocked)
 
-    def _unknown_steps(self, before: Configuration, blocked: Sequence[Effect] = ()) -> Iterator[Configuration]:
+    def _unknown_steps(
+        self, before: SearchConfiguration, blocked: Sequence[Effect] = ()
+    ) -> Iterator[SearchConfiguration]:
         """Yield the new configurations after one more unknown operation; with `blocked`, if one is then possible."""
         invoked = (1 << self._unknown_count_at[before.position]) - 1
         unused = invoked & ~before.used
@@ -409,7 +411,7 @@ class LinearizationSearch:
             used = before.used | first
             if self._is_new(before.position, before.pending, after, used):
                 call = self._originals[self._unknown[first.bit_length() - 1].number]
-                yield Configuration(before.position, before.pending, after, used, call, before)
+                yield SearchConfiguration(before.position, before.pending, after, used, call, before)
 
 
 def bits_of(number: int) -> Iterator[int]:
@@ -419,7 +421,7 @@ def bits_of(number: int) -> Iterator[int]:
 
 
 def opened_operations(known: Sequence[ClientCall]) -> list[int]:
-    """Return for each position the operations that become open there, with the bits of `Configuration.pending`.
+    """Return for each position the operations that become open there, with the bits of `SearchConfiguration.pending`.
 
     `known` is in the order of the completions.
     """

@@ -3,7 +3,7 @@
 from enum import Enum
 from typing import Any
 
-from raftproof.history.values import Items, name_of, to_hashable
+from raftproof.history.values import MappingItems, name_of, to_hashable
 
 
 class Refusal(Enum):
@@ -44,7 +44,7 @@ def refusal_of(error: Any) -> Refusal | None:
     match error:
         case tuple():
             names = list(error[:1])
-        case Items(pairs):
+        case MappingItems(pairs):
             names = [value for _, value in pairs]
         case _:
             names = [error]

@@ -8,7 +8,7 @@ from raftproof.history.events import (
     ClientHistory,
 )
 from raftproof.history.explanation import (
-    Explanation,
+    HistoryExplanation,
 )
 from raftproof.history.linearizability import SearchResult
 from raftproof.history.models.base import LINEARIZABLE, Anomaly, Model
@@ -40,7 +40,7 @@ class HistoryJudgement(Judgement):
     history: ClientHistory = field(repr=False, compare=False)
     consistency: str = LINEARIZABLE
     parts: tuple[JudgedPart, ...] = field(default=(), repr=False, compare=False)
-    explanation: Explanation | None = field(default=None, repr=False, compare=False)
+    explanation: HistoryExplanation | None = field(default=None, repr=False, compare=False)
     anomaly: Anomaly | None = field(default=None, repr=False, compare=False)
 
     @property

@@ -17,7 +17,7 @@ PROCESSES_PER_STEP = 16
 """A configuration counts once more for this many processes and parts, because it is that much larger."""
 
 
-class Progress(NamedTuple):
+class SequentialConfiguration(NamedTuple):
     """A configuration: the operations that have taken effect, with a result and in each lane; each part's state."""
 
     known: int
@@ -60,7 +60,7 @@ class SequentialSearch:
         self._effects = {call.number: steps.effect(call) for call in calls}
         self._lanes = lanes_of(calls, steps)
         self._known = sum(call.completed is not None for call in calls)
-        self._start = Progress(0, (0,) * len(self._lanes), (INITIAL_STATE,) * len(parts))
+        self._start = SequentialConfiguration(0, (0,) * len(self._lanes), (INITIAL_STATE,) * len(parts))
 
     def anomaly(self, count: StepCounter) -> Anomaly | None:
         """Return None if there is an order. Otherwise, return the operations at which a longest order ends."""
@@ -83,7 +83,7 @@ class SequentialSearch:
         blocked = tuple(call for call, _ in self._waiting(furthest) if call.completed is not None)
         return Anomaly("no-sequential-order", reason, blocked)
 
-    def _waiting(self, now: Progress) -> list[tuple[ClientCall, int]]:
+    def _waiting(self, now: SequentialConfiguration) -> list[tuple[ClientCall, int]]:
         """Return the next operation of each lane, with the lane's number."""
         return [
             (lane.calls[done], number)
@@ -91,7 +91,7 @@ class SequentialSearch:
             if done < len(lane.calls) and (lane.after is None or now.done[lane.after[0]] >= lane.after[1])
         ]
 
-    def _successors(self, now: Progress) -> Iterator[Progress]:
+    def _successors(self, now: SequentialConfiguration) -> Iterator[SequentialConfiguration]:
         choices = []
         for call, lane in sorted(self._waiting(now), key=lambda each: (each[0].completed is None, each[0].invoked)):
             part = self._part_of[call.number]
@@ -105,7 +105,7 @@ class SequentialSearch:
                 choices.append((lane, part, after, is_known))
         for lane, part, after, is_known in choices:
             done = with_item(now.done, lane, now.done[lane] + 1)
-            yield Progress(now.known + is_known, done, with_item(now.states, part, after))
+            yield SequentialConfiguration(now.known + is_known, done, with_item(now.states, part, after))
 
 
 def with_item(items: tuple[int, ...], index: int, item: int) -> tuple[int, ...]:

@@ -16,7 +16,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from raftproof.history.events import UNKNOWN, ClientCall, cut, forgotten
-from raftproof.history.explanation import MAX_TRIAL_STEPS, Explanation, LimitedSearcher
+from raftproof.history.explanation import MAX_TRIAL_STEPS, HistoryExplanation, LimitedSearcher
 from raftproof.history.linearizability import SearchResult
 from raftproof.history.models.base import Model
 
@@ -27,9 +27,9 @@ Numbers = frozenset[int]
 """A set of operations, by `ClientCall.number`."""
 
 
-def explain(impossible: Explanation, model: Model, searcher: LimitedSearcher) -> Explanation:
+def explain(impossible: HistoryExplanation, model: Model, searcher: LimitedSearcher) -> HistoryExplanation:
     """Return an explanation with its `needed` operations: a contradiction, as small as the searcher's steps allow."""
-    shrinker = Shrinker(impossible, model, searcher)
+    shrinker = HistoryShrinker(impossible, model, searcher)
     needed = shrinker.grown()
     # Reads go first. A forgotten read is simply gone, while a forgotten write makes each later search harder.
     others = [call for call in shrinker.calls_of(needed) if call.number != impossible.call.number]
@@ -45,13 +45,13 @@ def numbers_of(calls: Iterable[ClientCall]) -> Numbers:
     return frozenset(call.number for call in calls)
 
 
-class Shrinker:
+class HistoryShrinker:
     """Tries sets of outcomes of the history up to its impossible event.
 
     `has_doubts` is set when `reduced` keeps an operation only because of a limit.
     """
 
-    def __init__(self, impossible: Explanation, model: Model, searcher: LimitedSearcher) -> None:
+    def __init__(self, impossible: HistoryExplanation, model: Model, searcher: LimitedSearcher) -> None:
         self._impossible = impossible.call
         self._model = model
         self._searcher = searcher

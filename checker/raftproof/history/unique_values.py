@@ -18,7 +18,7 @@ BEFORE_ALL = -(2**62)
 
 
 @dataclass(slots=True)
-class Cluster:
+class ValueCluster:
     """A write, if it is not the initial value's, and its reads in the order of their invocations."""
 
     first_completion: float
@@ -37,10 +37,10 @@ class UniqueValues:
 
     def linearization(self, until: float = math.inf) -> list[ClientCall] | None:
         """Return an order for the history up to a position; None if there is none."""
-        clusters = {self._first: Cluster(BEFORE_ALL, BEFORE_ALL)}
+        clusters = {self._first: ValueCluster(BEFORE_ALL, BEFORE_ALL)}
         for value, write in self._writes.items():
             is_known = write.completed is not None and write.completed <= until
-            clusters[value] = Cluster(write.end if is_known else math.inf, write.invoked, [write])
+            clusters[value] = ValueCluster(write.end if is_known else math.inf, write.invoked, [write])
         for value, read in self._reads:
             end = read.end
             if end > until:

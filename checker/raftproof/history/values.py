@@ -1,6 +1,7 @@
 """Values in histories as hashable Python values that also compare by type.
 
-Numbers, strings and None stay as they are. Lists become tuples, mappings `Items`, sets frozensets, keywords `Name`s.
+Numbers, strings and None stay as they are. Lists become tuples, mappings `MappingItems`, sets frozensets, and
+keywords `Name`s.
 
 In Python, True equals 1. A store that returns true for 1 is wrong, so compare values with `same`, and use `distinct`
 for the keys of dictionaries and sets.
@@ -27,7 +28,7 @@ class Name(msgspec.Struct, frozen=True, cache_hash=True, gc=False):
 
 
 @dataclass(frozen=True)
-class Items:
+class MappingItems:
     """A mapping as a set of pairs, so that the order does not matter."""
 
     pairs: frozenset[tuple[Hashable, Hashable]]
@@ -44,7 +45,7 @@ class ResultAtRevision:
         return f"{text_of(self.result)} at revision {self.revision}"
 
 
-COLLECTIONS = (tuple, frozenset, Items)
+COLLECTIONS = (tuple, frozenset, MappingItems)
 
 SCALARS = frozenset({int, str, float, type(None), Name})
 """Types whose values never equal one of another meaning."""
@@ -89,7 +90,7 @@ def to_hashable(value: Any, levels: int = MAX_LEVELS) -> Hashable:
         case set() | frozenset():
             return frozenset(map(inner, value))
         case Mapping():
-            return Items(frozenset((inner(key), inner(item)) for key, item in value.items()))
+            return MappingItems(frozenset((inner(key), inner(item)) for key, item in value.items()))
         case Hashable():
             return value
     raise ValueError(f"unsupported value {value!r}: it cannot be compared")
@@ -100,7 +101,7 @@ def from_hashable(value: Any) -> Any:
     match value:
         case tuple():
             return [from_hashable(item) for item in value]
-        case Items(pairs):
+        case MappingItems(pairs):
             return {key: from_hashable(item) for key, item in pairs}
     return value
 
@@ -118,8 +119,8 @@ def distinct(value: Any) -> Hashable:
             return (ResultAtRevision, distinct(result), revision)
         case frozenset():
             return (frozenset, frozenset(map(distinct, value)))
-        case Items(pairs):
-            return (Items, frozenset((distinct(key), distinct(item)) for key, item in pairs))
+        case MappingItems(pairs):
+            return (MappingItems, frozenset((distinct(key), distinct(item)) for key, item in pairs))
     return value  # type: ignore[no-any-return]
 
 
@@ -159,6 +160,6 @@ def text_of(value: Any) -> str:
             return f"[{' '.join(map(text_of, value))}]"
         case frozenset():
             return f"#{{{' '.join(sorted(map(text_of, value)))}}}"
-        case Items(pairs):
+        case MappingItems(pairs):
             return "{" + ", ".join(sorted(f"{text_of(key)} {text_of(item)}" for key, item in pairs)) + "}"
     return str(value)

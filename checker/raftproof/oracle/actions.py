@@ -4,8 +4,8 @@ The guards and updates are those of `raftspec.raft` itself, not a copy, so a ste
 the proof. One server and the message that it receives are enough, because an action reads no other state: see
 `raftproof.raft.properties.refinement`.
 
-The specification has a function for each variable, such as `current_term[n]`; `Server` is a record. `Actions` presents
-the record to the evaluator as such functions, and `changed` turns the action's assignments into a record again.
+The specification has a function for each variable, such as `current_term[n]`; `SpecServer` is a record.
+`ActionEvaluator` presents the record as such functions, and `changed` turns the action's assignments into a record.
 """
 
 from collections import defaultdict
@@ -16,12 +16,12 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from raftproof.oracle.log import Log, LogEntry
-from raftproof.oracle.server import Server
+from raftproof.oracle.log import LogEntry, SpecLog
+from raftproof.oracle.server import SpecServer
 from raftproof.oracle.steps import TraceConfiguration
 from raftspec import raft
 from raftspec.logic import Action, Kind, Sort
-from raftspec.logic.evaluator import Change, Evaluator, Universe
+from raftspec.logic.evaluator import Change, FormulaEvaluator, Universe
 from raftspec.proof import RAFT
 
 
@@ -41,10 +41,10 @@ class Append(NamedTuple):
     term: int
     leader: str
     prev_term: int
-    entries: Log
+    entries: SpecLog
     commit: int
 
-    def without_known_entries(self, log: Log) -> "Append":
+    def without_known_entries(self, log: SpecLog) -> "Append":
         """Return a snapshot without the entries that a log already has."""
         common = log.first_difference(self.entries) - 1
         return self._replace(entries=self.entries.part(common, self.entries.last), prev_term=log.term_at(common))
@@ -128,7 +128,7 @@ def names_the_members(change: Any, before: TraceConfiguration, after: TraceConfi
     return bool(change == after)
 
 
-class Actions:
+class ActionEvaluator:
     """Evaluates the actions of the servers of one cluster.
 
     Attributes:
@@ -143,7 +143,7 @@ class Actions:
         self.servers: list[str] = []
         self.reached: set[int] = set()
         # The evaluator's functions are built once and read these fields; `take` sets them for each action.
-        self._server = Server()
+        self._server = SpecServer()
         self._append = NO_APPEND
         self._received: Fact | None = None
         self._indexes = PartialDomain(0, int)
@@ -167,7 +167,7 @@ class Actions:
             "changed_at": attrgetter("changed_at"),
             "when_appended": lambda: when_appended,
         }
-        self._concrete = Evaluator(WITHOUT_GHOSTS, Universe(domains, constants))
+        self._concrete = FormulaEvaluator(WITHOUT_GHOSTS, Universe(domains, constants))
         self._state: Any = self._state_functions()
 
     def add_server(self, server: str) -> None:
@@ -178,12 +178,12 @@ class Actions:
         self,
         name: str,
         n: str,
-        server: Server,
+        server: SpecServer,
         received: Fact | None,
         append: Append | None,
         arguments: dict[str, Any],
         deviate: OnDeviation = raise_violation,
-    ) -> tuple[Server, list[Fact]]:
+    ) -> tuple[SpecServer, list[Fact]]:
         """Take the action `name` as server `n`; return its next state and the facts that it sends.
 
         `received` or `append` is the message that it receives; for the action AppendEntries, `append` is the sent one.
@@ -210,7 +210,7 @@ class Actions:
             after = self.configured(after)
         return after, facts
 
-    def configured(self, server: Server) -> Server:
+    def configured(self, server: SpecServer) -> SpecServer:
         """Return a server with the last configuration in its log, if that counts."""
         if not self.when_appended:
             return server
@@ -227,7 +227,7 @@ class Actions:
                 reason = f"its {field} is {contained}, but the leader's is {value}"
                 deviate(StepViolation(raft.APPEND_ENTRIES.name, reason, function.name))
 
-    def placed(self, server: Server, index: int) -> PlacedEntry:
+    def placed(self, server: SpecServer, index: int) -> PlacedEntry:
         """Return an entry of a server's log with the facts that the specification attaches to it."""
         changed_at = server.log.last_change(index)
         entry = PlacedEntry(*server.log.entry(index))
@@ -235,7 +235,7 @@ class Actions:
         entry.configuration = server.configuration_at(changed_at)
         return entry
 
-    def _at_hand(self, name: str, server: Server, arguments: Mapping[str, Any]) -> Sequence[int]:
+    def _at_hand(self, name: str, server: SpecServer, arguments: Mapping[str, Any]) -> Sequence[int]:
         """Return the indexes that matter to an action: those of new entries, or of configuration changes.
 
         For all others, its guards only ask whether there is a configuration change.
@@ -277,7 +277,7 @@ class Actions:
         }
 
 
-NO_APPEND = Append(0, "", 0, Log(), 0)
+NO_APPEND = Append(0, "", 0, SpecLog(), 0)
 
 
 def without_ghost_updates(action: Action) -> Action:
@@ -294,10 +294,10 @@ WITHOUT_GHOSTS = with_fields(
 ACTIONS = {action.name: action for action in WITHOUT_GHOSTS.actions}
 
 SINGLE_VALUES = {"current_term", "candidate", "leader", "commit_index", "applied"}
-"""Variables with one value for each server: fields of `Server` with the same name."""
+"""Variables with one value for each server: fields of `SpecServer` with the same name."""
 
 
-def changed(server: Server, changes: Iterable[Change], reached: set[int]) -> tuple[Server, list[Fact]]:
+def changed(server: SpecServer, changes: Iterable[Change], reached: set[int]) -> tuple[SpecServer, list[Fact]]:
     """Return a server after the changes of an action, and the facts that the action sends."""
     fields: dict[str, Any] = {}
     assigned = defaultdict[str, dict[Any, Any]](dict)
@@ -317,8 +317,8 @@ def changed(server: Server, changes: Iterable[Change], reached: set[int]) -> tup
     return (replace(server, **fields) if fields else server), sent_facts
 
 
-def combined_fields(server: Server, assigned: Mapping[str, Mapping[Any, Any]]) -> dict[str, Any]:
-    """Return the fields of `Server` that combine several variables, or the values of a function.
+def combined_fields(server: SpecServer, assigned: Mapping[str, Mapping[Any, Any]]) -> dict[str, Any]:
+    """Return the fields of `SpecServer` that combine several variables, or the values of a function.
 
     `assigned` has the new values of each variable, by its arguments without the server: () if it has no others.
     """

@@ -14,9 +14,9 @@ from typing import Any
 
 from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import Append, Fact, StepViolation
-from raftproof.oracle.log import Log, LogEntry
+from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.sequence import ActionSequence
-from raftproof.oracle.server import Server
+from raftproof.oracle.server import SpecServer
 from raftproof.oracle.steps import TraceState, TraceStep
 from raftspec import properties
 
@@ -30,7 +30,7 @@ Content = Append | int | None
 term of its sender."""
 
 
-def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, log: Log) -> None:
+def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, log: SpecLog) -> None:
     """Take the actions that a step consists of. `content` is that of the received message, `log` the reported log."""
     change_term(sequence, step, log)
     message = step.message
@@ -55,7 +55,7 @@ def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, l
     apply_reported(sequence, step, log)
 
 
-def change_term(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+def change_term(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
     """Take UpdateTerm for a newer term, or Timeout if the server has started an election."""
     state = step.state
     message = step.message
@@ -70,7 +70,7 @@ def change_term(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
             sequence.take("UpdateTerm", t=state.term - 1 if starts else state.term)
 
 
-def has_appended(sequence: ActionSequence, step: TraceStep, log: Log) -> bool:
+def has_appended(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> bool:
     """Return whether a step adds an entry of its term that no leader has sent. Then the server has led in between."""
     is_new = log.last > sequence.now.log.last and log.term_at(log.last) == step.state.term
     return is_new and not isinstance(step.message, FROM_LEADER)
@@ -123,7 +123,7 @@ def receive_append(sequence: ActionSequence, step: TraceStep, message: msg.Messa
 # Actions without a message
 
 
-def step_aside(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+def step_aside(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
     """Become a follower without a message from a leader. A removed leader first appends or commits its removal.
 
     A candidate may even win, append and step down in one step.
@@ -135,7 +135,7 @@ def step_aside(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
     sequence.take("StepAside")
 
 
-def act_as_leader(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+def act_as_leader(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
     """Take the actions of a leader: become leader, append entries, commit."""
     if not sequence.now.leader:
         apply_for(ActionSequence.become_leader, sequence, step, log)
@@ -153,14 +153,14 @@ def act_as_leader(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
     commit(sequence, step, log)
 
 
-def commit(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+def commit(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
     """Advance the commit index to the reported one."""
     if sequence.now.commit_index < step.state.commit:
         prepare_commit(sequence, step, log, step.state.commit)
         sequence.commit(step.state.commit)
 
 
-def settle(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+def settle(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
     """Commit entries before a change is appended, if possible: the reported commit may need the new configuration."""
     known = sequence.now.log
     highest = min(step.state.commit, known.last)
@@ -172,7 +172,7 @@ def settle(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
                 sequence.commit(index)
 
 
-def prepare_commit(sequence: ActionSequence, step: TraceStep, log: Log, index: int) -> None:
+def prepare_commit(sequence: ActionSequence, step: TraceStep, log: SpecLog, index: int) -> None:
     """Commit and apply the configuration changes that must be in force before an index can be committed."""
     for change in changes_to_apply(sequence, step, log):
         if change > index or can_commit(sequence, index):
@@ -197,7 +197,7 @@ def own_entry_from(sequence: ActionSequence, index: int) -> int:
 # Configuration changes that count when they are applied
 
 
-def changes_to_apply(sequence: ActionSequence, step: TraceStep, log: Log) -> Iterator[int]:
+def changes_to_apply(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> Iterator[int]:
     """Yield the index of the next change, as long as the reported state allows that it is applied in this step.
 
     The caller applies each change before it asks for the next one.
@@ -213,7 +213,9 @@ def changes_to_apply(sequence: ActionSequence, step: TraceStep, log: Log) -> Ite
         yield change
 
 
-def apply_for(action: Callable[[ActionSequence], None], sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+def apply_for(
+    action: Callable[[ActionSequence], None], sequence: ActionSequence, step: TraceStep, log: SpecLog
+) -> None:
     """Apply committed changes until an action is possible."""
     for change in changes_to_apply(sequence, step, log):
         if change > sequence.now.commit_index or sequence.allows(action):
@@ -221,7 +223,7 @@ def apply_for(action: Callable[[ActionSequence], None], sequence: ActionSequence
         sequence.apply_change(change, sequence.now.log.change_at(change))
 
 
-def apply_reported(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+def apply_reported(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
     """Apply committed changes until the reported configuration is in force."""
     for change in changes_to_apply(sequence, step, log):
         if change > sequence.now.commit_index or step.state.configuration in (None, sequence.now.configuration):
@@ -232,13 +234,13 @@ def apply_reported(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
 # The state after the step
 
 
-def require_equal(sequence: ActionSequence, state: TraceState, log: Log) -> None:
+def require_equal(sequence: ActionSequence, state: TraceState, log: SpecLog) -> None:
     """Raise StepViolation unless the actions lead to the reported state."""
     for violation in unexplained_values(sequence, state, log):
         raise violation
 
 
-def unexplained_values(sequence: ActionSequence, state: TraceState, log: Log) -> Iterator[StepViolation]:
+def unexplained_values(sequence: ActionSequence, state: TraceState, log: SpecLog) -> Iterator[StepViolation]:
     """Yield a refusal for each reported value to which the actions do not lead."""
     now = sequence.now
     members = state.configuration
@@ -280,7 +282,7 @@ def unexplained_counts(
 # Sent messages
 
 
-def content_of(message: msg.Message, sender: Server) -> Content:
+def content_of(message: msg.Message, sender: SpecServer) -> Content:
     """Return the content of a message; `sender` is the state of its sender."""
     log = sender.log
     leader = message.sender
@@ -288,7 +290,7 @@ def content_of(message: msg.Message, sender: Server) -> Content:
     match message:
         case msg.AppendEntries():
             entries = (LogEntry(entry.term, entry.configuration) for entry in message.entries)
-            sent = Log(message.prev_index, message.prev_index).followed_by(entries)
+            sent = SpecLog(message.prev_index, message.prev_index).followed_by(entries)
             return Append(term, leader, message.prev_term, sent, message.commit)
         case msg.Heartbeat(commit=commit):
             return Append(term, leader, log.term_at(commit), log.part(commit, commit), commit)

@@ -31,7 +31,7 @@ class LogEntry(NamedTuple):
         return f"one of term {self.term}{members}"
 
 
-class Log(NamedTuple):
+class SpecLog(NamedTuple):
     """An immutable log, or a part of one, stored as runs: a run is a stretch of entries with the same term.
 
     A log with the terms 2, 2, 2, 7, 7 has `firsts` (1, 4) and `terms` (2, 7).
@@ -69,26 +69,26 @@ class Log(NamedTuple):
         position = bisect_right(self.changes, index, key=index_of)
         return self.changes[position - 1].at if position else 0
 
-    def cut(self, last: int) -> "Log":
+    def cut(self, last: int) -> "SpecLog":
         """Return the entries up to `last`."""
         if last >= self.last:
             return self
         runs = bisect_right(self.firsts, last)
         changes = self.changes[: bisect_right(self.changes, last, key=index_of)]
-        return Log(self.start, last, self.firsts[:runs], self.terms[:runs], changes)
+        return SpecLog(self.start, last, self.firsts[:runs], self.terms[:runs], changes)
 
-    def part(self, start: int, last: int) -> "Log":
+    def part(self, start: int, last: int) -> "SpecLog":
         """Return the entries after `start` up to `last`."""
         whole = self.cut(last)
         if start <= whole.start:
             return whole
         if start >= whole.last:
-            return Log(start, start)
+            return SpecLog(start, start)
         first = bisect_right(whole.firsts, start + 1) - 1
         changes = whole.changes[bisect_right(whole.changes, start, key=index_of) :]
-        return Log(start, whole.last, (start + 1, *whole.firsts[first + 1 :]), whole.terms[first:], changes)
+        return SpecLog(start, whole.last, (start + 1, *whole.firsts[first + 1 :]), whole.terms[first:], changes)
 
-    def followed_by(self, entries: Iterable[LogEntry]) -> "Log":
+    def followed_by(self, entries: Iterable[LogEntry]) -> "SpecLog":
         """Return the log with more entries at its end."""
         last = self.last
         term_before = self.terms[-1] if self.terms else None
@@ -104,7 +104,7 @@ class Log(NamedTuple):
             if change is not None:
                 changes.append(LoggedChange(last, change))
         # Without a new term, the tuples are shared: an append does not take longer with more terms.
-        return Log(
+        return SpecLog(
             self.start, last, self.firsts + tuple(firsts), self.terms + tuple(terms), self.changes + tuple(changes)
         )
 
@@ -114,7 +114,7 @@ class Log(NamedTuple):
     def __len__(self) -> int:
         return self.last - self.start
 
-    def first_difference(self, other: "Log", start: int | None = None, last: int | None = None) -> int:
+    def first_difference(self, other: "SpecLog", start: int | None = None, last: int | None = None) -> int:
         """Return the first index where the logs have different terms; if there is none, the one after `last`.
 
         Compares the entries after `start` up to `last`; by default all entries of the other log.
@@ -130,11 +130,11 @@ class Log(NamedTuple):
             index = min(self.end_of_run(index), other.end_of_run(index), last) + 1
         return index
 
-    def common_with(self, other: "Log") -> int:
+    def common_with(self, other: "SpecLog") -> int:
         """Return the last index up to which this log has the entries of another."""
         return min(self.first_difference(other) - 1, self.last)
 
-    def match_after_difference(self, other: "Log") -> int:
+    def match_after_difference(self, other: "SpecLog") -> int:
         """Return an index after the first difference where the logs have the same term again, 0 if there is none."""
         last = min(self.last, other.last)
         index = self.first_difference(other, 0, last)

@@ -10,9 +10,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from raftproof.oracle.actions import Actions, Append, Fact, OnDeviation, StepViolation, raise_violation
+from raftproof.oracle.actions import ActionEvaluator, Append, Fact, OnDeviation, StepViolation, raise_violation
 from raftproof.oracle.log import LogEntry
-from raftproof.oracle.server import AppliedConfiguration, Server, TermIndex
+from raftproof.oracle.server import AppliedConfiguration, SpecServer, TermIndex
 from raftproof.oracle.steps import TraceConfiguration
 from raftspec import raft
 
@@ -57,17 +57,19 @@ class ActionSequence:
         taken: The names of the actions, in order.
     """
 
-    def __init__(self, actions: Actions, n: str, server: Server, deviate: OnDeviation = raise_violation) -> None:
+    def __init__(
+        self, actions: ActionEvaluator, n: str, server: SpecServer, deviate: OnDeviation = raise_violation
+    ) -> None:
         self.n = n
         self.now = server
         self.deviate = deviate
-        self.led: Server | None = None
+        self.led: SpecServer | None = None
         self.sent_facts: set[Fact] = set()
         self.taken: list[str] = []
         self._actions = actions
 
     def take(self, name: str, received: Fact | None = None, append: Append | None = None, **arguments: Any) -> None:
-        """Take an action by its name: see `Actions.take`."""
+        """Take an action by its name: see `ActionEvaluator.take`."""
         before = self.now
         self.now, sent_facts = self._actions.take(name, self.n, before, received, append, arguments, self.deviate)
         if before.leader and not self.now.leader and name != raft.RESTART.name:

@@ -4,7 +4,7 @@ from typing import Any
 
 import msgspec
 
-from raftproof.oracle.log import Log
+from raftproof.oracle.log import SpecLog
 from raftproof.oracle.steps import TraceConfiguration, in_braces
 
 
@@ -22,14 +22,14 @@ class AppliedConfiguration(msgspec.Struct, frozen=True):
     members: TraceConfiguration
 
 
-class Server(msgspec.Struct, frozen=True):
+class SpecServer(msgspec.Struct, frozen=True):
     """The state of a server. Immutable."""
 
     # Variables of the specification
 
     current_term: int = 0
     voted_for: str | None = None
-    log: Log = Log()
+    log: SpecLog = SpecLog()
     candidate: bool = False
     leader: bool = False
     commit_index: int = 0

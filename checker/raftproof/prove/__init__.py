@@ -14,7 +14,7 @@ from raftproof.prove.quorum.smallest import SmallestResult, smallest_deployment
 from raftproof.prove.quorum.survival import DeploymentResult, check_deployment
 from raftproof.prove.quorum.systems import QuorumSystem, all_of, any_of, at_least, majority_of
 from raftproof.prove.quorum.theorems import prove_quorums
-from raftproof.prove.results import Outcome, verdict_of
+from raftproof.prove.results import TheoremResult, verdict_of
 from raftproof.prove.safety.induction import SafetyProof, prove_raft
 
 __all__ = [
@@ -24,12 +24,12 @@ __all__ = [
     "DeploymentResult",
     "DisjointQuorums",
     "Loss",
-    "Outcome",
     "PlanResult",
     "QuorumSystem",
     "RuleResult",
     "SafetyProof",
     "SmallestResult",
+    "TheoremResult",
     "all_of",
     "any_of",
     "at_least",

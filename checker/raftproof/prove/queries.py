@@ -7,7 +7,7 @@ from typing import Any
 
 import z3
 
-from raftproof.prove.results import Outcome
+from raftproof.prove.results import TheoremResult
 from raftproof.verdict import Verdict
 
 RESOURCES_PER_QUERY = 10_000_000
@@ -32,7 +32,7 @@ class Query:
 
 @dataclass(frozen=True)
 class QueryResult:
-    """The result of a query or an argument: `detail` as in `Outcome`, and the shown terms of a counterexample."""
+    """The result of a query or an argument: `detail` as in `TheoremResult`, and the shown terms of a counterexample."""
 
     verdict: Verdict
     detail: str = ""
@@ -52,12 +52,12 @@ class Theorem:
     source: str
     argument: Argument
 
-    def prove(self) -> Outcome:
+    def prove(self) -> TheoremResult:
         started = time.perf_counter()
         result = self.argument()
         found = result if isinstance(result, QueryResult) else follow(result)
         seconds = time.perf_counter() - started
-        return Outcome(self.name, self.meaning, self.source, found.verdict, seconds, found.detail)
+        return TheoremResult(self.name, self.meaning, self.source, found.verdict, seconds, found.detail)
 
 
 def answer_of(solver: Any, rlimit: int) -> Any:

@@ -11,7 +11,7 @@ MAX_NAMES = 12
 
 
 @dataclass(frozen=True)
-class Outcome:
+class TheoremResult:
     """The result of proving one theorem.
 
     `meaning` is the theorem in one sentence, `source` its reference, `seconds` the duration. `detail` is a message for
@@ -35,7 +35,7 @@ class Outcome:
         return plain
 
 
-def verdict_of(outcomes: Iterable[Outcome]) -> Verdict:
+def verdict_of(outcomes: Iterable[TheoremResult]) -> Verdict:
     """Return the overall verdict of several theorems.
 
     Args:

@@ -16,10 +16,10 @@ from raftproof.errors import UsageError
 from raftproof.model import FORBID, LabelledConstraint, Step, System, Value
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage import arcs_of, differs_from_raft
-from raftproof.raft.process import Node
+from raftproof.raft.process import ModelNode
 from raftproof.raft.properties import on_request, raft_properties
 from raftproof.raft.rules import code_of, variant_named
-from raftproof.raft.system import LIMITED_BY, ActionLabel, BoundsConstraint, History, raft_system
+from raftproof.raft.system import LIMITED_BY, ActionLabel, BoundsConstraint, HistoryVariables, raft_system
 
 KINDS = ("requests", "crashes", "changes")
 """The events by whose terms a check is divided, in this order."""
@@ -63,7 +63,7 @@ class CaseConstraint(LabelledConstraint):
         self._possible_terms = {kind: terms_of(kind, bounds) for kind, _ in self._terms}
         self.initial = self._constraint.initial
 
-    def label(self, pid: int, before: Node, input: Any, step: Step) -> Value | None:
+    def label(self, pid: int, before: ModelNode, input: Any, step: Step) -> Value | None:
         label = self._constraint.label(pid, before, input, step)
         if label is None:
             return None
@@ -73,10 +73,10 @@ class CaseConstraint(LabelledConstraint):
                 return CaseLabel(label, kind, term)
         return CaseLabel(label)
 
-    def forbids(self, history: History, pid: int, before: Node, input: Any) -> bool:
+    def forbids(self, history: HistoryVariables, pid: int, before: ModelNode, input: Any) -> bool:
         return self.observe(history, pid, before, input, Step(before)) is FORBID
 
-    def update(self, history: History, label: CaseLabel) -> Value:
+    def update(self, history: HistoryVariables, label: CaseLabel) -> Value:
         inner, kind, term = label
         if kind and self._terms.get(CountedEvent(kind, getattr(history, kind)), term) != term:
             return FORBID

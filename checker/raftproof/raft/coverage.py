@@ -23,7 +23,7 @@ from raftproof.engine.result import Arc
 from raftproof.engine.semantics import execute_step
 from raftproof.model import Property, Step, sometimes
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.process import Node, RaftProcess
+from raftproof.raft.process import ModelNode, RaftProcess
 
 DIFFERS = "A step differs from Raft's"
 
@@ -77,7 +77,7 @@ def differs_from_raft(bounds: Bounds) -> Property:
     """Return the property that changed rules sometimes have an effect. Otherwise the verdict is about `Raft`."""
     original = RaftProcess(bounds.raft(), bounds)
 
-    def differs(before: Node, input: Any, step: Step) -> bool:
+    def differs(before: ModelNode, input: Any, step: Step) -> bool:
         return execute_step(original, before, input) != step
 
     return sometimes(DIFFERS, differs, "step", symmetric=True)

@@ -61,7 +61,7 @@ class Reached(NamedTuple):
     committed: Entries
 
 
-class Example(NamedTuple):
+class CellExample(NamedTuple):
     """A situation, and how the survivors commit a new write from there; None if they cannot."""
 
     situation: Situation
@@ -82,8 +82,8 @@ class Cell:
     longest: int
     """The events in the longest behaviour found, 0 if there is none."""
     # The first example of each kind, None if there is none.
-    possible_example: Example | None
-    impossible_example: Example | None
+    possible_example: CellExample | None
+    impossible_example: CellExample | None
 
     @property
     def answer(self) -> Answer:
@@ -200,12 +200,12 @@ class RowBuilder:
             if not bounds.changes or has_live_quorum(situation, committed, bounds)
         )
         lengths: dict[Situation, int] = {}
-        examples: dict[bool, Example] = {}
+        examples: dict[bool, CellExample] = {}
         for situation in times:
             self._tick()
             found = continuations.search(situation)
             lengths[situation] = found.length if found else 0
-            examples.setdefault(found is not None, Example(situation, found))
+            examples.setdefault(found is not None, CellExample(situation, found))
         return Cell(
             failures=failures,
             situations=times.total(),

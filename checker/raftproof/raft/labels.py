@@ -13,7 +13,7 @@ import msgspec
 
 from raftimpl.core import types as core
 from raftproof.model import Deliver
-from raftproof.raft.process import Crash, CrashWithin, HearsLeader, Node, entries_in, whole
+from raftproof.raft.process import Crash, CrashWithin, HearsLeader, ModelNode, entries_in, whole
 
 INPUT_TEXTS: dict[type, str] = {
     core.ElectionTimeout: "has an election timeout",
@@ -149,7 +149,7 @@ class RaftLabels:
         """Return nothing: most messages of a leader do not matter, and the others are shown when they arrive."""
         return []
 
-    def state(self, state: Node) -> str:
+    def state(self, state: ModelNode) -> str:
         """Return a server's role and its differences from the initial state."""
         server = state.server
         changed = changed_fields(core.ServerState(server.id, role=server.role), server)
@@ -160,7 +160,7 @@ class RaftLabels:
             texts.append("hears a leader")
         return ", ".join([*texts, *self._deviations(state)])
 
-    def changes(self, before: Node, after: Node) -> list[str]:
+    def changes(self, before: ModelNode, after: ModelNode) -> list[str]:
         """Return the differences between two states; disk and state machine where they do not fit."""
         texts = [
             f"{name}: {self.field(name, old)} → {self.field(name, new)}"
@@ -169,7 +169,7 @@ class RaftLabels:
         ]
         return [*texts, *self._deviations(after)]
 
-    def _deviations(self, node: Node) -> Iterator[str]:
+    def _deviations(self, node: ModelNode) -> Iterator[str]:
         if node.disk != core.durable(node.server):
             yield f"on disk: {self.value(node.disk)}"
         if node.applied != whole(node.server.log)[: node.server.commit_index]:

@@ -23,7 +23,7 @@ from raftproof.raft.bounds import Bounds
 from raftspec.quorum import majority
 
 
-class Node(core.Value, frozen=True):
+class ModelNode(core.Value, frozen=True):
     """A server, its disk, and the entries that its state machine has applied."""
 
     server: core.ServerState
@@ -78,12 +78,12 @@ class RaftProcess:
         self.raft = raft
         self.bounds = bounds
 
-    def initial(self, pid: int) -> Node:
+    def initial(self, pid: int) -> ModelNode:
         server = self.raft.start(pid)
         require_types(server, core.ServerState)
-        return Node(server, core.DurableState())
+        return ModelNode(server, core.DurableState())
 
-    def inputs(self, node: Node) -> Iterable[ModelInput]:
+    def inputs(self, node: ModelNode) -> Iterable[ModelInput]:
         """Yield the possible timeouts, requests and crashes; the constraint limits their number.
 
         A driver can give any input in any role. Those that the role does not expect are executed here, and left out if
@@ -95,13 +95,13 @@ class RaftProcess:
         if self.bounds.pre_vote and not node.hears_leader:
             yield HearsLeader()
 
-    def ignored_inputs(self, node: Node) -> list[core.Input]:
+    def ignored_inputs(self, node: ModelNode) -> list[core.Input]:
         """Return the inputs that `inputs` has executed and left out."""
         return [
             input for input, is_expected in self._core_inputs(node) if not (is_expected or self._reacts(node, input))
         ]
 
-    def _core_inputs(self, node: Node) -> Iterator[tuple[core.Input, bool]]:
+    def _core_inputs(self, node: ModelNode) -> Iterator[tuple[core.Input, bool]]:
         """Yield each input within the bounds, and whether it is expected to have an effect."""
         server = node.server
         leads = server.role is core.Role.LEADER
@@ -153,14 +153,14 @@ class RaftProcess:
         for number in range(1, self.bounds.reads + 1)[:most]:
             yield core.ReadRequest(number), has_leader
 
-    def _crashes(self, node: Node) -> Iterator[ModelInput]:
+    def _crashes(self, node: ModelNode) -> Iterator[ModelInput]:
         yield Crash()
         if self.bounds.saved_commits:
             yield from map(Crash, range(node.disk.log.first_index, len(node.applied) + 1))
         if self.bounds.crash_points and node.crash_after is None:
             yield from map(CrashWithin, range(1, 2 * self.bounds.servers))
 
-    def _reacts(self, node: Node, input: core.Input) -> bool:
+    def _reacts(self, node: ModelNode, input: core.Input) -> bool:
         """Return whether an input has an effect. A change that has been made already is like any other entry."""
         try:
             server, outputs = self.raft.step(node.server, core_input(node, input))
@@ -171,7 +171,7 @@ class RaftProcess:
             return True
         return server != node.server or outputs not in ((), (core.RefuseNoLeader(),))
 
-    def step(self, node: Node, input: ModelInput | Deliver) -> Step | Deferral:
+    def step(self, node: ModelNode, input: ModelInput | Deliver) -> Step | Deferral:
         """Execute one step of the core and its outputs."""
         match input:
             case Crash(commit_index):
@@ -188,10 +188,12 @@ class RaftProcess:
             require_types(output, core.Output)
         if node.crash_after is not None:
             return self._crash_within(node, server, done)
-        after = Node(server, disk_after(node.disk, done), applied=applied_after(node.applied, done))
+        after = ModelNode(server, disk_after(node.disk, done), applied=applied_after(node.applied, done))
         return Step(after, sends_of(done), done)
 
-    def _crash_within(self, node: Node, server: core.ServerState, outputs: tuple[core.Output, ...]) -> Step | Deferral:
+    def _crash_within(
+        self, node: ModelNode, server: core.ServerState, outputs: tuple[core.Output, ...]
+    ) -> Step | Deferral:
         """Execute only the first outputs, then crash.
 
         Return DEFER if another crash has the same result. This is a crash before the step if the disk is unchanged and
@@ -216,7 +218,7 @@ class RaftProcess:
         require_types(server, core.ServerState)
         server = replace(server, commit_index=max(server.commit_index, commit_index))
         applied = whole(disk.log)[: max(server.commit_index, disk.log.snapshot.last_included_index)]
-        return Step(Node(server, disk, applied=applied))
+        return Step(ModelNode(server, disk, applied=applied))
 
 
 @lru_cache(20_000)
@@ -235,9 +237,9 @@ def require_types(value: Any, expected: Any) -> None:
         pass  # own rules may add fields of any type
 
 
-def at_rest(node: Node) -> Node:
+def at_rest(node: ModelNode) -> ModelNode:
     """Return a node without nondeterministic choices for its next step."""
-    return Node(node.server, node.disk, applied=node.applied)
+    return ModelNode(node.server, node.disk, applied=node.applied)
 
 
 def has_other_leader(server: core.ServerState) -> bool:
@@ -311,7 +313,7 @@ def whole(log: core.Log) -> core.Entries:
     return entries_in(log.snapshot.content) + log.entries if log.snapshot.content else log.entries
 
 
-def core_input(node: Node, input: core.Input | Deliver) -> core.Input:
+def core_input(node: ModelNode, input: core.Input | Deliver) -> core.Input:
     """Return the input for the core. A compaction gets the content of the server's state machine."""
     if isinstance(input, Deliver):
         return core.Receive(input.sender, input.message, node.hears_leader)  # type: ignore[arg-type]

@@ -10,8 +10,8 @@ from raftproof.engine import GlobalState
 from raftproof.model import Step, Value
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.process import Crash, CrashWithin, HearsLeader, Node, NondeterministicChoice, core_input
-from raftproof.raft.system import History
+from raftproof.raft.process import Crash, CrashWithin, HearsLeader, ModelNode, NondeterministicChoice, core_input
+from raftproof.raft.system import HistoryVariables
 
 RATES: Mapping[Value, float] = {
     core.ClientRequest: 1.0,
@@ -49,8 +49,8 @@ def budgets(steps: int) -> dict[str, int]:
 
 
 def figures(state: GlobalState) -> dict[str, int]:
-    history: History = state.ghost  # type: ignore[assignment]
-    nodes: tuple[Node, ...] = state.processes  # type: ignore[assignment]
+    history: HistoryVariables = state.ghost  # type: ignore[assignment]
+    nodes: tuple[ModelNode, ...] = state.processes  # type: ignore[assignment]
     return {
         "terms": max(node.server.current_term for node in nodes),
         "elections won": len(history.elected),
@@ -65,7 +65,7 @@ def figures(state: GlobalState) -> dict[str, int]:
     }
 
 
-class Recorder:
+class WalkRecorder:
     """Records the steps of one walk as a trace (docs/reference/traces.md)."""
 
     def __init__(self, bounds: Bounds, variant: type[Raft] = Raft, source: str = "") -> None:
@@ -78,12 +78,12 @@ class Recorder:
     def __call__(self, pid: int, before: Value, input: Value, step: Step) -> None:
         self.lines += self._records(before, input, step)  # type: ignore[arg-type]
 
-    def _records(self, before: Node, input: Any, step: Step) -> Iterator[dict[str, Any]]:
+    def _records(self, before: ModelNode, input: Any, step: Step) -> Iterator[dict[str, Any]]:
         """Yield the observable records of a step: for a crash, only the restart.
 
         A step that ends at a crash point is recorded with the messages that it sent, followed by a restart from disk.
         """
-        after: Node = step.state  # type: ignore[assignment]
+        after: ModelNode = step.state  # type: ignore[assignment]
         if isinstance(input, NondeterministicChoice):
             return
         if isinstance(input, Crash):

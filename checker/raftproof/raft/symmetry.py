@@ -11,11 +11,11 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftproof.engine.symmetry import Permutation
-from raftproof.raft.process import Node, entries_in, saved, whole
+from raftproof.raft.process import ModelNode, entries_in, saved, whole
 
 
 @lru_cache(100_000)
-def permute_node(node: Node, permutation: Permutation) -> Node:
+def permute_node(node: ModelNode, permutation: Permutation) -> ModelNode:
     return replace(
         node,
         server=permute_server(node.server, permutation),

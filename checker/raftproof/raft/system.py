@@ -13,7 +13,7 @@ from raftproof.raft.process import (
     Crash,
     CrashWithin,
     ModelInput,
-    Node,
+    ModelNode,
     RaftProcess,
     applied_after,
     command,
@@ -33,7 +33,7 @@ def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftPr
         process: The class that gives inputs to a server and executes its outputs.
 
     Returns:
-        The system. Its states have a `Node` for each server, and a `History` as the ghost.
+        The system. Its states have a `ModelNode` for each server, and `HistoryVariables` as the ghost.
 
     Raises:
         UsageError: The constructor of `variant` refuses the bounds.
@@ -71,7 +71,7 @@ class AbstractionKey(core.Value, frozen=True):
     """The term, the heartbeat round and the request id of each read that it has started as a leader."""
 
 
-def abstraction_key(before: AbstractionKey | None, node: Node) -> AbstractionKey:
+def abstraction_key(before: AbstractionKey | None, node: ModelNode) -> AbstractionKey:
     """Return the key of a server after a step, given its key before."""
     server = node.server
     term = node.server.current_term
@@ -88,9 +88,9 @@ def abstraction_key(before: AbstractionKey | None, node: Node) -> AbstractionKey
 
 def permute_raft(value: Any, permutation: Permutation) -> Any:
     """Rename the servers in a node, a history, an abstraction key, a message or an input."""
-    if isinstance(value, Node):
+    if isinstance(value, ModelNode):
         return permute_node(value, permutation)
-    if isinstance(value, History):
+    if isinstance(value, HistoryVariables):
         return replace(
             value,
             elected=tuple(sorted((term, permutation[leader]) for term, leader in value.elected)),
@@ -115,7 +115,7 @@ class Committed(core.Value, frozen=True):
     term: int
 
 
-class Read(core.Value, frozen=True):
+class ModelRead(core.Value, frozen=True):
     """A linearizable read: committed entries at its start, and entries in its answer."""
 
     number: int
@@ -149,14 +149,14 @@ Election = tuple[int, int]
 """The term and the winner of an election. A plain pair, as it is in saved counterexamples."""
 
 
-class History(Counts, frozen=True):
+class HistoryVariables(Counts, frozen=True):
     """The history so far: facts that the properties need, but no server keeps. This is the system's ghost."""
 
     elected: tuple[Election, ...] = ()
     """Every election won, in order of terms."""
     committed: tuple[Committed, ...] = ()
     """The entry at each index that was ever applied anywhere, as it was first applied."""
-    reads: tuple[Read, ...] = ()
+    reads: tuple[ModelRead, ...] = ()
 
 
 class AppliedAt(core.Value, frozen=True):
@@ -166,7 +166,7 @@ class AppliedAt(core.Value, frozen=True):
     committed: Committed
 
 
-class ReadAnswer(core.Value, frozen=True):
+class ModelReadAnswer(core.Value, frozen=True):
     """The answer to a read, and the number of applied entries that it reflects."""
 
     request_id: int
@@ -184,7 +184,7 @@ class ActionLabel(Counts, frozen=True):
     """The request id, if the input is a client's read."""
     elected: Election | None = None
     applied: tuple[AppliedAt, ...] = ()
-    answered: tuple[ReadAnswer, ...] = ()
+    answered: tuple[ModelReadAnswer, ...] = ()
 
 
 NOTHING = ActionLabel()
@@ -198,13 +198,13 @@ class BoundsConstraint(LabelledConstraint):
 
     def __init__(self, bounds: Bounds) -> None:
         self.bounds = bounds
-        self.initial = History()
+        self.initial = HistoryVariables()
         # On a network that is a set, a repeated forward adds nothing; elsewhere it is another message.
         self._counts_forwards = bounds.network is not Network.DUPLICATING
 
-    def label(self, pid: int, before: Node, input: ModelInput | Deliver, step: Step) -> ActionLabel | None:
+    def label(self, pid: int, before: ModelNode, input: ModelInput | Deliver, step: Step) -> ActionLabel | None:
         """Return the facts about a step that matter to the history; None if it has none."""
-        after: Node = step.state  # type: ignore[assignment]
+        after: ModelNode = step.state  # type: ignore[assignment]
         was = before.server
         server = after.server
         led = was.role is core.Role.LEADER
@@ -244,11 +244,11 @@ class BoundsConstraint(LabelledConstraint):
         is_missing = after is before and before.role is core.Role.LEADER and not (step.sends or step.outputs)
         return self.bounds.joint and (is_missing or after.log.last_index > before.log.last_index)
 
-    def forbids(self, history: History, pid: int, before: Node, input: Any) -> bool:
+    def forbids(self, history: HistoryVariables, pid: int, before: ModelNode, input: Any) -> bool:
         """A step without an effect stands for the missing one: the bounds forbid it least."""
         return self.observe(history, pid, before, input, Step(before)) is FORBID
 
-    def _is_forbidden(self, pid: int, before: Node, input: ModelInput | Deliver, step: Step) -> bool:
+    def _is_forbidden(self, pid: int, before: ModelNode, input: ModelInput | Deliver, step: Step) -> bool:
         bounds = self.bounds
         if isinstance(input, Deliver) and ((pid, input.sender) in bounds.cut or (input.sender, pid) in bounds.cut):
             return True
@@ -257,7 +257,7 @@ class BoundsConstraint(LabelledConstraint):
             return term > bounds.terms or bounds.candidates.get(term, pid) != pid
         return False
 
-    def _campaigns(self, before: Node, input: ModelInput | Deliver, step: Step) -> bool:
+    def _campaigns(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> bool:
         """Whether a step begins a campaign for the next term, in one of the three ways that the bounds limit.
 
         Wrong rules may have other ways. These are not limited, so that the properties see them.
@@ -272,7 +272,7 @@ class BoundsConstraint(LabelledConstraint):
             return (asks or has_next_term) and was.id in members_in(whole(was.log), self.bounds).learners
         return isinstance(input, core.ElectionTimeout)
 
-    def update(self, history: History, label: ActionLabel) -> History | Prohibition:
+    def update(self, history: HistoryVariables, label: ActionLabel) -> HistoryVariables | Prohibition:
         """Return the history after a step, FORBID if the step is out of bounds."""
         counts = {name: getattr(history, name) + getattr(label, name) for name in LIMITED_BY}
         # Clients send their requests in the order of their numbers: any other order would only rename them.
@@ -285,7 +285,7 @@ class BoundsConstraint(LabelledConstraint):
         committed = history.committed
         reads = history.reads
         if label.read is not None:
-            reads = (*reads, Read(label.read, len(committed)))
+            reads = (*reads, ModelRead(label.read, len(committed)))
         if label.elected is not None:
             elected = tuple(sorted({*elected, label.elected}))
         for applied in label.applied:
@@ -293,19 +293,19 @@ class BoundsConstraint(LabelledConstraint):
                 committed = (*committed, applied.committed)
         for answer in label.answered:
             reads = with_answer(reads, answer)
-        return History(**counts, elected=elected, committed=committed, reads=reads)
+        return HistoryVariables(**counts, elected=elected, committed=committed, reads=reads)
 
 
-def applied_in(before: Node, input: ModelInput | Deliver, step: Step) -> tuple[AppliedAt, ...]:
+def applied_in(before: ModelNode, input: ModelInput | Deliver, step: Step) -> tuple[AppliedAt, ...]:
     outputs = [output for output in step.outputs if isinstance(output, core.Apply)]
     if not outputs:
         return ()
-    after: Node = step.state  # type: ignore[assignment]
+    after: ModelNode = step.state  # type: ignore[assignment]
     term = after.server.current_term if before.crash_after is None else term_during(before, input)
     return tuple(AppliedAt(output.index, Committed(output.entry, term)) for output in outputs)
 
 
-def heard_term(before: Node, input: ModelInput | Deliver) -> int:
+def heard_term(before: ModelNode, input: ModelInput | Deliver) -> int:
     """Return the server's term, or the term of the message that it receives if that is newer."""
     term = before.server.current_term
     if isinstance(input, Deliver):
@@ -314,23 +314,23 @@ def heard_term(before: Node, input: ModelInput | Deliver) -> int:
     return term
 
 
-def term_during(before: Node, input: ModelInput | Deliver) -> int:
+def term_during(before: ModelNode, input: ModelInput | Deliver) -> int:
     """Return the server's term while it applies entries in a step, even if a crash erases that term."""
     term = heard_term(before, input)
     starts_election = isinstance(input, core.ElectionTimeout) or is_delivery(input, core.TimeoutNow)
     return term + 1 if starts_election else term
 
 
-def answered_in(before: Node, step: Step) -> tuple[ReadAnswer, ...]:
+def answered_in(before: ModelNode, step: Step) -> tuple[ModelReadAnswer, ...]:
     """Return the reads that the step answers, each with the number of entries that are applied at that moment."""
     return tuple(
-        ReadAnswer(output.request_id, len(applied_after(before.applied, step.outputs[:position])))
+        ModelReadAnswer(output.request_id, len(applied_after(before.applied, step.outputs[:position])))
         for position, output in enumerate(step.outputs)
         if isinstance(output, core.ReadReady)
     )
 
 
-def with_answer(reads: tuple[Read, ...], answer: ReadAnswer) -> tuple[Read, ...]:
+def with_answer(reads: tuple[ModelRead, ...], answer: ModelReadAnswer) -> tuple[ModelRead, ...]:
     """Return the reads with one answered; a client ignores further answers."""
     return tuple(
         replace(read, answered_from=answer.applied)

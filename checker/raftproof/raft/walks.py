@@ -14,7 +14,7 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.properties import raft_properties
 from raftproof.raft.rules import variant_named
 from raftproof.raft.selection import select_properties
-from raftproof.raft.simulation import RATES, Recorder, figures
+from raftproof.raft.simulation import RATES, WalkRecorder, figures
 from raftproof.raft.system import raft_system
 from raftproof.tasks import Tasks
 
@@ -74,7 +74,7 @@ class RaftWalks:
         deadline: float | None,
         seed: int,
         progress: Callable[[SearchProgress], None] | None = None,
-        recorder: Recorder | None = None,
+        recorder: WalkRecorder | None = None,
     ) -> Simulation:
         return simulate(
             raft_system(self.bounds, variant_named(self.variant)),

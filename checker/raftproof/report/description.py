@@ -81,10 +81,10 @@ def narration_of(
         return Narrator(labels=labels, ghost=ghost).counterexample(found, source)
 
     from raftproof.raft import Bounds
-    from raftproof.raft.system import History
+    from raftproof.raft.system import HistoryVariables
     from raftproof.report.narration.raft import LABELS, RaftNarrator, narrator_without_bounds
 
-    if not isinstance(start.ghost, History):  # Raft's servers in a constraint of one's own
+    if not isinstance(start.ghost, HistoryVariables):  # Raft's servers in a constraint of one's own
         return Narrator(labels=labels or LABELS, ghost=ghost).counterexample(found, source)
     try:
         narrator = RaftNarrator(Bounds.from_dict(dict(result.bounds)), ghost=ghost)

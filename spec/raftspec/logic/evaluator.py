@@ -50,7 +50,7 @@ class Universe:
 
 
 @dataclass(frozen=True, eq=False)
-class Evaluator:
+class FormulaEvaluator:
     """Evaluates a specification's formulas in a universe. Formulas are compiled on first use."""
 
     specification: Specification

@@ -106,7 +106,7 @@ TRUE = Constant(True)
 FALSE = Constant(False)
 
 
-class Kind(enum.Enum):
+class FunctionKind(enum.Enum):
     """The role of a function."""
 
     PERSISTENT = "persistent"
@@ -128,16 +128,16 @@ class Function:
     name: str
     arguments: tuple[Sort, ...]
     result: Sort
-    kind: Kind
+    kind: FunctionKind
     meaning: str
     initially: bool | int | None = None
 
-    def __getitem__(self, arguments: "Arguments") -> "Apply":
-        return Apply(self, lifted_arguments(arguments))
+    def __getitem__(self, arguments: "Arguments") -> "Application":
+        return Application(self, lifted_arguments(arguments))
 
     @property
     def is_of_server(self) -> bool:
-        return self.kind in (Kind.PERSISTENT, Kind.VOLATILE)
+        return self.kind in (FunctionKind.PERSISTENT, FunctionKind.VOLATILE)
 
     @property
     def after(self) -> "After":
@@ -157,12 +157,12 @@ class After:
 
     function: Function
 
-    def __getitem__(self, arguments: Arguments) -> "Apply":
-        return Apply(self.function, lifted_arguments(arguments), is_after=True)
+    def __getitem__(self, arguments: Arguments) -> "Application":
+        return Application(self.function, lifted_arguments(arguments), is_after=True)
 
 
 @dataclass(frozen=True, eq=False)
-class Apply(Expression):
+class Application(Expression):
     """A function's value before or after a step; its arguments are evaluated before the step."""
 
     function: Function
@@ -191,12 +191,12 @@ class Definition:
     body: Expression
     meaning: str
 
-    def __call__(self, *arguments: Expression | int) -> "Call":
-        return Call(self, tuple(map(lifted, arguments)))
+    def __call__(self, *arguments: Expression | int) -> "DefinitionCall":
+        return DefinitionCall(self, tuple(map(lifted, arguments)))
 
 
 @dataclass(frozen=True, eq=False)
-class Call(Expression):
+class DefinitionCall(Expression):
     """A definition applied to arguments."""
 
     definition: Definition
@@ -273,9 +273,9 @@ def sort_of(expression: Expression) -> Sort:
             return sort
         case Constant(value=value):
             return BOOLEAN if isinstance(value, bool) else NUMBER
-        case Apply(function=function):
+        case Application(function=function):
             return function.result
-        case Call(definition=definition):
+        case DefinitionCall(definition=definition):
             return sort_of(definition.body)
         case Operator("+", (one, other)) | Operator("if", (_, one, other)):
             return sort_of(other) if sort_of(one) == NUMBER else sort_of(one)
@@ -286,7 +286,7 @@ def sort_of(expression: Expression) -> Sort:
 def operands_of(expression: Expression) -> tuple[Expression, ...]:
     """Return the direct subexpressions."""
     match expression:
-        case Apply(operands=operands) | Call(operands=operands) | Operator(operands=operands):
+        case Application(operands=operands) | DefinitionCall(operands=operands) | Operator(operands=operands):
             return operands
         case ForAll(body=body):
             return (body,)
@@ -442,26 +442,28 @@ class Specification:
     @property
     def state(self) -> tuple[Function, ...]:
         """The functions that actions may change."""
-        return tuple(function for function in self.functions if function.kind is not Kind.CONSTANT)
+        return tuple(function for function in self.functions if function.kind is not FunctionKind.CONSTANT)
 
 
 def parts(expression: Expression) -> Iterator[Expression]:
     """Yield all subexpressions, definitions expanded, without patterns; each after its own parts."""
     for operand in operands_of(expression):
         yield from parts(operand)
-    if isinstance(expression, Call):
+    if isinstance(expression, DefinitionCall):
         yield from parts(expression.definition.body)
     yield expression
 
 
 def functions_in(expression: Expression) -> set[Function]:
     """Return all functions that the expression depends on."""
-    return {part.function for part in parts(expression) if isinstance(part, Apply)}
+    return {part.function for part in parts(expression) if isinstance(part, Application)}
 
 
 def definitions_in(expression: Expression) -> Iterable[Definition]:
     """Return the definitions used in an expression, each after those that it uses."""
-    return {part.definition.name: part.definition for part in parts(expression) if isinstance(part, Call)}.values()
+    return {
+        part.definition.name: part.definition for part in parts(expression) if isinstance(part, DefinitionCall)
+    }.values()
 
 
 def free_variables(expression: Expression) -> Mapping[str, Variable]:

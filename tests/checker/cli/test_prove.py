@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.prove import Outcome, check_quorum_rule, queries
+from raftproof.prove import TheoremResult, check_quorum_rule, queries
 from raftproof.prove.safety.portfolio import Certificate
 from raftproof.raft.mutants import MUTANTS
 from tests.support.marks import thorough
@@ -174,9 +174,9 @@ def test_refuted_code(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Non
 
 def test_a_refuted_theorem(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
     outcomes = (
-        Outcome("First", "One.", "source", "proved", 0.1),
-        Outcome("Second", "Two.", "source", "refuted", 0.1, "indexes [0, 1]"),
-        Outcome("Third", "Three.", "source", "inconclusive", 0.1),
+        TheoremResult("First", "One.", "source", "proved", 0.1),
+        TheoremResult("Second", "Two.", "source", "refuted", 0.1, "indexes [0, 1]"),
+        TheoremResult("Third", "Three.", "source", "inconclusive", 0.1),
     )
     monkeypatch.setattr("raftproof.cli.prove_quorum.command.prove_quorums", lambda: outcomes)
     code, out, _ = run(["quorum"], capsys)
@@ -193,7 +193,7 @@ def test_cold_uses_no_stored_proofs(capsys: pytest.CaptureFixture[str], monkeypa
 
     def prove_raft(known: Certificate, **_: object) -> SimpleNamespace:
         seen.append(not known)
-        return SimpleNamespace(outcomes=(Outcome("First", "One.", "source", "proved", 0.1),))
+        return SimpleNamespace(outcomes=(TheoremResult("First", "One.", "source", "proved", 0.1),))
 
     monkeypatch.setattr("raftproof.cli.prove.command.prove_raft", prove_raft)
     assert run(["raft", "--cold"], capsys)[0] == 0

@@ -39,7 +39,7 @@ from raftproof.errors import ModelError, UsageError
 from raftproof.model import PropertyKind
 from raftproof.raft import Bounds, raft_properties, raft_system
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.process import Node
+from raftproof.raft.process import ModelNode
 from raftproof.report import PlainLabels, dot, graphml, labelled_graph
 from raftproof.report.graph import messages_in_flight
 from tests.conftest import cases
@@ -418,7 +418,7 @@ def test_violations_and_the_ghost_are_attributes() -> None:
     bounds = Bounds(servers=2, terms=1)
     properties = [always("a", lambda s: False), always("b", lambda states, ghost: False, over="cluster")]
     first = labelled_graph(state_graph(raft_system(bounds), properties), RaftLabels()).nodes[0]
-    assert (first["violating"], first["violates"], first["ghost"]) == (True, "a; b", "History()")
+    assert (first["violating"], first["violates"], first["ghost"]) == (True, "a; b", "HistoryVariables()")
 
 
 @pytest.mark.parametrize(
@@ -438,17 +438,16 @@ def test_different_servers_have_different_texts() -> None:
     bounds = Bounds(servers=2, terms=1, entries=1, crashes=1, crash_points=True, reads=1, network=Network.FIFO)
     states = state_graph(raft_system(bounds), max_states=50_000).nodes(data="state")
     servers: set[Any] = {local for _, state in states for local in state.processes}
-    servers |= {Node(local.server, DurableState(7)) for local in servers if local.crash_after is None}
+    servers |= {ModelNode(local.server, DurableState(7)) for local in servers if local.crash_after is None}
     assert len(servers) > 100
     assert len({(local.server.id, RaftLabels().state(local)) for local in servers}) == len(servers)
-    assert RaftLabels().state(Node(ServerState(0, 2), DurableState(1))) == (
+    assert RaftLabels().state(ModelNode(ServerState(0, 2), DurableState(1))) == (
         "follower, current_term 2, on disk: DurableState(current_term=1)"
     )
 
 
 PROGRAM = """
 from raftproof import Deliver, Network, Send, Step, System, state_graph
-from raftproof.raft.process import Node
 from raftproof.report import PlainLabels, dot, graphml
 
 class Process:

@@ -12,7 +12,7 @@ from raftproof.history import ClientCall, ClientEvent, Model, Operation
 from raftproof.history.events import ClientHistory, paired
 from raftproof.history.models.base import KeyValue, Register
 from raftproof.history.models.etcd import Etcd
-from raftproof.history.values import Items, ResultAtRevision, to_hashable
+from raftproof.history.values import MappingItems, ResultAtRevision, to_hashable
 
 State = dict[str, Any]
 
@@ -254,11 +254,11 @@ def changed(random: Random, value: Any) -> Any:
     if isinstance(value, tuple) and value:
         place = random.randrange(len(value))
         return (*value[:place], changed(random, value[place]), *value[place + 1 :])
-    if isinstance(value, Items):
+    if isinstance(value, MappingItems):
         fields: Any = sorted(value.pairs, key=lambda pair: pair[0])
         fields = [(name, item) for name, item in fields if name not in ("key", "responses")] or fields
         name, item = random.choice(fields)
-        return Items(frozenset((value.pairs - {(name, item)}) | {(name, changed(random, item))}))
+        return MappingItems(frozenset((value.pairs - {(name, item)}) | {(name, changed(random, item))}))
     return value
 
 

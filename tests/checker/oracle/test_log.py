@@ -6,13 +6,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftproof.oracle.log import Log, LogEntry
+from raftproof.oracle.log import LogEntry, SpecLog
 
 TERMS = st.lists(st.integers(1, 4), max_size=12).map(sorted)
 
 
-def log_of(terms: list[int], start: int = 0) -> Log:
-    return Log(start, start).followed_by(map(LogEntry, terms))
+def log_of(terms: list[int], start: int = 0) -> SpecLog:
+    return SpecLog(start, start).followed_by(map(LogEntry, terms))
 
 
 @given(TERMS, st.integers(0, 12), st.integers(0, 12))
@@ -62,5 +62,5 @@ def test_there_is_no_entry_outside(index: int) -> None:
 
 def test_an_entry_of_term_0_is_an_entry() -> None:
     """No entry has that term, but a trace may claim one."""
-    log = Log().followed_by([LogEntry(0), LogEntry(1)])
+    log = SpecLog().followed_by([LogEntry(0), LogEntry(1)])
     assert (log.last, log.entry(1), log.entry(2)) == (2, LogEntry(0), LogEntry(1))

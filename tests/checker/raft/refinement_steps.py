@@ -26,7 +26,7 @@ from raftimpl.core.types import (
     durable,
 )
 from raftproof.model import Deliver, Send
-from raftproof.raft.process import Crash, Node
+from raftproof.raft.process import Crash, ModelNode
 
 FOLLOWER, PRE_CANDIDATE, CANDIDATE, LEADER = Role
 NO_OP = Entry(1)
@@ -47,8 +47,8 @@ def leader(term: int, log: Entries, match_index: tuple[int, ...], commit_index: 
     return replace(follower(term, log, 0, commit_index), role=LEADER, match_index=match_index)
 
 
-def node(server: ServerState, disk: DurableState | None = None) -> Node:
-    return Node(server, disk or durable(server))
+def node(server: ServerState, disk: DurableState | None = None) -> ModelNode:
+    return ModelNode(server, disk or durable(server))
 
 
 def to_all(message: Message) -> tuple[Send, ...]:

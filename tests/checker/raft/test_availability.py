@@ -6,7 +6,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof import check
 from raftproof.raft import Bounds, raft_system
-from raftproof.raft.process import Node
+from raftproof.raft.process import ModelNode
 from raftproof.raft.properties.availability import (
     FAILED,
     CalmContinuations,
@@ -53,9 +53,9 @@ LATER = core.Entry(2)
     ids=["majority", "stranger", "pending", "both", "stale", "committed elsewhere", "joint"],
 )
 def test_a_live_quorum(logs: dict[int, core.Entries], committed: core.Entries, expected: bool) -> None:
-    def node(pid: int) -> Node:
+    def node(pid: int) -> ModelNode:
         disk = core.DurableState(2, None, core.EMPTY_LOG.extended(logs[pid]))
-        return Node(Raft(3).start(pid, disk), disk)
+        return ModelNode(Raft(3).start(pid, disk), disk)
 
     situation = tuple(node(pid) if pid in logs else FAILED for pid in range(5))
     assert has_live_quorum(situation, committed, Bounds()) == expected

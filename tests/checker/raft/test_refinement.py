@@ -35,7 +35,7 @@ from raftproof.model import DEFER, Deliver, Property, Send, Step
 from raftproof.oracle.actions import ACTIONS, WITHOUT_GHOSTS
 from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_properties, raft_system, safety
 from raftproof.raft.mutants.runner import explore_mutant, is_refused_as_expected
-from raftproof.raft.process import Crash, CrashWithin, Node, RaftProcess, whole
+from raftproof.raft.process import Crash, CrashWithin, ModelNode, RaftProcess, whole
 from raftproof.raft.properties.refinement import NAME, Refinement, refinement, refines, violated_action
 from raftproof.raft.system import BoundsConstraint, permute_raft
 from raftspec.logic import Kind, functions_in
@@ -85,8 +85,8 @@ class CrashingProcess(RaftProcess):
     def __init__(self, variant: type[Raft] = Raft) -> None:
         super().__init__(variant(3), RELIABLE)
 
-    def after(self, server: ServerState, outputs: int, input: Any) -> tuple[Node, Step | None]:
-        before = Node(server, durable(server), crash_after=outputs)
+    def after(self, server: ServerState, outputs: int, input: Any) -> tuple[ModelNode, Step | None]:
+        before = ModelNode(server, durable(server), crash_after=outputs)
         return before, self.step(before, input)
 
 
@@ -221,7 +221,7 @@ class RemembersCommits(Raft):
         return replace(super().start(server, disk), commit_index=disk.log.last_index)
 
 
-Change = Callable[[Node, Any, Step], Step]
+Change = Callable[[ModelNode, Any, Step], Step]
 
 
 class Changed(RaftProcess):
@@ -231,7 +231,7 @@ class Changed(RaftProcess):
         super().__init__(Raft(bounds.servers), bounds)
         self.change = change
 
-    def step(self, node: Node, input: Any) -> Step | None:
+    def step(self, node: ModelNode, input: Any) -> Step | None:
         step = super().step(node, input)
         return step and self.change(node, input, step)
 
@@ -239,10 +239,10 @@ class Changed(RaftProcess):
 def with_server(step: Step, **changes: Any) -> Step:
     after: Any = step.state
     server = replace(after.server, **changes)
-    return step._replace(state=Node(server, durable(server)))
+    return step._replace(state=ModelNode(server, durable(server)))
 
 
-def votes_without_recording(before: Node, input: Any, step: Step) -> Step:
+def votes_without_recording(before: ModelNode, input: Any, step: Step) -> Step:
     if any(isinstance(sent.message, RequestVoteResponse) for sent in step.sends):
         return with_server(step, voted_for=before.server.voted_for)
     return step
@@ -253,22 +253,22 @@ def changed_appends(step: Step, change: Callable[[AppendEntries], AppendEntries]
     return step._replace(sends=tuple(sends))
 
 
-def commits_too_much(before: Node, input: Any, step: Step) -> Step:
+def commits_too_much(before: ModelNode, input: Any, step: Step) -> Step:
     return changed_appends(step, lambda message: replace(message, leader_commit=message.leader_commit + 1))
 
 
-def sends_what_it_lacks(before: Node, input: Any, step: Step) -> Step:
+def sends_what_it_lacks(before: ModelNode, input: Any, step: Step) -> Step:
     return changed_appends(step, lambda m: replace(m, entries=(*m.entries, Entry(m.term, b"x"))))
 
 
-def leads_without_resetting(before: Node, input: Any, step: Step) -> Step:
+def leads_without_resetting(before: ModelNode, input: Any, step: Step) -> Step:
     after: Any = step.state
     if after.server.role is LEADER and before.server.role is not LEADER:
         return with_server(step, match_index=(1, 1, 1))
     return step
 
 
-def forgets_its_vote(before: Node, input: Any, step: Step) -> Step:
+def forgets_its_vote(before: ModelNode, input: Any, step: Step) -> Step:
     after: Any = step.state
     if isinstance(input, ElectionTimeout) and after.server.current_term == 2:
         return with_server(step, voted_for=None)
@@ -382,7 +382,7 @@ def test_every_step_of_the_implementation_is_the_specifications(bounds: Bounds) 
 def test_crash_points_are_among_them() -> None:
     crashed: list[Step] = []
 
-    def judged(before: Node, input: Any, step: Step) -> bool:
+    def judged(before: ModelNode, input: Any, step: Step) -> bool:
         if before.crash_after is not None and not isinstance(input, Crash | CrashWithin):
             crashed.append(step)
         return refinement(3).holds(before, input, step)
@@ -421,7 +421,7 @@ def test_every_crash_point_of_any_server_is_the_specifications(
     server_and_input: tuple[ServerState, Any], outputs: int
 ) -> None:
     server, given_ = server_and_input
-    before = Node(server, durable(server), outputs)
+    before = ModelNode(server, durable(server), outputs)
     step = PROCESS.step(before, model_input(given_))
     if step is not DEFER:
         assert JUDGE.explanation(before, model_input(given_), step) is None
@@ -435,7 +435,7 @@ def test_every_crash_of_any_server_is_the_specifications(server: ServerState) ->
 
 
 @st.composite
-def steps(draw: st.DrawFn) -> tuple[Node, Any, Step]:
+def steps(draw: st.DrawFn) -> tuple[ModelNode, Any, Step]:
     """A step of the implementation, or one that leads somewhere else, or sends what another server would send."""
     (server, given_), other = draw(s.servers_and_inputs()), draw(s.servers())
     before = node(server)
@@ -460,7 +460,7 @@ def steps(draw: st.DrawFn) -> tuple[Node, Any, Step]:
 
 @settings(max_examples=cases(300))
 @given(steps())
-def test_the_verdict_does_not_depend_on_names(judged: tuple[Node, Any, Step]) -> None:
+def test_the_verdict_does_not_depend_on_names(judged: tuple[ModelNode, Any, Step]) -> None:
     assert JUDGE.holds(*judged) == (JUDGE.explanation(*judged) is None)
 
 

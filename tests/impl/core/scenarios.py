@@ -31,7 +31,7 @@ from raftimpl.core.types import Role
 from raftproof.model import Deliver
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.process import Crash, Node, RaftProcess, saved, whole
+from raftproof.raft.process import Crash, ModelNode, RaftProcess, saved, whole
 
 LABELS = RaftLabels()
 
@@ -42,14 +42,14 @@ class Cluster:
     def __init__(self, servers: int, **bounds: Any) -> None:
         limits = Bounds(servers=servers, changes=bounds.get("spares", 0), **bounds)
         self.process = RaftProcess(limits.raft(), limits)
-        self.nodes: list[Node] = [self.process.initial(pid) for pid in range(limits.all_servers)]
+        self.nodes: list[ModelNode] = [self.process.initial(pid) for pid in range(limits.all_servers)]
         self.in_flight: list[tuple[int, int, Any]] = []
 
     def input(self, server: int, input: Any) -> Iterator[str]:
         before = self.nodes[server]
         step = self.process.step(before, input)
         assert step is not None
-        after: Node = step.state  # type: ignore[assignment]
+        after: ModelNode = step.state  # type: ignore[assignment]
         self.nodes[server] = after
         changed = "; ".join(LABELS.changes(before, after))
         yield f"{LABELS.process(server)} {LABELS.input(input)}" + (f" | {changed}" if changed else "")

@@ -24,28 +24,28 @@ def compare_and_set(key: bytes, expected: str | None, document: str) -> Txn:
     return Txn((condition,), (Put(key, document.encode(), prev_kv=True),), (Range(key),))
 
 
-def carry_out(store: Store, operation: keyvalue.Operation) -> keyvalue.Result:
+def carry_out(store: Store, operation: keyvalue.Operation) -> keyvalue.OperationResult:
     """Execute an operation; return the store's response as a result of the specification."""
     response: Any
     match operation:
         case keyvalue.Put(key, document):
             response = store.apply(Put(key.encode(), document.encode(), prev_kv=True))
-            return keyvalue.Result(True, documents(response.prev_kv))
+            return keyvalue.OperationResult(True, documents(response.prev_kv))
         case keyvalue.Delete(key):
             response = store.apply(DeleteRange(key.encode(), prev_kv=True))
-            return keyvalue.Result(response.deleted > 0, documents(*response.prev_kvs))
+            return keyvalue.OperationResult(response.deleted > 0, documents(*response.prev_kvs))
         case keyvalue.CompareAndSet(key, expected, document):
             response = store.apply(compare_and_set(key.encode(), expected, document))
             (inner,) = response.responses
             found = documents(inner.prev_kv) if response.succeeded else documents(*inner.kvs)
-            return keyvalue.Result(response.succeeded, found)
+            return keyvalue.OperationResult(response.succeeded, found)
         case keyvalue.Get(key):
             response = store.read(Range(key.encode()))
-            return keyvalue.Result(response.count > 0, documents(*response.kvs))
+            return keyvalue.OperationResult(response.count > 0, documents(*response.kvs))
         case keyvalue.ListPrefix(prefix):
             start = prefix.encode()
             end = start[:-1] + bytes([start[-1] + 1]) if start else b"\0"
-            return keyvalue.Result(True, documents(*store.read(Range(start or b"\0", end)).kvs))
+            return keyvalue.OperationResult(True, documents(*store.read(Range(start or b"\0", end)).kvs))
 
 
 def documents(*kvs: KeyValue | None) -> tuple[tuple[str, str], ...]:

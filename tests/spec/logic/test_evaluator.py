@@ -33,7 +33,7 @@ from raftspec.logic import (
     if_else,
     implies,
 )
-from raftspec.logic.evaluator import EMPTY, Evaluator, State, Universe
+from raftspec.logic.evaluator import EMPTY, FormulaEvaluator, State, Universe
 from raftspec.proof import RAFT
 from raftspec.raft import current_term, last_index, log, n
 from raftspec.universe import Entry, cluster
@@ -53,7 +53,7 @@ FUNCTIONS = (*STATE, fixed)
 
 UNIVERSE = Universe({SERVER: range(2), NUMBER_OF: range(3)}, {"fixed": lambda server, value: server < value})
 SPECIFICATION = Specification(FUNCTIONS, (), (), (), (), ())
-EVALUATOR = Evaluator(SPECIFICATION, UNIVERSE)
+EVALUATOR = FormulaEvaluator(SPECIFICATION, UNIVERSE)
 
 x = Variable("x", SERVER)
 y = Variable("y", SERVER)
@@ -209,7 +209,7 @@ class Plain:
 @given(formula=formulas, state=states(), after=states())
 @settings(max_examples=cases(200, part=4), derandomize=True)
 def test_formulas_evaluate_as_defined(formula: Expression, state: State, after: State) -> None:
-    found = Evaluator(SPECIFICATION, UNIVERSE).value(formula, state, after, **OUTER)
+    found = FormulaEvaluator(SPECIFICATION, UNIVERSE).value(formula, state, after, **OUTER)
     assert isinstance(found, bool)
     assert found == Plain(state, after).value(formula, OUTER)
 
@@ -226,7 +226,7 @@ def test_premises_prune_only_excluded_bindings(
     chosen: Sequence[Variable], premises: Sequence[Expression], proposition: Expression, state: State, after: State
 ) -> None:
     formula = for_all(chosen, implies(all_of(*premises), proposition))
-    found = Evaluator(SPECIFICATION, UNIVERSE).value(formula, state, after, **OUTER)
+    found = FormulaEvaluator(SPECIFICATION, UNIVERSE).value(formula, state, after, **OUTER)
     assert found == Plain(state, after).value(formula, OUTER)
 
 
@@ -240,7 +240,7 @@ def test_a_premise_that_is_evaluated_too_early_is_noticed(monkeypatch: pytest.Mo
 
     def differs(case: tuple[Expression, State]) -> bool:
         formula, state = case
-        found = Evaluator(SPECIFICATION, UNIVERSE).value(formula, state, EMPTY, **OUTER)
+        found = FormulaEvaluator(SPECIFICATION, UNIVERSE).value(formula, state, EMPTY, **OUTER)
         return bool(found != Plain(state, state).value(formula, OUTER))
 
     propositions = st.builds(lambda v, premise: for_all(v, implies(premise, FALSE)), variables, here)
@@ -313,7 +313,7 @@ def number_of(server: Variable) -> Expression:
 
 # Refusals, and the edge of the universe
 
-RAFT_IN_SMALL = Evaluator(RAFT, cluster(2, terms=1, indexes=1))
+RAFT_IN_SMALL = FormulaEvaluator(RAFT, cluster(2, terms=1, indexes=1))
 
 
 def test_the_first_guard_that_is_not_true_is_named() -> None:

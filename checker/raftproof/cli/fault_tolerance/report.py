@@ -6,9 +6,9 @@ from typing import Any, NamedTuple
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import DurableState
 from raftproof.engine import Counterexample
-from raftproof.raft.fault_tolerance import Cell, Example, FailureRow, FailureTable
+from raftproof.raft.fault_tolerance import Cell, CellExample, FailureRow, FailureTable
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.process import Node
+from raftproof.raft.process import ModelNode
 from raftproof.raft.properties.availability import FAILED, MORE_TERMS, more_terms
 from raftproof.report.document import counterexample_document
 from raftproof.report.narration.behaviour import Behaviour
@@ -57,7 +57,7 @@ class WrongCell(NamedTuple):
 
     row: FailureRow
     cell: Cell
-    example: Example
+    example: CellExample
 
 
 def wrong_cells(table: FailureTable) -> list[WrongCell]:
@@ -144,7 +144,7 @@ def title_of(row: FailureRow, cell: Cell) -> str:
     return f"{counted(row.bounds.servers, 'server')}, {cell.failures} failed: {cell.answer}"
 
 
-def example_lines(row: FailureRow, cell: Cell, example: Example) -> Iterator[str]:
+def example_lines(row: FailureRow, cell: Cell, example: CellExample) -> Iterator[str]:
     """Yield an example that contradicts the specification: a situation and its continuation."""
     expected = "yes" if is_expected(row, cell) else "no"
     yield f"{title_of(row, cell)}, where {rule_of(row)} says {expected}. The survivors' states in one situation:"
@@ -161,13 +161,13 @@ def narrated(continuation: Counterexample) -> Narration:
     return Narrator(labels=LABELS).behaviour(Behaviour.of(continuation))
 
 
-def survivors(example: Example) -> list[str]:
+def survivors(example: CellExample) -> list[str]:
     """Return, for each survivor, its differences from a newly started server."""
     raft = Raft(len(example.situation))  # of the members, only the ids matter here
     lines = []
     for pid, node in enumerate(example.situation):
         if node is not FAILED:
-            changes = LABELS.changes(Node(raft.start(pid), DurableState()), node)
+            changes = LABELS.changes(ModelNode(raft.start(pid), DurableState()), node)
             lines.append(f"{LABELS.process(pid)} | {'; '.join(changes) or 'as at the start'}")
     return lines or ["none is left"]
 
@@ -209,7 +209,7 @@ def cell_document(row: FailureRow, cell: Cell) -> dict[str, Any]:
     }
 
 
-def example_document(example: Example) -> dict[str, Any]:
+def example_document(example: CellExample) -> dict[str, Any]:
     found = example.continuation
     events = None if found is None else counterexample_document(found, narrated(found))["events"]
     return {"survivors": survivors(example), "events": events}

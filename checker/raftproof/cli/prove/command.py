@@ -18,7 +18,7 @@ from raftproof.files import require_directory, require_writable, write_file
 from raftproof.prove import (
     CodeOptions,
     CodeProof,
-    Outcome,
+    TheoremResult,
     prove_code,
     prove_quorums,
     prove_raft,
@@ -93,7 +93,7 @@ def prove(
     variant_named(variant)
     require_writable(json, write_certificate)
     require_directory(smtlib, "--smtlib")
-    outcomes: list[Outcome] = []
+    outcomes: list[TheoremResult] = []
     with tasks_on(workers, ray, partial(code_of, variant)) as tasks:
         if subject in ("all", "quorum"):
             outcomes += prove_quorums()
@@ -128,7 +128,7 @@ def prove_rules(variant: str | None, options: CodeOptions, tasks: Tasks) -> Code
         return prove_code(partial(variant_named, variant) if variant else Raft, options, progress, tasks)
 
 
-def prove_safety(certificate: Path | None, write_certificate: Path | None, tasks: Tasks) -> tuple[Outcome, ...]:
+def prove_safety(certificate: Path | None, write_certificate: Path | None, tasks: Tasks) -> tuple[TheoremResult, ...]:
     """Prove Raft's safety, with the stored proofs of a certificate if there is one."""
     known = load_certificate(certificate) if certificate else {}
     started = time.monotonic()

@@ -12,7 +12,7 @@ import z3
 from rich.text import Text
 
 from raftimpl.core import types as core
-from raftproof.prove import CodeProof, Outcome, verdict_of
+from raftproof.prove import CodeProof, TheoremResult, verdict_of
 from raftproof.prove.code.replay import Refutation
 from raftproof.report.tables import number_column, plain_table, table_text
 from raftproof.verdict import Verdict
@@ -35,7 +35,7 @@ class ProofReport(NamedTuple):
     text: str
 
 
-def proof_document(subject: str, verdict: Verdict, outcomes: Iterable[Outcome], **more: Any) -> dict[str, Any]:
+def proof_document(subject: str, verdict: Verdict, outcomes: Iterable[TheoremResult], **more: Any) -> dict[str, Any]:
     """Return the fields that all reports of proofs have, and `more`."""
     theorems = [outcome.to_dict() for outcome in outcomes]
     return {
@@ -51,7 +51,7 @@ def proof_document(subject: str, verdict: Verdict, outcomes: Iterable[Outcome], 
 # Theorems
 
 
-def theorems_report(subject: str, outcomes: Sequence[Outcome]) -> ProofReport:
+def theorems_report(subject: str, outcomes: Sequence[TheoremResult]) -> ProofReport:
     """Return the report on the theorems of a subject: "quorum" or "raft"."""
     verdict = verdict_of(outcomes)
     lines = [theorems_table(outcomes)]
@@ -62,11 +62,11 @@ def theorems_report(subject: str, outcomes: Sequence[Outcome]) -> ProofReport:
     return ProofReport(verdict, proof_document(subject, verdict, outcomes, assumption=assumption), "\n".join(lines))
 
 
-def counterexample_lines(outcomes: Sequence[Outcome]) -> list[str]:
+def counterexample_lines(outcomes: Sequence[TheoremResult]) -> list[str]:
     return [f"\n{each.name}: refuted.\n{each.counterexample}\n" for each in outcomes if each.counterexample]
 
 
-def theorems_table(outcomes: Sequence[Outcome]) -> str:
+def theorems_table(outcomes: Sequence[TheoremResult]) -> str:
     table = plain_table("", "theorem", "meaning", number_column("queries"), number_column("seconds"))
     for outcome in outcomes:
         meaning = f"{outcome.meaning}\n→ {outcome.detail}" if outcome.detail else outcome.meaning
@@ -80,7 +80,7 @@ def theorems_table(outcomes: Sequence[Outcome]) -> str:
     return table_text(table)
 
 
-def theorems_verdict_line(verdict: Verdict, outcomes: Sequence[Outcome]) -> str:
+def theorems_verdict_line(verdict: Verdict, outcomes: Sequence[TheoremResult]) -> str:
     if verdict == "proved":
         seconds = sum(outcome.seconds for outcome in outcomes)
         return f"PROVED: all {len(outcomes)} theorems, by Z3 {z3.get_version_string()} in {seconds:.1f} s."
@@ -91,7 +91,7 @@ def theorems_verdict_line(verdict: Verdict, outcomes: Sequence[Outcome]) -> str:
 # The code
 
 
-def code_report(subject: str, earlier: Sequence[Outcome], proof: CodeProof, rules: str | None) -> ProofReport:
+def code_report(subject: str, earlier: Sequence[TheoremResult], proof: CodeProof, rules: str | None) -> ProofReport:
     """Return the report on the code of some rules. If the subject is "all", `earlier` has the other theorems."""
     outcomes = [*earlier, *proof.outcomes]
     verdict = verdict_of(outcomes)

@@ -7,8 +7,8 @@ from textwrap import fill
 from typing import Any
 
 from raftproof.cli.prove.report import SYMBOLS, ProofReport, proof_document
-from raftproof.prove import Deployment, DeploymentResult, Outcome, PlanResult, RuleResult, SmallestResult
-from raftproof.prove.quorum.plans import JOINT, Plan
+from raftproof.prove import Deployment, DeploymentResult, PlanResult, RuleResult, SmallestResult, TheoremResult
+from raftproof.prove.quorum.plans import JOINT, ChangePlan
 from raftproof.prove.quorum.rule_tolerance import Tolerance
 from raftproof.prove.quorum.rules import DisjointQuorums
 from raftproof.prove.quorum.search import Failure, Loss
@@ -34,7 +34,7 @@ def wrapped(text: str, indent: int = 0, hang: int = 2) -> str:
     )
 
 
-def outcome_lines(outcomes: Iterable[Outcome]) -> Iterator[str]:
+def outcome_lines(outcomes: Iterable[TheoremResult]) -> Iterator[str]:
     for outcome in outcomes:
         detail = f": {outcome.detail}" if outcome.detail else ""
         yield wrapped(f"{SYMBOLS[outcome.verdict]} {outcome.name}{detail}", 2)
@@ -78,7 +78,7 @@ def rule_report(result: RuleResult) -> ProofReport:
     return ProofReport(result.verdict, document, "\n".join(lines + assumption_lines(result.assumptions)))
 
 
-def is_about_raft(outcome: Outcome) -> bool:
+def is_about_raft(outcome: TheoremResult) -> bool:
     return not any(word in outcome.name for word in ("read", "fast", "correct"))
 
 
@@ -303,7 +303,7 @@ def losses_text(losses: Sequence[Loss]) -> str:
     return f"the loss of {listed(list(map(str, losses)), 'or of')}"
 
 
-def plan_lines(plan: Plan) -> Iterator[str]:
+def plan_lines(plan: ChangePlan) -> Iterator[str]:
     yield f"\n{'✗' if plan.flaw else '✓'} {plan.name}"
     for number, (step, deployment) in enumerate(plan.stages, 1):
         first, *others = dict.fromkeys(map(str, deployment.quorums.values()))

@@ -22,9 +22,9 @@ from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.inference import PRE_VOTES, Content
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.process import CrashWithin, Node, changed, command, joint_changes, members_in
+from raftproof.raft.process import CrashWithin, ModelNode, changed, command, joint_changes, members_in
 from raftproof.raft.properties.views import is_leader
-from raftproof.raft.system import NOTHING, ActionLabel, AppliedAt, Committed, ReadAnswer
+from raftproof.raft.system import NOTHING, ActionLabel, AppliedAt, ClientReadAnswer, Committed
 from raftspec import properties
 
 LibraryInput = LockstepEvent | CrashWithin | Deliver
@@ -327,7 +327,7 @@ def has_output(report: Report) -> bool:
     return any(step.sends or step.log or step.applied or step.answers for step in report.steps)
 
 
-def only_forwards(move: Move, before: Node, report: Report) -> bool:
+def only_forwards(move: Move, before: ModelNode, report: Report) -> bool:
     """Return whether a server passes a client's request on, and does nothing else that the specification knows."""
     if move.event.do not in CLIENT_REQUESTS or is_leader(before) or not report.sends:
         return False
@@ -383,7 +383,7 @@ def notice_of(
         changes=int(do in ("change", "change_voters")),
         elected=elected,
         applied=tuple(applied),
-        answered=tuple(ReadAnswer(number_of(answer.read), answer.applied) for answer in answers),
+        answered=tuple(ClientReadAnswer(number_of(answer.read), answer.applied) for answer in answers),
     )
 
 

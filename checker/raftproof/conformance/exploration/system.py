@@ -24,18 +24,18 @@ from raftproof.engine.symmetry import AsymmetryError, Permutation
 from raftproof.model import FORBID, Deferral, Deliver, Property, Step, System, sometimes
 from raftproof.oracle import steps as msg
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.process import CrashWithin, Node
+from raftproof.raft.process import CrashWithin, ModelNode
 from raftproof.raft.properties import raft_properties
 from raftproof.raft.properties.reachability import may_install_snapshots
 from raftproof.raft.properties.views import entries_committed, nothing
 from raftproof.raft.symmetry import permute_node
-from raftproof.raft.system import ActionLabel, BoundsConstraint, History, abstraction_key, permute_raft
+from raftproof.raft.system import ActionLabel, BoundsConstraint, HistoryVariables, abstraction_key, permute_raft
 from raftspec import properties
 
 MAX_SYMMETRIC_SERVERS = 4
 """Up to this number, the engines verify each step under all permutations. A library gets no benefit of the doubt."""
 
-node_of: Callable[[LibraryNode], Node] = attrgetter("state.view.node")
+node_of: Callable[[LibraryNode], ModelNode] = attrgetter("state.view.node")
 
 
 class LibraryProcess:
@@ -79,7 +79,7 @@ class LibraryObserver(BoundsConstraint):
     def label(self, pid: int, before: Any, input: Any, step: Step) -> ActionLabel | None:
         return step.outputs[0] if step.outputs else None  # type: ignore[return-value]
 
-    def forbids(self, history: History, pid: int, before: Any, input: Any) -> bool:
+    def forbids(self, history: HistoryVariables, pid: int, before: Any, input: Any) -> bool:
         """Of a step that fails, only the input is known. A message may always arrive."""
         if isinstance(input, Deliver):
             return False
@@ -202,7 +202,7 @@ def of_library(checked: Property) -> Property:
 
 
 def witnesses(bounds: Bounds) -> Iterator[Property]:
-    def of_history(name: str, view: Callable[[History], Any]) -> Property:
+    def of_history(name: str, view: Callable[[HistoryVariables], Any]) -> Property:
         return sometimes(name, lambda _, seen: seen, "cluster", view=nothing, ghost_view=lambda past: bool(view(past)))
 
     def of_delivery(name: str, kind: type, effect: Callable[[core.ServerState], Any]) -> Property:

@@ -6,14 +6,14 @@ from typing import NamedTuple
 from raftimpl.core import types as core
 from raftproof.conformance.errors import MalformedStepError
 from raftproof.oracle.steps import InstallSnapshot, LogChange, TracedEntry, TraceStep
-from raftproof.raft.process import Node
+from raftproof.raft.process import ModelNode
 
 
 class View(NamedTuple):
     """A server as its steps have reported it: `log` in their words, `node` in those of our model."""
 
     log: tuple[TracedEntry, ...]
-    node: Node
+    node: ModelNode
 
 
 class Viewer:
@@ -31,7 +31,7 @@ class Viewer:
         self._reports_applied = reports_applied
 
     def empty(self, pid: int) -> View:
-        return View((), Node(core.ServerState(pid), core.EMPTY_DISK))
+        return View((), ModelNode(core.ServerState(pid), core.EMPTY_DISK))
 
     def after(self, before: View, step: TraceStep) -> View:
         """Return the view after a step. Raises MalformedStepError."""
@@ -53,7 +53,7 @@ class Viewer:
             applied = step.applied.keep + len(step.applied.entries)
         # The judge compares the applied entries with the log.
         machine = entries[: applied if self._reports_applied else state.commit]
-        return View(log, Node(server, core.durable(server), applied=machine))
+        return View(log, ModelNode(server, core.durable(server), applied=machine))
 
     def pid(self, name: str) -> int:
         if name not in self._names:

@@ -15,7 +15,7 @@ from raftproof.conformance.trace.reads import require_applied
 from raftproof.conformance.trace.validator import TraceValidator
 from raftproof.oracle import steps as msg
 from raftproof.oracle.inference import Content, content_of
-from raftproof.oracle.server import Server, TermIndex
+from raftproof.oracle.server import SpecServer, TermIndex
 
 HARMLESS = frozenset(name for name, condition in CONDITIONS.items() if not condition.is_needed)
 
@@ -23,7 +23,7 @@ HARMLESS = frozenset(name for name, condition in CONDITIONS.items() if not condi
 class Past(NamedTuple):
     """All that the judge remembers of a server. `server` is None before its first start."""
 
-    server: Server | None = None
+    server: SpecServer | None = None
     promises: Promises = Promises()
 
 
@@ -71,7 +71,7 @@ class ServerJudge(TraceValidator):
     def _receive(self, step: msg.TraceStep) -> Content:
         return self._received if step.message else None
 
-    def _send(self, message: msg.Message, sender: Server) -> None:
+    def _send(self, message: msg.Message, sender: SpecServer) -> None:
         self._sent.append(content_of(message, sender))
         if isinstance(message, msg.AppendEntries):
             self._properties.check_entries(message.prev_index, message.entries)

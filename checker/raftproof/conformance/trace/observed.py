@@ -6,11 +6,11 @@ A false condition is reported, and the action is taken all the same. So the rest
 from msgspec.structs import replace
 
 from raftproof.conformance.errors import UnknownStateError
-from raftproof.oracle.actions import Actions, Append, OnDeviation, StepViolation
+from raftproof.oracle.actions import ActionEvaluator, Append, OnDeviation, StepViolation
 from raftproof.oracle.inference import apply_reported, unexplained_values
-from raftproof.oracle.log import Log
+from raftproof.oracle.log import SpecLog
 from raftproof.oracle.sequence import ActionSequence
-from raftproof.oracle.server import AppliedConfiguration, Server, TermIndex
+from raftproof.oracle.server import AppliedConfiguration, SpecServer, TermIndex
 from raftproof.oracle.steps import TraceStep
 
 
@@ -21,7 +21,9 @@ class ObservedStep(ActionSequence):
     The methods below take these other actions, and report a condition of its own, which the proof does not need.
     """
 
-    def __init__(self, actions: Actions, step: TraceStep, before: Server, log: Log, deviate: OnDeviation) -> None:
+    def __init__(
+        self, actions: ActionEvaluator, step: TraceStep, before: SpecServer, log: SpecLog, deviate: OnDeviation
+    ) -> None:
         super().__init__(actions, step.server, before, lambda refusal: deviate(self._narrowed(refusal)))
         self._step = step
         self._before = before
@@ -87,7 +89,7 @@ class ObservedStep(ActionSequence):
 
     # The reported state
 
-    def compare(self, leader_log: Log | None) -> None:
+    def compare(self, leader_log: SpecLog | None) -> None:
         """Report each value that the actions do not explain, and continue from the reported state.
 
         `leader_log` is the log of the leader of the term. Raises UnknownStateError.
@@ -137,7 +139,7 @@ class ObservedStep(ActionSequence):
                     )
         return refusal
 
-    def _take_over(self, log: Log, leader_log: Log | None) -> None:
+    def _take_over(self, log: SpecLog, leader_log: SpecLog | None) -> None:
         """Continue from the reported state. Facts that it does not show are kept as far as they still apply."""
         state = self._step.state
         now = self.now
@@ -148,7 +150,7 @@ class ObservedStep(ActionSequence):
         applied = log.last_change(min(now.applied, log.common_with(now.log)))
         acknowledged = log.common_with(leader_log) if leader_log else 0
         self._actions.reached.add(state.term)
-        server = Server(
+        server = SpecServer(
             current_term=state.term,
             voted_for=state.vote,
             log=log,
@@ -166,7 +168,7 @@ class ObservedStep(ActionSequence):
         )
         self.now = self._actions.configured(server)
 
-    def _match_after(self, log: Log) -> tuple[tuple[str, int], ...]:
+    def _match_after(self, log: SpecLog) -> tuple[tuple[str, int], ...]:
         """Return the match indexes that still hold: those of a leader that leads the same term as before."""
         state = self._step.state
         for known in (self.now, self._before):

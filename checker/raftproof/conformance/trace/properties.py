@@ -15,8 +15,8 @@ from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.trace.network import MAX_REMEMBERED
 from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import StepViolation
-from raftproof.oracle.log import Log, LogEntry
-from raftproof.oracle.server import Server, TermIndex
+from raftproof.oracle.log import LogEntry, SpecLog
+from raftproof.oracle.server import SpecServer, TermIndex
 from raftspec import properties
 
 
@@ -34,7 +34,7 @@ class Acknowledged(NamedTuple):
     """The latest term in which it has acknowledged entries."""
     last: int
     """The last index that it has acknowledged in this term. The leader of the term may count on these entries."""
-    log: Log
+    log: SpecLog
     """Its log up to the last entry that it has acknowledged in any term, without entries that a leader has replaced."""
 
 
@@ -42,7 +42,7 @@ class Leadership(NamedTuple):
     """A term that a server has led, and its latest log as the leader of this term."""
 
     term: int
-    log: Log
+    log: SpecLog
 
 
 class EntryId(NamedTuple):
@@ -52,7 +52,7 @@ class EntryId(NamedTuple):
     term: int
 
 
-NOTHING_ACKNOWLEDGED = Acknowledged(term=0, last=0, log=Log())
+NOTHING_ACKNOWLEDGED = Acknowledged(term=0, last=0, log=SpecLog())
 
 
 class Promises(NamedTuple):
@@ -69,7 +69,7 @@ class SafetyProperties:
 
     def __init__(self) -> None:
         # By server. Only the latest fact of each kind is kept, so that memory does not grow with the trace.
-        self._logs: dict[str, Log] = {}
+        self._logs: dict[str, SpecLog] = {}
         self._votes: dict[str, Vote] = {}
         self._acknowledged: dict[str, Acknowledged] = {}
         self._leaderships: dict[str, Leadership] = {}
@@ -83,7 +83,7 @@ class SafetyProperties:
         # Of the whole cluster
         self._leaders: dict[int, str] = {}
         """The leader of each term."""
-        self._committed = Log()
+        self._committed = SpecLog()
         """The longest log that any server has committed."""
         self._members: dict[EntryId, msg.TraceConfiguration] = {}
         self._data = OrderedDict[EntryId, str]()
@@ -103,7 +103,13 @@ class SafetyProperties:
         self._applied[server] = promises.applied
 
     def check(
-        self, server: str, before: Server, after: Server, sends: Sequence[msg.Message] = (), *, starts: bool = False
+        self,
+        server: str,
+        before: SpecServer,
+        after: SpecServer,
+        sends: Sequence[msg.Message] = (),
+        *,
+        starts: bool = False,
     ) -> None:
         """Check a step of a server. `starts`: it has crashed and starts again."""
         for message in sends:
@@ -118,7 +124,7 @@ class SafetyProperties:
             if isinstance(message, msg.AppendEntriesResponse) and message.success:
                 self._check_acknowledgement(server, message.term, message.index, after.log)
 
-    def _check_state(self, server: str, before: Server, after: Server, starts: bool) -> None:
+    def _check_state(self, server: str, before: SpecServer, after: SpecServer, starts: bool) -> None:
         term = after.current_term
         commit = after.commit_index
         if term < before.current_term:
@@ -144,7 +150,7 @@ class SafetyProperties:
         """Let a server restart from an earlier state, for traces in which a step need not be durable."""
         self._must_keep.pop(server, None)
 
-    def log_of_leader(self, term: int) -> Log | None:
+    def log_of_leader(self, term: int) -> SpecLog | None:
         """Return the log of the leader of a term, None if it is unknown or has led a later term."""
         leadership = self._leaderships.get(self._leaders.get(term, ""))
         return leadership.log if leadership is not None and leadership.term == term else None
@@ -170,7 +176,7 @@ class SafetyProperties:
 
     # Logs
 
-    def _check_entries_kept(self, server: str, before: Server, after: Server, starts: bool) -> None:
+    def _check_entries_kept(self, server: str, before: SpecServer, after: SpecServer, starts: bool) -> None:
         """Check that a changed log keeps the committed entries, the acknowledged ones, and all of a leader."""
         log = after.log
         kept = log.common_with(before.log)
@@ -191,7 +197,7 @@ class SafetyProperties:
                 raise violation(properties.ACKNOWLEDGED_ENTRIES_STAY, reason)
             self._acknowledged[server] = acknowledged._replace(log=acknowledged.log.cut(kept))
 
-    def _check_log_matching(self, server: str, log: Log) -> None:
+    def _check_log_matching(self, server: str, log: SpecLog) -> None:
         for other, theirs in self._logs.items():
             index = log.match_after_difference(theirs)
             if index and other != server:
@@ -199,7 +205,7 @@ class SafetyProperties:
                 raise violation(properties.LOG_MATCHING, reason)
         self._logs[server] = log
 
-    def _check_acknowledgement(self, server: str, term: int, index: int, log: Log) -> None:
+    def _check_acknowledgement(self, server: str, term: int, index: int, log: SpecLog) -> None:
         """Check that a server has the entries that it acknowledges: those of the leader of this term."""
         theirs = self.log_of_leader(term) or log
         if index > log.last or (index <= theirs.last and log.term_at(index) != theirs.term_at(index)):
@@ -211,7 +217,7 @@ class SafetyProperties:
 
     # Committed entries
 
-    def _check_committed(self, server: str, after: Server, old_commit: int) -> None:
+    def _check_committed(self, server: str, after: SpecServer, old_commit: int) -> None:
         """Check the entries that a server has newly committed against those that any server has committed."""
         log = after.log
         commit = after.commit_index
@@ -251,7 +257,7 @@ class SafetyProperties:
     def applied_by(self, server: str) -> int:
         return self._applied.get(server, 0)
 
-    def check_applied(self, step: msg.TraceStep, after: Server) -> None:
+    def check_applied(self, step: msg.TraceStep, after: SpecServer) -> None:
         """Check that a state machine gets committed entries of its server's log, in order and each once."""
         starts = step.event == "start"
         if starts:
@@ -330,7 +336,7 @@ def violation(violated: properties.RaftProperty, reason: str) -> StepViolation:
 
 
 def check_installed(
-    snapshot: msg.InstallSnapshot, before: Server, after: Server, reported: msg.TraceConfiguration | None
+    snapshot: msg.InstallSnapshot, before: SpecServer, after: SpecServer, reported: msg.TraceConfiguration | None
 ) -> None:
     """Raise StepViolation if a server takes other voters from a snapshot than the committed entries have."""
     members = snapshot.configuration

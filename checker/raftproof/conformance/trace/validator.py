@@ -28,11 +28,11 @@ from raftproof.judgement import Deviation, Violation
 from raftproof.lines import Lines
 from raftproof.model import Network
 from raftproof.oracle import steps as msg
-from raftproof.oracle.actions import Actions, Append, StepViolation
+from raftproof.oracle.actions import ActionEvaluator, Append, StepViolation
 from raftproof.oracle.inference import Content, check_sent, content_of, infer_actions, unexplained_counts
-from raftproof.oracle.log import Log, LogEntry
+from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.sequence import ActionSequence
-from raftproof.oracle.server import AppliedConfiguration, Server
+from raftproof.oracle.server import AppliedConfiguration, SpecServer
 
 HEADER = msgspec.json.Decoder(msg.TraceHeader)
 STEP = msgspec.json.Decoder(msg.TraceStep)
@@ -76,9 +76,9 @@ class TraceValidator:
         # that was never sent (unsafe).
         self._all_sent = None if network is Network.DUPLICATING else DuplicatingNetwork()
         self.assumptions = (self._network.meaning, "the changes of a step are durable before its messages are sent")
-        self._actions = Actions(when_appended=header.configuration_from == "appended")
-        self._servers: dict[str, Server] = {}
-        self._initial = Server(configuration=members, configurations=(AppliedConfiguration(0, members),))
+        self._actions = ActionEvaluator(when_appended=header.configuration_from == "appended")
+        self._servers: dict[str, SpecServer] = {}
+        self._initial = SpecServer(configuration=members, configurations=(AppliedConfiguration(0, members),))
         self._matches: dict[str, ReportedMatches] = {}
         self._properties = SafetyProperties()
         self._reads = LinearizableReads()
@@ -94,16 +94,16 @@ class TraceValidator:
         taken = ", ".join(f"{name} {count:,}" for name, count in sorted(self._action_counts.items()))
         return {"servers": len(self._servers), "actions": taken or "none"}
 
-    def log_of(self, server: str) -> Log:
+    def log_of(self, server: str) -> SpecLog:
         """Return the log of a server after its last judged step."""
-        return self._servers[server].log if server in self._servers else Log()
+        return self._servers[server].log if server in self._servers else SpecLog()
 
     def members(self, server: str) -> frozenset[str]:
         """Return the members of the cluster, as a server knows them."""
         configuration = self._newest_configuration(self._servers[server])
         return configuration.voters | configuration.learners
 
-    def _newest_configuration(self, server: Server) -> msg.TraceConfiguration:
+    def _newest_configuration(self, server: SpecServer) -> msg.TraceConfiguration:
         """Return the last configuration that may be in force: a trace need not show that a change is applied."""
         if self._actions.when_appended:
             return server.configuration
@@ -143,7 +143,7 @@ class TraceValidator:
             known = Deviation(self._rejection(step, refusal), condition.name, condition.is_needed, 0, is_allowed)
         self.differences[condition.name] = with_fields(known, count=known.count + 1)
 
-    def _judge(self, step: msg.TraceStep, before: Server | None) -> None:
+    def _judge(self, step: msg.TraceStep, before: SpecServer | None) -> None:
         """Judge a step of a server; `before` is None for its first one. Raises StepViolation for a rejection."""
         self._require_fields(step, before)
         step = self._with_first_members(step)
@@ -160,7 +160,7 @@ class TraceValidator:
         self._servers[step.server] = after
         self._action_counts.update(sequence.taken)
 
-    def _explain(self, step: msg.TraceStep, before: Server | None) -> ObservedStep:
+    def _explain(self, step: msg.TraceStep, before: SpecServer | None) -> ObservedStep:
         """Take the actions of a step, and note its differences from them. The sequence ends at the reported state."""
         known = before or self._initial
         content = self._receive(step)
@@ -191,7 +191,7 @@ class TraceValidator:
             return step
         return replace(step, state=replace(step.state, configuration=first))
 
-    def _send(self, message: msg.Message, sender: Server) -> None:
+    def _send(self, message: msg.Message, sender: SpecServer) -> None:
         link = (message.sender, message.to)
         content = content_of(message, sender)
         self._network.send(link, without_id(message), content)
@@ -223,7 +223,7 @@ class TraceValidator:
         )
         return content
 
-    def _require_fields(self, step: msg.TraceStep, before: Server | None) -> None:
+    def _require_fields(self, step: msg.TraceStep, before: SpecServer | None) -> None:
         """Raise MalformedStepError if a step contradicts itself, InconclusiveError if the trace begins too late."""
         for server in (step.server, *(message.to for message in step.sends)):
             self._actions.add_server(server)
@@ -243,7 +243,7 @@ class TraceValidator:
         if before is None and (step.state.term or step.state.last):
             raise InconclusiveError(f"server {step.server} does not start with an empty log in term 0")
 
-    def _log_after(self, log: Log, step: msg.TraceStep, content: Content) -> Log:
+    def _log_after(self, log: SpecLog, step: msg.TraceStep, content: Content) -> SpecLog:
         """Return the reported log. A step that installs a snapshot need not contain its entries."""
         change = step.log
         if change is None:
@@ -272,7 +272,7 @@ class TraceValidator:
         if state.match is not None:
             self._matches[step.server] = ReportedMatches(now.current_term, earlier | state.match)
 
-    def _earlier_matches(self, name: str, server: Server) -> dict[str, int]:
+    def _earlier_matches(self, name: str, server: SpecServer) -> dict[str, int]:
         """Return the match indexes that a server has reported in its current term."""
         matches = self._matches.get(name)
         if matches is None or matches.term != server.current_term:
@@ -286,7 +286,7 @@ class TraceValidator:
         }
 
 
-def with_reported_counts(server: Server, state: msg.TraceState) -> Server:
+def with_reported_counts(server: SpecServer, state: msg.TraceState) -> SpecServer:
     """Return a server that also counts the reported votes and acknowledgements, although nobody has sent them."""
     match_index = dict(server.match_index)
     for follower, index in (state.match or {}).items():

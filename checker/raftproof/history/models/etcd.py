@@ -40,7 +40,7 @@ from raftproof.history.models.etcd_messages import (
     require_own_fields,
 )
 from raftproof.history.refusals import Refusal
-from raftproof.history.values import Items, ResultAtRevision, text_of, to_hashable
+from raftproof.history.values import MappingItems, ResultAtRevision, text_of, to_hashable
 from raftspec import keyvalue as spec
 
 Changes = Mapping[int, Mapping[str, Any]]
@@ -54,11 +54,11 @@ class EtcdStore:
     records: tuple[tuple[spec.Key, EtcdRecord], ...] = ()
 
 
-class Executed(NamedTuple):
+class ExecutedOperation(NamedTuple):
     """An operation of a request, the specification's answer to it, and the records before it."""
 
     wanted: spec.Operation
-    answer: spec.Result
+    answer: spec.OperationResult
     before: Mapping[spec.Key, EtcdRecord]
 
 
@@ -214,14 +214,14 @@ class Etcd(Model):
         is_possible = len(recorded.responses) == len(executed) and all(map(matches, executed, recorded.responses))
         return after if is_possible else None
 
-    def _execute(self, store: EtcdStore, branch: Sequence[spec.Operation]) -> tuple[EtcdStore, list[Executed]]:
+    def _execute(self, store: EtcdStore, branch: Sequence[spec.Operation]) -> tuple[EtcdStore, list[ExecutedOperation]]:
         """Return the store after the operations of a request, and their answers."""
         revision = store.revision + 1 if self._counts_revisions else store.revision
         executed = []
         for wanted in branch:
             before = dict(store.records)
             documents, answer = spec.apply({key: record.document for key, record in before.items()}, wanted)
-            executed.append(Executed(wanted, answer, before))
+            executed.append(ExecutedOperation(wanted, answer, before))
             if not isinstance(wanted, spec.Get | spec.ListPrefix) and answer.succeeded:
                 store = self._written(before, wanted.key, documents, revision)
         return store, executed
@@ -277,7 +277,7 @@ class EtcdGuide(Model):
         return after if is_expected else None
 
 
-def matches(executed: Executed, recorded: Any) -> bool:
+def matches(executed: ExecutedOperation, recorded: Any) -> bool:
     """Return whether a recorded result is possible. Omitted fields are."""
     wanted, answer, before = executed
     match wanted:
@@ -324,7 +324,7 @@ def record_matches(record: EtcdRecord | None, recorded: Any) -> bool:
 def numbers_in(value: Any) -> Iterator[str]:
     """Yield the names of the numbers that the records in a result have."""
     match value:
-        case Items(pairs):
+        case MappingItems(pairs):
             names = dict(pairs)
             if "value" in names:
                 yield from (name for name in NUMBERS if name in names)

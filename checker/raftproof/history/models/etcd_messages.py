@@ -156,7 +156,7 @@ RESULTS: dict[str, Any] = {
 }
 
 
-class Request(NamedTuple):
+class EtcdRequest(NamedTuple):
     """A transaction. Other requests are transactions without comparisons."""
 
     compare: tuple[Comparison, ...]
@@ -196,16 +196,16 @@ def require_own_fields(branch: Sequence[spec.Operation], responses: Sequence[Inn
                 raise ValueError(f"the response to {function} has no field `{name}`")
 
 
-def request_of(operation: Operation) -> Request:
+def request_of(operation: Operation) -> EtcdRequest:
     """Return the request of an operation. Raises ValueError if it is invalid."""
     if operation.function != "txn":
-        return Request((), (single_of(operation.function, operation.key, operation.value),))
+        return EtcdRequest((), (single_of(operation.function, operation.key, operation.value),))
     transaction: Transaction = converted(operation.value, Transaction)
     success, failure = (
         tuple(single_of(inner.f, inner.key, inner.value) for inner in inners)
         for inners in (transaction.success, transaction.failure)
     )
-    return Request(transaction.compare, success, failure)
+    return EtcdRequest(transaction.compare, success, failure)
 
 
 def single_of(function: str, key: Hashable, value: Any) -> spec.Operation:

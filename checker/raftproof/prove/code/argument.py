@@ -44,7 +44,7 @@ from raftproof.prove.interpreter.operators import equal
 from raftproof.prove.interpreter.path import path
 from raftproof.prove.interpreter.sequences import cardinality, exists, item_at
 from raftproof.prove.interpreter.terms import BOOL, INT, Term, all_of, any_of, implies
-from raftproof.prove.interpreter.values import Record, Set, set_of
+from raftproof.prove.interpreter.values import RecordValue, Set, set_of
 from raftproof.prove.safety.obligations import Encoding, Obligation
 from raftproof.prove.safety.symbolic import Symbolic
 from raftspec import properties, raft
@@ -146,7 +146,7 @@ def require_kept(spec: SpecState, actor: Term, conditions: Callable[[SpecState],
             path.require(f"{name} keeps the relation", all_of(*(condition for _, condition in conditions(after))))
 
 
-def same_fields(value: Record, fields: dict[str, Any]) -> Conditions:
+def same_fields(value: RecordValue, fields: dict[str, Any]) -> Conditions:
     return ((name, equal(value.fields[name], field)) for name, field in fields.items())
 
 

@@ -39,7 +39,7 @@ from raftproof.prove.interpreter.operators import equal
 from raftproof.prove.interpreter.path import for_all, path
 from raftproof.prove.interpreter.sequences import exists, length
 from raftproof.prove.interpreter.terms import BOOL, Term, all_of, negation
-from raftproof.prove.interpreter.values import Items, Record, Union, cases
+from raftproof.prove.interpreter.values import Items, RecordValue, Union, cases
 from raftspec.logic import Expression
 
 SENDER = z3.Int("sender")
@@ -66,7 +66,7 @@ def made_with(
     return make(servers, max_append_entries, max_append_bytes, **others)
 
 
-def any_raft(interpreter: Interpreter, variant: type[Raft]) -> Record:
+def any_raft(interpreter: Interpreter, variant: type[Raft]) -> RecordValue:
     """Return the rules with any valid options."""
     servers = OPTIONS["servers"]
     path.assume(servers >= 1, servers <= MAX_SERVERS, OPTIONS["max_append_entries"] >= 1)
@@ -82,12 +82,12 @@ def any_raft(interpreter: Interpreter, variant: type[Raft]) -> Record:
     return rules.but(first_configuration=first)  # type: ignore[no-any-return]
 
 
-def any_state(spec: SpecState, leads: bool) -> Record:
+def any_state(spec: SpecState, leads: bool) -> RecordValue:
     """Return any state of a leader, or of another server, that is related to a reachable state of the specification."""
     n = spec.n
     fields = {name: arbitrary(hint, name) for name, hint in field_types(core.ServerState).items() if name != "log"}
     saved = record(core.Snapshot, path.unknown("compacted"), 0, arbitrary(bytes, "content"), None)
-    state = Record(core.ServerState, {name: fields.get(name) for name in core.ServerState.__struct_fields__})
+    state = RecordValue(core.ServerState, {name: fields.get(name) for name in core.ServerState.__struct_fields__})
     state = with_leadership(state, leads).but(log=record(core.Log, Items([]), saved, Items([])))
     state = state.but(**determined_fields(spec, state))
     path.assume(is_id(n), *configurations_are_valid())
@@ -100,7 +100,7 @@ def any_state(spec: SpecState, leads: bool) -> Record:
     return state
 
 
-def with_leadership(state: Record, leads: bool) -> Record:
+def with_leadership(state: RecordValue, leads: bool) -> RecordValue:
     """Assume that a server leads, or that it does not; return it without the other roles."""
     path.assume(has_role(state, core.Role.LEADER) == leads)
     roles = [case for case in cases(state.role) if (case.value is core.Role.LEADER) == leads]
@@ -117,7 +117,7 @@ def mention(*entries: Term) -> None:
     path.assume(*map(z3.Function("is_mentioned", ENTRY, BOOL), entries))
 
 
-def any_message(spec: SpecState, cls: type, to: Term) -> Record:
+def any_message(spec: SpecState, cls: type, to: Term) -> RecordValue:
     """Return any message of a class that SENDER has sent."""
     message = arbitrary(cls, "message")
     message = message.but(**carried_fields(spec, message, RECEIVED))
@@ -130,7 +130,7 @@ def any_message(spec: SpecState, cls: type, to: Term) -> Record:
     return message  # type: ignore[no-any-return]
 
 
-def any_input(spec: SpecState, cls: type) -> Record:
+def any_input(spec: SpecState, cls: type) -> RecordValue:
     """Return any input of a class, or any received message of a class, that a correct driver gives."""
     if cls in (core.ReadRequest, core.ReadIndexRequest):
         assume_lemmas(spec, lemmas.OF_TERMS)

@@ -24,7 +24,7 @@ from raftimpl.core.raft import Raft, persisted
 from raftimpl.core.types import Role
 from raftproof.prove.code.assumptions import any_input, any_raft, any_state, with_leadership
 from raftproof.prove.code.contract import SymbolicCall, require_contract
-from raftproof.prove.code.explanation import Explanation, answer_read, confirm_read
+from raftproof.prove.code.explanation import StepExplanation, answer_read, confirm_read
 from raftproof.prove.code.lemmas import EXTENDED
 from raftproof.prove.code.outputs import each_item, of_class, sent
 from raftproof.prove.code.relation import (
@@ -52,11 +52,11 @@ from raftproof.prove.code.spec_state import (
 from raftproof.prove.interpreter.calls import Interpreter
 from raftproof.prove.interpreter.conversion import arbitrary, has_type, lifted, narrowed
 from raftproof.prove.interpreter.operators import as_set, contains, equal
-from raftproof.prove.interpreter.path import Effort, NoValueError, Place, UnsupportedError, for_all, path
+from raftproof.prove.interpreter.path import Effort, NoValueError, SourceLine, UnsupportedError, for_all, path
 from raftproof.prove.interpreter.sequences import count, greater, length, offset, truth
 from raftproof.prove.interpreter.source import definition_of
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, as_z3, if_else, implies, negation
-from raftproof.prove.interpreter.values import ASCENDING, Items, Part, Record, Value, cases, kind
+from raftproof.prove.interpreter.values import ASCENDING, ItemRange, Items, RecordValue, Value, cases, kind
 
 MESSAGES: tuple[type, ...] = get_args(core.Message)
 
@@ -69,9 +69,9 @@ class SymbolicStep:
     """The values that the current path has computed. `given` is None for a start."""
 
     variant: type[Raft]
-    before: Record | None = None
-    given: Record | None = None
-    result: Record | None = None
+    before: RecordValue | None = None
+    given: RecordValue | None = None
+    result: RecordValue | None = None
 
     def forget(self) -> None:
         self.before = None
@@ -127,7 +127,7 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
     outputs = result.outputs
     members = configuration(spec.members)
 
-    explanation = Explanation(spec, given, after, outputs)
+    explanation = StepExplanation(spec, given, after, outputs)
     explanation.take_actions()
     path.set_aside("ranked")  # how the commit index was counted
     require_outputs_justified(spec, after, outputs)
@@ -142,7 +142,7 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
     for name, holds in checks.INVARIANTS.items():
         if holds is not checks.persist_first:  # it compares lists of all outputs; `require_durable` says the same
             is_kept = truth(interpreter.call(holds, before, result.but(state=simple)))
-            path.place = Place()
+            path.place = SourceLine()
             path.require(f"the check at run time: {name}", is_kept)
 
 
@@ -192,17 +192,17 @@ def constant(value: Any) -> Any:
     return lambda *_: as_z3(value)
 
 
-def durable(state: Record) -> Record:
+def durable(state: RecordValue) -> RecordValue:
     return record(core.DurableState, state.current_term, state.voted_for, state.log)
 
 
-def leading_or_not(state: Record) -> Record:
+def leading_or_not(state: RecordValue) -> RecordValue:
     return with_leadership(state, path.fork(has_role(state, Role.LEADER)))
 
 
 def with_type(what: str, value: Value, cls: type) -> Value:
     """Require that a value has a type, in all its parts; return it."""
-    path.place = Place()
+    path.place = SourceLine()
     goals = len(path.goals)
     path.require(f"{what} has the declared types", has_type(value, cls))
     if len(path.goals) > goals:
@@ -210,7 +210,7 @@ def with_type(what: str, value: Value, cls: type) -> Value:
     return narrowed(value, cls)
 
 
-def require_fields(what: str, actual: Record, expected: dict[str, Value]) -> None:
+def require_fields(what: str, actual: RecordValue, expected: dict[str, Value]) -> None:
     for name, value in expected.items():
         if kind(value) is core.Log:
             require_fields(f"{what}log.", actual.fields[name], value.fields)
@@ -218,7 +218,7 @@ def require_fields(what: str, actual: Record, expected: dict[str, Value]) -> Non
             path.require(f"{what}{name}", equal(actual.fields[name], value))
 
 
-def require_related(spec: SpecState, state: Record) -> None:
+def require_related(spec: SpecState, state: RecordValue) -> None:
     require_fields("the new state is that of the specification: ", state, determined_fields(spec, state))
     for name, condition in server_conditions(spec, state):
         path.require(f"the new state is that of the specification: {name}", condition)
@@ -227,7 +227,7 @@ def require_related(spec: SpecState, state: Record) -> None:
 # Outputs
 
 
-def require_outputs_justified(spec: SpecState, after: Record, outputs: Items) -> None:
+def require_outputs_justified(spec: SpecState, after: RecordValue, outputs: Items) -> None:
     """Justify each message, confirmed read and answer by actions of its own.
 
     There may be any number of them. So each is justified after any actions of the others: `after_outputs`.
@@ -243,7 +243,7 @@ def require_outputs_justified(spec: SpecState, after: Record, outputs: Items) ->
         answer_read(spec.after_outputs(), READ_OF(SERVER, answer.request_id))
 
 
-def require_sent(spec: SpecState, to: Term, message: Record) -> None:
+def require_sent(spec: SpecState, to: Term, message: RecordValue) -> None:
     m = path.unknown("message", MESSAGE)
     if message.cls in APPENDS:
         path.assume(negation(spec.append_sent(m)))  # only finitely many were sent
@@ -261,7 +261,9 @@ def require_sent(spec: SpecState, to: Term, message: Record) -> None:
         path.require(what + name, condition)
 
 
-def require_durable(interpreter: Interpreter, before: Record, after: Record, simple: Record, outputs: Items) -> None:
+def require_durable(
+    interpreter: Interpreter, before: RecordValue, after: RecordValue, simple: RecordValue, outputs: Items
+) -> None:
     """Require that only the first output writes, and that the disk then has the new durable state."""
     disk = durable(before)
     for position, part in enumerate(outputs.parts):
@@ -275,7 +277,7 @@ def require_durable(interpreter: Interpreter, before: Record, after: Record, sim
                     is_empty = saved is not None and saved.last_included_index < 1
                     path.require("Persist has no empty snapshot", negation(all_of(has_snapshot, is_empty)))
                 disk = interpreter.call(persisted, disk, write.item)
-                path.place = Place()
+                path.place = SourceLine()
                 is_in_log = all_of(
                     write.item.first_index > disk.log.snapshot.last_included_index,
                     write.item.first_index + length(write.item.entries) == last_index(disk.log) + 1,
@@ -284,7 +286,7 @@ def require_durable(interpreter: Interpreter, before: Record, after: Record, sim
     require_fields("the disk has the new state: ", disk, durable(simple).fields)
 
 
-def require_applied(spec: SpecState, applied: Term, after: Record, outputs: Items) -> None:
+def require_applied(spec: SpecState, applied: Term, after: RecordValue, outputs: Items) -> None:
     """Require that the state machine gets the committed entries once and in order, or a snapshot of them."""
     commit = spec.commit_index(SERVER)
     for part in outputs.parts:
@@ -308,7 +310,7 @@ def require_applied(spec: SpecState, applied: Term, after: Record, outputs: Item
     path.require("the state machine gets all committed entries", applied == commit)
 
 
-def require_in_order(indexes: Part, applied: Term, commit: Term) -> Term:
+def require_in_order(indexes: ItemRange, applied: Term, commit: Term) -> Term:
     """Require that the indexes of some Apply outputs follow `applied` without a gap; return the last one."""
     if not indexes.is_single and (offset(indexes) is None or indexes.order != ASCENDING):
         path.require("Apply outputs are in order", count(indexes) == 0)

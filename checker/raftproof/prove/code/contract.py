@@ -17,21 +17,21 @@ from raftproof.prove.interpreter.operators import equal, is_subset
 from raftproof.prove.interpreter.path import for_all, path
 from raftproof.prove.interpreter.sequences import length, truth
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.prove.interpreter.values import Items, Record, Set, cases, set_of
+from raftproof.prove.interpreter.values import Items, RecordValue, Set, cases, set_of
 
 
 class SymbolicCall(NamedTuple):
     """A step. `members` is the configuration before it, and `appended` the entry that a leader has appended."""
 
-    before: Record
-    members: Record
-    given: Record
-    after: Record
+    before: RecordValue
+    members: RecordValue
+    given: RecordValue
+    after: RecordValue
     outputs: Items
-    appended: Record | None
+    appended: RecordValue | None
 
     @property
-    def input(self) -> Record:
+    def input(self) -> RecordValue:
         """The message itself if there is a sender, else the timeout or the request."""
         return self.given.message if self.given.cls is core.Receive else self.given
 
@@ -157,7 +157,7 @@ def require_requested_entry(call: SymbolicCall) -> None:
                 path.require("the new entry has the requested members", implies(all_of(is_change, is_new), is_right))
 
 
-def is_wanted(call: SymbolicCall, change: Record | None, new: Record | None) -> Term:
+def is_wanted(call: SymbolicCall, change: RecordValue | None, new: RecordValue | None) -> Term:
     """Return whether an entry has the members of a request. Only a heartbeat timeout ends joint consensus."""
     old = call.members
     if new is None:
@@ -175,7 +175,7 @@ def is_wanted(call: SymbolicCall, change: Record | None, new: Record | None) -> 
     return equal(new, old.but(voters=voters, learners=learners, outgoing=old.voters))
 
 
-def is_changed(old: Record, change: Record, new: Record) -> Term:
+def is_changed(old: RecordValue, change: RecordValue, new: RecordValue) -> Term:
     """Return whether a configuration is the result of a change. A voter that should become a learner stays a voter."""
     server = change.server
     removes = equal(change.to, Membership.REMOVED)

@@ -24,25 +24,25 @@ from raftproof.prove.interpreter.operators import equal
 from raftproof.prove.interpreter.path import choose, path
 from raftproof.prove.interpreter.sequences import backwards, first, length, name_of, truth
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.prove.interpreter.values import Items, Part, Record, Set, cases, set_of
+from raftproof.prove.interpreter.values import ItemRange, Items, RecordValue, Set, cases, set_of
 from raftspec import raft
 
 NEW_CONFIGURATION = z3.Const("new_configuration", CONFIGURATION)
 """The configuration of the entry that a step appends. It appends at most one."""
 
 
-class Explanation:
+class StepExplanation:
     """Takes the actions of a step, up to the point at which it sends its messages and answers reads.
 
     Attributes:
         appended: The entry that the server has appended as a leader, if it has.
     """
 
-    def __init__(self, spec: SpecState, given: Record, after: Record, outputs: Items) -> None:
-        self.appended: Record | None = None
+    def __init__(self, spec: SpecState, given: RecordValue, after: RecordValue, outputs: Items) -> None:
+        self.appended: RecordValue | None = None
         self._spec = spec
         self._is_received = given.cls is core.Receive
-        self._input: Record = given.message if self._is_received else given
+        self._input: RecordValue = given.message if self._is_received else given
         self._after = after
         self._outputs = outputs
 
@@ -151,14 +151,14 @@ class Explanation:
         spec.take("ChooseReadIndex", starts_round, x=x, i=least_index)
 
 
-def first_of(parts: list[Part]) -> Record:
+def first_of(parts: list[ItemRange]) -> RecordValue:
     part = parts[0]
     if part.is_full_range and path.knows(part.low < part.high):
         return part.at(part.high - 1)  # type: ignore[no-any-return]
     return first(parts, lambda: path.raises("a log that grows without an entry"))  # type: ignore[no-any-return]
 
 
-def new_entry(spec: SpecState, made: Record) -> Term:
+def new_entry(spec: SpecState, made: RecordValue) -> Term:
     """Return the specification's entry for one that the leader appends. It exists if the configuration is valid."""
     e = path.unknown("entry", ENTRY)
     g = NEW_CONFIGURATION

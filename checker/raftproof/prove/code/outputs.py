@@ -7,10 +7,10 @@ from raftimpl.core import types as core
 from raftproof.prove.interpreter.path import path
 from raftproof.prove.interpreter.sequences import exists
 from raftproof.prove.interpreter.terms import Term, all_of, as_z3
-from raftproof.prove.interpreter.values import Items, Part, Record, cases
+from raftproof.prove.interpreter.values import ItemRange, Items, RecordValue, cases
 
 
-def of_class(parts: list[Part], cls: type) -> list[Part]:
+def of_class(parts: list[ItemRange], cls: type) -> list[ItemRange]:
     """Return the items that are records of a class."""
     return [
         replace(part, item=value, keep=all_of(part.keep, condition))
@@ -20,7 +20,7 @@ def of_class(parts: list[Part], cls: type) -> list[Part]:
     ]
 
 
-def sent(outputs: Items, cls: type) -> list[Part]:
+def sent(outputs: Items, cls: type) -> list[ItemRange]:
     """Return the Send outputs with a message of a class."""
     return [
         replace(part, item=part.item.but(message=message), keep=all_of(part.keep, condition))
@@ -30,7 +30,7 @@ def sent(outputs: Items, cls: type) -> list[Part]:
     ]
 
 
-def sends(outputs: Items, cls: type, test: Callable[[Record], Term] = lambda _: True) -> Term:
+def sends(outputs: Items, cls: type, test: Callable[[RecordValue], Term] = lambda _: True) -> Term:
     """Return whether a sent message of a class passes a test."""
     return exists(Items(sent(outputs, cls)), lambda output: test(output.message))
 
@@ -39,7 +39,7 @@ def has_output(outputs: Items, cls: type) -> Term:
     return exists(Items(of_class(outputs.parts, cls)), lambda _: True)
 
 
-def each_item(parts: list[Part]) -> Iterator[Record]:
+def each_item(parts: list[ItemRange]) -> Iterator[RecordValue]:
     """Yield an arbitrary item of each part. The body of the caller's loop runs under the guard that it exists."""
     for part in parts:
         x = None if part.is_single else path.unknown("position")

@@ -16,7 +16,7 @@ from raftproof.prove.interpreter.operators import equal
 from raftproof.prove.interpreter.path import for_all
 from raftproof.prove.interpreter.sequences import exists, length
 from raftproof.prove.interpreter.terms import BOOL, INT, Term, all_of, any_of, as_z3, if_else, implies, negation
-from raftproof.prove.interpreter.values import Bytes, Items, Record, Value, as_range, kind, merged, ranged
+from raftproof.prove.interpreter.values import Bytes, Items, RecordValue, Value, as_range, kind, merged, ranged
 from raftspec import raft
 
 Conditions = Iterator[tuple[str, Term]]
@@ -32,8 +32,8 @@ APPENDS = (core.AppendEntries, core.InstallSnapshot)
 """The messages that are AppendEntries in the specification."""
 
 
-def record(cls: type, *fields: Value) -> Record:
-    return Record(cls, dict(zip(cls.__struct_fields__, fields, strict=True)))  # type: ignore[attr-defined]
+def record(cls: type, *fields: Value) -> RecordValue:
+    return RecordValue(cls, dict(zip(cls.__struct_fields__, fields, strict=True)))  # type: ignore[attr-defined]
 
 
 def is_state_at(content: Bytes, index: Term) -> Term:
@@ -44,30 +44,30 @@ def command(e: Term) -> Value:
     return merged(IS_NO_OP(e), None, Bytes(if_else(COMMAND_SIZE(e) < 0, 0, COMMAND_SIZE(e)), COMMAND(e)))
 
 
-def entry(spec: SpecState, e: Term, index: Term) -> Record:
+def entry(spec: SpecState, e: Term, index: Term) -> RecordValue:
     """Return the code's entry for the specification's entry at an index."""
     change = merged(spec.changed_at(e) == index, configuration(spec.configuration_of(e)), None)
     return record(core.Entry, spec.term_of(e), command(e), change)
 
 
-def snapshot(spec: SpecState, e: Term, index: Term, content: Value) -> Record:
+def snapshot(spec: SpecState, e: Term, index: Term, content: Value) -> RecordValue:
     """Return the snapshot that ends with entry e at an index."""
     members = merged(any_of(index == 0, spec.changed_at(e) == 0), None, configuration(spec.configuration_of(e)))
     return record(core.Snapshot, index, if_else(index == 0, 0, spec.term_of(e)), content, members)
 
 
-def last_index(log: Record) -> Term:
+def last_index(log: RecordValue) -> Term:
     return log.snapshot.last_included_index + length(log.entries)
 
 
 # Servers. The role of a state is either LEADER, or any of the others: a leader's fields have another form.
 
 
-def has_role(state: Record, role: Role) -> Term:
+def has_role(state: RecordValue, role: Role) -> Term:
     return equal(state.role, role)
 
 
-def determined_fields(spec: SpecState, state: Record) -> dict[str, Value]:
+def determined_fields(spec: SpecState, state: RecordValue) -> dict[str, Value]:
     """Return the fields of a server that follow from the specification's state, its role and its snapshot."""
     n = spec.n
     compacted = as_z3(state.log.snapshot.last_included_index)
@@ -92,7 +92,7 @@ def determined_fields(spec: SpecState, state: Record) -> dict[str, Value]:
     )
 
 
-def server_conditions(spec: SpecState, state: Record) -> Conditions:
+def server_conditions(spec: SpecState, state: RecordValue) -> Conditions:
     """Yield the rest of the relation, except `is_confirmed` for the confirmed reads."""
     n = spec.n
     is_candidate = has_role(state, Role.CANDIDATE)
@@ -133,7 +133,7 @@ def by_server(numbers: Items, p: Term) -> Term:
     return whole.at(whole.low + p)
 
 
-def leader_conditions(spec: SpecState, state: Record) -> Conditions:
+def leader_conditions(spec: SpecState, state: RecordValue) -> Conditions:
     n = spec.n
     count = length(state.match_index)
 
@@ -151,11 +151,11 @@ def leader_conditions(spec: SpecState, state: Record) -> Conditions:
     def has_answered(p: Term) -> Term:
         return implies(is_follower(p), by_server(state.acked_round, p) <= spec.answered_round(p, spec.term))
 
-    def has_index(read: Record) -> Term:
+    def has_index(read: RecordValue) -> Term:
         x = READ_OF(read.origin, read.request_id)
         return all_of(read.read_index >= 0, spec.read_index(x, spec.term, read.read_index))
 
-    def has_round(read: Record) -> Term:
+    def has_round(read: RecordValue) -> Term:
         first_round = spec.round_of(spec.term, READ_OF(read.origin, read.request_id))
         return all_of(first_round >= 1, first_round <= read.read_round)
 
@@ -171,7 +171,7 @@ def leader_conditions(spec: SpecState, state: Record) -> Conditions:
         yield f"a pending read {name}", negation(exists(state.pending_reads, lambda read: negation(holds(read))))  # noqa: B023
 
 
-def is_confirmed(spec: SpecState, server: Term, read: Record) -> Term:
+def is_confirmed(spec: SpecState, server: Term, read: RecordValue) -> Term:
     """Return whether a leader has confirmed the index of a ConfirmedRead or a ReadIndexResponse for a server."""
     return spec.confirmed(READ_OF(server, read.request_id), read.read_index)
 
@@ -179,7 +179,7 @@ def is_confirmed(spec: SpecState, server: Term, read: Record) -> Term:
 # Messages
 
 
-def carried_fields(spec: SpecState, message: Record, m: Term) -> dict[str, Value]:
+def carried_fields(spec: SpecState, message: RecordValue, m: Term) -> dict[str, Value]:
     """Return the fields of a message that follow from the specification's AppendEntries m."""
     prev = spec.append_prev(m)
     last = spec.append_last(m)
@@ -195,12 +195,12 @@ def carried_fields(spec: SpecState, message: Record, m: Term) -> dict[str, Value
     }
 
 
-def numbers_in(message: Record) -> list[Term]:
+def numbers_in(message: RecordValue) -> list[Term]:
     fields = message.fields | (message.snapshot.fields if message.cls is core.InstallSnapshot else {})
     return [value for name, value in fields.items() if kind(value) is int and name != "request_id"]
 
 
-def message_conditions(spec: SpecState, sender: Term, to: Term, message: Record, m: Term) -> Conditions:
+def message_conditions(spec: SpecState, sender: Term, to: Term, message: RecordValue, m: Term) -> Conditions:
     """Yield the rest of the relation for a message in the network."""
     cls = message.cls
     t = as_z3(message.term)

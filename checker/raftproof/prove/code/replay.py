@@ -21,12 +21,12 @@ from raftproof.prove.code.explanation import NEW_CONFIGURATION
 from raftproof.prove.code.relation import IS_NO_OP
 from raftproof.prove.code.spec_state import FIRST, READ_OF, SERVER, SpecState, configuration
 from raftproof.prove.interpreter.conversion import lifted
-from raftproof.prove.interpreter.examples import Example, Search, TooLargeError, small_numbers
+from raftproof.prove.interpreter.examples import ExampleSearch, PathExample, TooLargeError, small_numbers
 from raftproof.prove.interpreter.operators import equal
-from raftproof.prove.interpreter.path import Effort, Goal, Place, path
+from raftproof.prove.interpreter.path import Effort, Goal, SourceLine, path
 from raftproof.prove.interpreter.sequences import length, truth
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, implies, negation
-from raftproof.prove.interpreter.values import Record, cases, kind
+from raftproof.prove.interpreter.values import RecordValue, cases, kind
 
 
 class Size(NamedTuple):
@@ -60,13 +60,13 @@ MAX_LINES = 1_000_000
 class RuleCall(NamedTuple):
     """A call of a rule on CPython, and the line at which it has returned."""
 
-    place: Place
+    place: SourceLine
     arguments: dict[str, Any]
     result: Any
 
 
 @dataclass
-class Replay:
+class StepReplay:
     """A step on CPython. `given` is None for a restart. It ends with a `result`, or with an `error` at a place."""
 
     options: dict[str, Any]
@@ -74,7 +74,7 @@ class Replay:
     given: core.Input | None
     result: Any = None
     error: str = ""
-    place: Place = field(default_factory=Place)
+    place: SourceLine = field(default_factory=SourceLine)
     calls: list[RuleCall] = field(default_factory=list)
     rules: Raft | None = None
 
@@ -83,8 +83,8 @@ class Refutation(NamedTuple):
     """A broken condition, the line that is most likely its cause, and the step that breaks it."""
 
     condition: str
-    place: Place
-    replay: Replay
+    place: SourceLine
+    replay: StepReplay
 
 
 def refutation(seen: SymbolicStep, goals: list[Goal]) -> Refutation | None:
@@ -104,7 +104,7 @@ def refutation(seen: SymbolicStep, goals: list[Goal]) -> Refutation | None:
     return None
 
 
-def confirmed(seen: SymbolicStep, goal: Goal, example: Example, replay: Replay) -> Refutation | None:
+def confirmed(seen: SymbolicStep, goal: Goal, example: PathExample, replay: StepReplay) -> Refutation | None:
     """Return a refutation if CPython raises, or computes the result for which a goal is false."""
     if replay.error:
         return Refutation(f"the step raises nothing, but here it raises {replay.error}", replay.place, replay)
@@ -115,7 +115,7 @@ def confirmed(seen: SymbolicStep, goal: Goal, example: Example, replay: Replay) 
     return None
 
 
-def is_excluded(seen: SymbolicStep, goal: Goal, replay: Replay) -> bool:
+def is_excluded(seen: SymbolicStep, goal: Goal, replay: StepReplay) -> bool:
     """Return whether the goal can be proved for an example: then that violates a fact that the search left out."""
     pairs = [
         (seen.before, replay.before),
@@ -139,7 +139,7 @@ def agrees_with_cpython(seen: SymbolicStep) -> bool | None:
 # Examples
 
 
-def search_for(seen: SymbolicStep, size: Size) -> Search:
+def search_for(seen: SymbolicStep, size: Size) -> ExampleSearch:
     assert seen.before
     spec = SpecState()
     base = size.base
@@ -174,7 +174,7 @@ def search_for(seen: SymbolicStep, size: Size) -> Search:
         *(any_of(spec.changed_at(e) == 0, spec.changed_at(e) >= base) for e in entries),
         *(spec.value(formula, m=RECEIVED) for formula in (lemmas.OF_TERMS | lemmas.FOR_EXAMPLES).values()),
     ]
-    return Search(range(size.ids), domains, limits, size.effort)
+    return ExampleSearch(range(size.ids), domains, limits, size.effort)
 
 
 def entries_of(size: Size) -> list[Term]:
@@ -183,10 +183,10 @@ def entries_of(size: Size) -> list[Term]:
     return [each for i in size.indexes for each in (spec.log(SERVER, i), spec.append_entry(RECEIVED, i))]
 
 
-def content_of(given: Record | None) -> Record:
+def content_of(given: RecordValue | None) -> RecordValue:
     """Return the message of an input, or the input itself."""
     if given is None:
-        return Record(type(None), {})
+        return RecordValue(type(None), {})
     return given.message if given.cls is core.Receive else given
 
 
@@ -218,11 +218,11 @@ class EndlessReplayError(BaseException):
     """The real code has executed MAX_LINES lines."""
 
 
-def replayed(seen: SymbolicStep, example: Example) -> Replay | None:
+def replayed(seen: SymbolicStep, example: PathExample) -> StepReplay | None:
     """Execute the step of an example; return None if the example is too large, or the code does not end."""
     try:
         options = {name: example.real(value) for name, value in OPTIONS.items()}
-        replay = Replay(options, example.real(seen.before), example.real(seen.given))
+        replay = StepReplay(options, example.real(seen.before), example.real(seen.given))
     except TooLargeError:
         return None
     outer_tracer = sys.gettrace()
@@ -239,7 +239,7 @@ def replayed(seen: SymbolicStep, example: Example) -> Replay | None:
     except (Exception, SystemExit) as error:
         frame, line = list(walk_tb(error.__traceback__))[-1]
         replay.error = f"{type(error).__name__}: {error}"
-        replay.place = Place(frame.f_code.co_filename, line, frame.f_code.co_qualname)
+        replay.place = SourceLine(frame.f_code.co_filename, line, frame.f_code.co_qualname)
     finally:
         sys.settrace(outer_tracer)
     return replay
@@ -259,7 +259,7 @@ def tracer(variant: type[Raft], calls: list[RuleCall]) -> Callable[..., Any]:
             code = frame.f_code
             if event == "return" and code in rules and code.co_name != "__init__":
                 given = {name: arguments[name] for name in code.co_varnames[1 : code.co_argcount]}
-                calls.append(RuleCall(Place(code.co_filename, frame.f_lineno, code.co_qualname), given, result))
+                calls.append(RuleCall(SourceLine(code.co_filename, frame.f_lineno, code.co_qualname), given, result))
             return on_event
 
         return on_event
@@ -267,14 +267,14 @@ def tracer(variant: type[Raft], calls: list[RuleCall]) -> Callable[..., Any]:
     return on_call
 
 
-def is_as_predicted(seen: SymbolicStep, example: Example, replay: Replay) -> bool:
+def is_as_predicted(seen: SymbolicStep, example: PathExample, replay: StepReplay) -> bool:
     try:
         return bool(example.real(seen.result) == replay.result)
     except (TooLargeError, TypeError):
         return False
 
 
-def error_in_driver(replay: Replay) -> str:
+def error_in_driver(replay: StepReplay) -> str:
     """Return the error that a server would raise after the step."""
     if replay.given is None or not isinstance(replay.result, core.Step):
         return ""
@@ -288,7 +288,7 @@ def error_in_driver(replay: Replay) -> str:
     return ""
 
 
-def blamed_place(replay: Replay) -> Place:
+def blamed_place(replay: StepReplay) -> SourceLine:
     """Return where the first changed rule has returned something else than Raft's; else the innermost handler."""
     own = tuple(f"{cls.__name__}." for cls in Raft.__mro__)
     changed = [call for call in replay.calls if not call.place.function.startswith(own)]

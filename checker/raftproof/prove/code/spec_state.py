@@ -29,8 +29,8 @@ from raftproof.prove.interpreter.terms import (
     implies,
     negation,
 )
-from raftproof.prove.interpreter.values import Record, Set, Value, cases, merged, set_named, set_of
-from raftproof.prove.safety.symbolic import Scope, State, Symbolic
+from raftproof.prove.interpreter.values import RecordValue, Set, Value, cases, merged, set_named, set_of
+from raftproof.prove.safety.symbolic import State, Symbolic, SymbolicScope
 from raftspec import raft
 from raftspec.logic import BOOLEAN, Action, Expression, Function, Sort, Variable
 
@@ -60,10 +60,10 @@ SETS_OF = {name: z3.Function(f"{name}_of", CONFIGURATION, FINITE_SET) for name i
 IS_JOINT = z3.Function("is_joint", CONFIGURATION, BOOL)
 
 
-def configuration(g: Term) -> Record:
+def configuration(g: Term) -> RecordValue:
     """Return a configuration of the specification as one of the code. It is joint if it has outgoing voters."""
     fields: dict[str, Any] = sets_of(g)
-    return Record(core.Configuration, fields | {"outgoing": merged(IS_JOINT(g), fields["outgoing"], None)})
+    return RecordValue(core.Configuration, fields | {"outgoing": merged(IS_JOINT(g), fields["outgoing"], None)})
 
 
 def sets_of(g: Term) -> dict[str, Set]:
@@ -77,7 +77,7 @@ def as_set(servers: Value) -> Set:
     return set_of(lambda x: any_of(*(all_of(when, each.has(x)) for when, each in cases(servers) if each is not None)))
 
 
-def ids(members: Record) -> Set:
+def ids(members: RecordValue) -> Set:
     return set_of(lambda x: any_of(*(as_set(each).has(x) for each in members.fields.values())))
 
 
@@ -85,7 +85,7 @@ def is_id(number: Term) -> Term:
     return all_of(number >= 0, number <= MAX_SERVER_ID)
 
 
-def is_valid(members: Record) -> Term:
+def is_valid(members: RecordValue) -> Term:
     has_voters = all_of(truth(members.voters), any_of(equal(members.outgoing, None), truth(members.outgoing)))
     return all_of(has_voters, negation(exists(ids(members), lambda x: negation(is_id(x)))))
 
@@ -179,7 +179,7 @@ class SpecState:
         return self.functions[name]
 
     def value(self, expression: Expression, **bindings: Any) -> Term:
-        return LOGIC.value(expression, Scope(self.functions, bindings={"n": self.n, **bindings}))
+        return LOGIC.value(expression, SymbolicScope(self.functions, bindings={"n": self.n, **bindings}))
 
     @property
     def term(self) -> Term:
@@ -215,7 +215,7 @@ class SpecState:
 
     def after(self, action: Action, bindings: dict[str, Any], when: Term = True) -> "SpecState":
         """Return the state after an action, without a look at its guards."""
-        new = LOGIC.after(action, Scope(self.functions, bindings={"n": self.n, **bindings}))
+        new = LOGIC.after(action, SymbolicScope(self.functions, bindings={"n": self.n, **bindings}))
         names = [assignment.function.name for assignment in action.update]
         return SpecState(
             {**self.functions, **{name: either(when, new[name], self.functions[name]) for name in names}}, self.n

@@ -17,8 +17,8 @@ from raftproof.prove.code.argument import ProofPart
 from raftproof.prove.code.conditions import SymbolicStep
 from raftproof.prove.code.replay import Refutation, agrees_with_cpython, refutation
 from raftproof.prove.interpreter import smtlib
-from raftproof.prove.interpreter.path import Effort, Goal, Place, TooComplexError, UnsupportedError, path
-from raftproof.prove.results import Outcome, verdict_of
+from raftproof.prove.interpreter.path import Effort, Goal, SourceLine, TooComplexError, UnsupportedError, path
+from raftproof.prove.results import TheoremResult, verdict_of
 from raftproof.tasks import Tasks
 from raftproof.verdict import Verdict
 
@@ -121,11 +121,11 @@ class CodeOutcome:
         executed: The statements that were interpreted.
     """
 
-    outcome: Outcome
+    outcome: TheoremResult
     paths: int = 0
     examples: int = 0
     refutation: Refutation | None = None
-    executed: frozenset[Place] = frozenset()
+    executed: frozenset[SourceLine] = frozenset()
 
 
 @dataclass(frozen=True)
@@ -135,7 +135,7 @@ class CodeProof:
     results: tuple[CodeOutcome, ...]
 
     @property
-    def outcomes(self) -> list[Outcome]:
+    def outcomes(self) -> list[TheoremResult]:
         return [result.outcome for result in self.results]
 
     @property
@@ -200,7 +200,9 @@ def prove_theorem(rules: type[Raft] | Callable[[], type[Raft]], options: CodeOpt
         write_file(options.smtlib / f"{name.replace(' ', '')}.smt2", smtlib.script(path.proofs))
     verdict: Verdict = "refuted" if attempt.refutation else "inconclusive" if attempt.doubts else "proved"
     detail = attempt.refutation.condition if attempt.refutation else next(iter(attempt.doubts), "")
-    outcome = Outcome(name, theorem.meaning, "", verdict, time.perf_counter() - started, detail, queries=path.queries)
+    outcome = TheoremResult(
+        name, theorem.meaning, "", verdict, time.perf_counter() - started, detail, queries=path.queries
+    )
     return CodeOutcome(outcome, attempt.paths, attempt.examples, attempt.refutation, frozenset(path.executed))
 
 
@@ -282,5 +284,5 @@ def doubt(goals: list[Goal]) -> str:
     return f"no proof and no counterexample found: {claim}"
 
 
-def at(place: Place) -> str:
+def at(place: SourceLine) -> str:
     return f" at {place.file}:{place.line}" if place.file else ""

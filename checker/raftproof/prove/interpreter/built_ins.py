@@ -19,7 +19,7 @@ from typing import Any
 import msgspec
 
 from raftproof.prove.interpreter.operators import as_set, compared, computed, equal, integer, is_subset
-from raftproof.prove.interpreter.path import Choice, Definition, UnsupportedError, path
+from raftproof.prove.interpreter.path import Choice, SymbolDefinition, UnsupportedError, path
 from raftproof.prove.interpreter.sequences import (
     as_sequence,
     backwards,
@@ -44,10 +44,10 @@ from raftproof.prove.interpreter.values import (
     ASCENDING,
     DESCENDING,
     UNORDERED,
-    Constant,
+    ConstantKind,
+    ItemRange,
     Items,
-    Part,
-    Record,
+    RecordValue,
     Union,
     Value,
     branch,
@@ -68,7 +68,7 @@ NOTHING = Items([])
 Callback = Callable[[Value], Value]
 
 
-def iterator(parts: list[Part]) -> Items:
+def iterator(parts: list[ItemRange]) -> Items:
     return Items(parts, GeneratorType)
 
 
@@ -80,9 +80,9 @@ def type_of(value: Value, /) -> Value:
         return split(value, type_of)
     if value is None or isinstance(value, str | Enum):
         return type(value)
-    if isinstance(kind(value), Constant) or kind(value) is GeneratorType:
+    if isinstance(kind(value), ConstantKind) or kind(value) is GeneratorType:
         raise UnsupportedError(f"the type of {kind_name(value)}")
-    return value.cls if isinstance(value, Record) else kind(value)
+    return value.cls if isinstance(value, RecordValue) else kind(value)
 
 
 def is_instance(value: Value, classes: Value, /) -> Term:
@@ -105,7 +105,7 @@ def replaced(base: type, record: Value, /, **changes: Value) -> Value:
 
 def as_dict(record: Value, /) -> Value:
     path.raises_unless(is_instance(record, msgspec.Struct), "TypeError")
-    return split(record, lambda each: Record(dict, each.fields))
+    return split(record, lambda each: RecordValue(dict, each.fields))
 
 
 def as_key(value: Value) -> Value:
@@ -114,7 +114,7 @@ def as_key(value: Value) -> Value:
     return value
 
 
-def looked_up(table: Record, key: Value, otherwise: Callable[[], Value]) -> Value:
+def looked_up(table: RecordValue, key: Value, otherwise: Callable[[], Value]) -> Value:
     def value_at(each: Value) -> Value:
         return table.fields[each] if as_key(each) in table.fields else otherwise()
 
@@ -156,7 +156,7 @@ def position_of(items: Value, wanted: Value, /) -> Value:
     return first(matches, lambda: path.raises("ValueError"))
 
 
-def first_failure(test: Callback, part: Part) -> Choice:
+def first_failure(test: Callback, part: ItemRange) -> Choice:
     failing = mapped(Items([part]), lambda item: (negation(truth(test(item))), None))
     return first_position(failing[0]) if failing else Choice(False, 0)
 
@@ -190,8 +190,8 @@ def bisected(
         return low
     (is_left,) = tested
 
-    def meaning(found: Term) -> Definition:
-        return Definition(
+    def meaning(found: Term) -> SymbolDefinition:
+        return SymbolDefinition(
             [
                 all_of(found >= low, any_of(found == low, found <= high)),
                 implies(found > low, is_left.at(whole.low + found - 1)),
@@ -209,7 +209,7 @@ def copied(cls: type, items: Value = NOTHING, /) -> Items:
     return Items(parts_of(items), cls, items.sorted_order if isinstance(items, Items) else UNORDERED)
 
 
-def one_part(parts: list[Part]) -> Part:
+def one_part(parts: list[ItemRange]) -> ItemRange:
     return parts[0] if len(parts) == 1 and not parts[0].is_single else by_position(Items(parts))
 
 
@@ -288,7 +288,7 @@ def pairs(items: Value, /) -> Items:
 
 
 def running_totals(items: Value, /, *, initial: Value = None) -> Items:
-    start = [] if initial is None else [Part(integer(initial))]
+    start = [] if initial is None else [ItemRange(integer(initial))]
     whole = by_position(Items(start + mapped(items, lambda item: (True, integer(item)))))
     return iterator([ranged(whole.low, whole.high, lambda x: total(replace(whole, high=x + 1)))])
 

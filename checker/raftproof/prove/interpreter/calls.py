@@ -15,16 +15,16 @@ import msgspec
 from raftproof.prove.interpreter.built_ins import CALLBACKS, FILTERS, FUNCTIONS, METHODS, replaced, type_of
 from raftproof.prove.interpreter.conversion import field_names, lifted
 from raftproof.prove.interpreter.expressions import SUPER, Callee, Closure, Super, Variables, eager
-from raftproof.prove.interpreter.path import Place, TooComplexError, UnsupportedError, path
+from raftproof.prove.interpreter.path import SourceLine, TooComplexError, UnsupportedError, path
 from raftproof.prove.interpreter.source import binds, class_member, definition_of, global_value, inside, require_plain
 from raftproof.prove.interpreter.statements import Frame
-from raftproof.prove.interpreter.values import Record, Union, Value, explicit, kind_name, split
+from raftproof.prove.interpreter.values import RecordValue, Union, Value, explicit, kind_name, split
 
 MAX_CALL_DEPTH = 30
 
 
 @dataclass(eq=False)
-class Method(Callee):
+class BoundMethod(Callee):
     """A function with its first argument."""
 
     function: FunctionType
@@ -65,7 +65,7 @@ class Interpreter:
         match function:
             case Union():
                 return split(function, lambda each: self.call(each, *arguments, **keywords))
-            case Method():
+            case BoundMethod():
                 return self.call(function.function, function.owner, *arguments, **keywords)
             case BuiltInMethod():
                 return call_model(function.model, arguments, keywords)
@@ -89,7 +89,7 @@ class Interpreter:
             raise TooComplexError(f"calls that are nested more than {MAX_CALL_DEPTH} deep")
         place = path.place
         code = frame.function.__code__
-        path.place = Place(code.co_filename, frame.node.lineno, code.co_qualname)
+        path.place = SourceLine(code.co_filename, frame.node.lineno, code.co_qualname)
         self._depth += 1
         try:
             return frame.run(variables)
@@ -112,23 +112,25 @@ class Interpreter:
                 return self.attribute(owner, name)
             case (str(names),) if function is attrgetter and not keywords:
                 return BuiltInMethod(lambda owner, /: reduce(self.attribute, names.split("."), owner))
-            case (FunctionType() | BuiltinFunctionType() | type() | Method() | Closure(), *_) if function is partial:
+            case (FunctionType() | BuiltinFunctionType() | type() | BoundMethod() | Closure(), *_) if (
+                function is partial
+            ):
                 return BuiltInMethod(partial(self.call, *arguments, **keywords))
         raise UnsupportedError(f"{function.__name__} with these arguments")
 
     def _call_eagerly(self, function: Value, *items: Value) -> Value:
         return eager(self.call(function, *items))
 
-    def _construct(self, cls: type, arguments: tuple[Value, ...], keywords: dict[str, Value]) -> Record:
+    def _construct(self, cls: type, arguments: tuple[Value, ...], keywords: dict[str, Value]) -> RecordValue:
         if field_names(cls) is None:
-            return self.initialize(Record(cls, {}), cls.__mro__, arguments, keywords)
+            return self.initialize(RecordValue(cls, {}), cls.__mro__, arguments, keywords)
         signature = real_signature(cls)
         try:
             given = signature.bind(*arguments, **keywords).arguments
         except TypeError:
             path.raises("TypeError")
         fields = {n: given[n] if n in given else self._default(cls, n) for n in field_names(cls) or ()}
-        return Record(cls, fields)
+        return RecordValue(cls, fields)
 
     def _default(self, cls: type, name: str) -> Value:
         for field in msgspec.structs.fields(cls) if issubclass(cls, msgspec.Struct) else ():
@@ -137,8 +139,8 @@ class Interpreter:
         return lifted(real_signature(cls).parameters[name].default)
 
     def initialize(
-        self, instance: Record, classes: tuple[type, ...], arguments: Any, keywords: dict[str, Value]
-    ) -> Record:
+        self, instance: RecordValue, classes: tuple[type, ...], arguments: Any, keywords: dict[str, Value]
+    ) -> RecordValue:
         """Return an instance after the first `__init__` of some classes."""
         require_plain(instance.cls)
         function = class_member(classes, "__init__")
@@ -171,13 +173,13 @@ class Interpreter:
         cls = type_of(owner)
         if name in METHODS.get(cls, ()):
             return BuiltInMethod(partial(METHODS[cls][name], owner))
-        if isinstance(owner, Record) and cls is not dict and name in owner.fields:
+        if isinstance(owner, RecordValue) and cls is not dict and name in owner.fields:
             return owner.fields[name]
         return self._member(cls.__mro__, name, cls, owner)
 
     def _member(self, classes: tuple[type, ...], name: str, cls: type, instance: Value) -> Value:
         """Return an attribute that a class defines. `instance` is None if it is read from the class itself."""
-        if name == "_replace" and isinstance(instance, Record) and issubclass(cls, tuple):
+        if name == "_replace" and isinstance(instance, RecordValue) and issubclass(cls, tuple):
             return BuiltInMethod(partial(replaced, tuple, instance))
         try:
             member = class_member(classes, name)
@@ -188,8 +190,10 @@ class Interpreter:
         if type(member) is staticmethod:
             return lifted(member.__func__)
         if type(member) is classmethod and type(member.__func__) is FunctionType:
-            return Method(member.__func__, cls)
-        return Method(member, instance) if type(member) is FunctionType and instance is not None else lifted(member)
+            return BoundMethod(member.__func__, cls)
+        return (
+            BoundMethod(member, instance) if type(member) is FunctionType and instance is not None else lifted(member)
+        )
 
 
 class Constructor(Frame):
@@ -257,7 +261,7 @@ def first_variables(function: FunctionType, arguments: tuple[Value, ...], keywor
     if function.__closure__ and names and not binds(node.body, names[0]):
         cls = function.__closure__[0].cell_contents
         instance = variables[names[0]]
-        if isinstance(instance, Record) and cls in instance.cls.__mro__:
+        if isinstance(instance, RecordValue) and cls in instance.cls.__mro__:
             classes = instance.cls.__mro__
             variables[SUPER] = Super(classes[classes.index(cls) + 1 :], instance)
     return variables
@@ -276,7 +280,7 @@ def bound_arguments(
     if parameters.vararg:
         given[parameters.vararg.arg] = explicit(given.get(parameters.vararg.arg, ()))
     if parameters.kwarg:
-        given[parameters.kwarg.arg] = Record(dict, given.get(parameters.kwarg.arg, {}))
+        given[parameters.kwarg.arg] = RecordValue(dict, given.get(parameters.kwarg.arg, {}))
     path.raises_unless(given.keys() == signature.parameters.keys(), "TypeError")
     return given
 

@@ -17,7 +17,7 @@ from raftproof.prove.interpreter.values import (
     Bytes,
     Case,
     Items,
-    Record,
+    RecordValue,
     Union,
     Value,
     cases,
@@ -69,11 +69,11 @@ def lifted(value: Any) -> Value:
     if cls is frozenset and all(type(member) is int for member in value):
         return set_of(lambda x: any_of(*(x == member for member in sorted(value))))
     if cls is dict and is_dispatch_table(value):
-        return Record(dict, dict(value))
+        return RecordValue(dict, dict(value))
     names = field_names(cls)
     if names is None or (isinstance(value, tuple) and len(value) != len(names)):
         raise UnsupportedError(f"a constant or a global variable of type {cls.__name__}")
-    return Record(cls, {name: lifted(getattr(value, name)) for name in names})
+    return RecordValue(cls, {name: lifted(getattr(value, name)) for name in names})
 
 
 def is_dispatch_table(table: dict[Any, Any]) -> bool:
@@ -108,7 +108,7 @@ def arbitrary(hint: Any, stem: str) -> Value:
     names = None if origin else field_names(hint)
     if names is None:
         raise UnsupportedError(f"a field of type {hint}")
-    return Record(hint, {name: arbitrary(field_types(hint)[name], name) for name in names})
+    return RecordValue(hint, {name: arbitrary(field_types(hint)[name], name) for name in names})
 
 
 def has_type(value: Value, hint: Any) -> Term:
@@ -124,7 +124,7 @@ def has_type(value: Value, hint: Any) -> Term:
         return False
     if origin is tuple:
         return negation(exists(value, lambda item: negation(has_type(item, get_args(hint)[0]))))
-    if isinstance(value, Record):
+    if isinstance(value, RecordValue):
         return all_of(*(has_type(field, field_types(hint)[name]) for name, field in value.fields.items()))
     return True
 
@@ -135,8 +135,8 @@ def narrowed(value: Value, hint: Any) -> Value:
     if isinstance(value, Union):
         kept = [Case(condition, narrowed(each, hint)) for condition, each in value.cases if class_of(each) in options]
         return Union(kept) if len(kept) > 1 else kept[0].value if kept else value
-    if isinstance(value, Record) and value.cls in options:
-        return Record(
+    if isinstance(value, RecordValue) and value.cls in options:
+        return RecordValue(
             value.cls, {name: narrowed(each, field_types(value.cls)[name]) for name, each in value.fields.items()}
         )
     if isinstance(value, Items) and tuple in options:

@@ -23,7 +23,7 @@ from raftproof.prove.interpreter.terms import (
     as_z3,
     if_else,
 )
-from raftproof.prove.interpreter.values import DESCENDING, Bytes, Items, Part, Record, Set, Union, Value
+from raftproof.prove.interpreter.values import DESCENDING, Bytes, ItemRange, Items, RecordValue, Set, Union, Value
 
 RLIMIT = 8_000_000
 PREFERENCE_RLIMIT = 500_000
@@ -40,7 +40,7 @@ class TooLargeError(Exception):
     """A sequence or a byte string of an example is too long to build."""
 
 
-class Search:
+class ExampleSearch:
     """A search for examples on the current path.
 
     Args:
@@ -64,11 +64,11 @@ class Search:
         self._solver = path.solver(rlimit=self._rlimit, mbqi=True)
         assert_all(self._solver, [self.finite(all_of(*facts)), self._extensionality()])
 
-    def example(self, *conditions: Term, preferably: Sequence[Term] = ()) -> "Example | None":
+    def example(self, *conditions: Term, preferably: Sequence[Term] = ()) -> "PathExample | None":
         """Return an example in which some conditions are true, and most of the others; None if none is found."""
         self._solver.push()
         assert_all(self._solver, [self.finite(self._expanded(as_z3(condition))) for condition in conditions])
-        found = Example(self, self._solver.model()) if answer_of(self._solver) == z3.sat else None
+        found = PathExample(self, self._solver.model()) if answer_of(self._solver) == z3.sat else None
         if found and preferably:
             self._solver.set(rlimit=PREFERENCE_RLIMIT)
             found = self._preferred(preferably) or found
@@ -76,13 +76,13 @@ class Search:
         self._solver.pop()
         return found
 
-    def _preferred(self, conditions: Sequence[Term]) -> "Example | None":
+    def _preferred(self, conditions: Sequence[Term]) -> "PathExample | None":
         labels = {f"preference {number}": self.finite(condition) for number, condition in enumerate(conditions)}
         assert_all(self._solver, [z3.Implies(z3.Bool(label), condition) for label, condition in labels.items()])
         for _ in range(MAX_CONCESSIONS):
             answer = answer_of(self._solver, *map(z3.Bool, labels))
             if answer != z3.unsat:
-                return Example(self, self._solver.model()) if answer == z3.sat else None
+                return PathExample(self, self._solver.model()) if answer == z3.sat else None
             # The conditions are in the order of their importance.
             del labels[max((label.decl().name() for label in self._solver.unsat_core()), key=list(labels).index)]
         return None
@@ -119,10 +119,10 @@ class Search:
             yield from self._instances(z3.substitute_vars(body, *values))
 
 
-class Example:
+class PathExample:
     """A solution of the facts of a path."""
 
-    def __init__(self, search: Search, model: Any) -> None:
+    def __init__(self, search: ExampleSearch, model: Any) -> None:
         self._search = search
         self._model = model
 
@@ -134,7 +134,7 @@ class Example:
                 return z3.is_true(result) if z3.is_bool(result) else result.as_long()
             case Union():
                 return self.real(next((each for condition, each in value.cases if self.real(condition)), None))
-            case Record():
+            case RecordValue():
                 return value.cls(**{name: self.real(field) for name, field in value.fields.items()})
             case Bytes():
                 size = len(at_most(MAX_BYTES, range(self.real(value.size))))
@@ -148,7 +148,7 @@ class Example:
                 return items if value.cls is list else tuple(items)
         return value
 
-    def _items(self, part: Part) -> list[Any]:
+    def _items(self, part: ItemRange) -> list[Any]:
         if part.is_single:
             return [self.real(part.item)] if self.real(part.keep) else []
         positions = self._search.members if part.low is None else range(self.real(part.low), self.real(part.high))
@@ -165,7 +165,7 @@ def small_numbers(value: Value) -> Iterator[Term]:
             yield all_of(value.size <= 1, value.content >= ord("a"), value.content <= ord("z"))
         case Union():
             yield from (condition for case in value.cases for condition in small_numbers(case.value))
-        case Record():
+        case RecordValue():
             yield from (condition for field in value.fields.values() for condition in small_numbers(field))
         case Items(parts=[part]) if part.is_full_range:
             yield from (condition for at in range(SMALL_ITEMS) for condition in small_numbers(part.at(part.low + at)))

@@ -17,9 +17,9 @@ from raftproof.prove.interpreter.sequences import as_sequence, backwards, item_a
 from raftproof.prove.interpreter.source import Function, bindings, bound_names, definition_of, global_value, inside
 from raftproof.prove.interpreter.terms import Term, negation
 from raftproof.prove.interpreter.values import (
+    ItemRange,
     Items,
-    Part,
-    Record,
+    RecordValue,
     Union,
     Value,
     branch,
@@ -72,7 +72,7 @@ def is_lazy(value: Value) -> bool:
     match value:
         case Union():
             return any(is_lazy(case.value) for case in value.cases)
-        case Record():
+        case RecordValue():
             return any(map(is_lazy, value.fields.values()))
         case Items():
             return value.cls is GeneratorType or any(is_lazy(part.item) for part in value.parts)
@@ -92,7 +92,7 @@ def captured_names(node: ast.AST) -> frozenset[str]:
     return frozenset(name.id for each in lazy for name in inside(each, ast.Name))
 
 
-class Evaluator:
+class ExpressionEvaluator:
     """Evaluates the expressions of one call. `node` is the definition of `function`, or of a closure within it.
 
     Attributes:
@@ -278,7 +278,7 @@ class Evaluator:
         key = self.value(index, variables)
         if any(owner is each for each in (tuple, list, set, frozenset, dict)):
             return GenericAlias(owner, ())  # in an annotation; no operation supports it
-        if isinstance(owner, Record) and owner.cls is dict:
+        if isinstance(owner, RecordValue) and owner.cls is dict:
             return looked_up(owner, key, lambda: path.raises("KeyError"))
         return item_at(as_sequence(owner), number(key))
 
@@ -288,10 +288,10 @@ class Evaluator:
             if isinstance(item, ast.Starred):
                 parts += parts_of(self.value(item.value, variables))
             else:
-                parts.append(Part(self.value(item, variables)))
+                parts.append(ItemRange(self.value(item, variables)))
         return Items(parts)
 
-    def _table(self, pairs: Sequence[tuple[ast.expr | None, ast.expr]], variables: Variables) -> Record:
+    def _table(self, pairs: Sequence[tuple[ast.expr | None, ast.expr]], variables: Variables) -> RecordValue:
         fields: dict[Any, Value] = {}
         for key, item in pairs:
             if key is None:
@@ -299,9 +299,11 @@ class Evaluator:
                 continue
             constant = as_key(self.value(key, variables))
             fields[constant] = self.value(item, variables)
-        return Record(dict, fields)
+        return RecordValue(dict, fields)
 
-    def _comprehension(self, node: ast.GeneratorExp | ast.ListComp | ast.SetComp, variables: Variables) -> list[Part]:
+    def _comprehension(
+        self, node: ast.GeneratorExp | ast.ListComp | ast.SetComp, variables: Variables
+    ) -> list[ItemRange]:
         source = node.generators[0]
         if len(node.generators) > 1 or source.is_async:
             raise UnsupportedError("a comprehension with several `for`")
@@ -364,6 +366,6 @@ def bound_of(value: Value) -> Term | None:
 
 
 def fields_of_table(value: Value) -> dict[Any, Value]:
-    if not (isinstance(value, Record) and value.cls is dict):
+    if not (isinstance(value, RecordValue) and value.cls is dict):
         raise UnsupportedError("** with something other than a dict")
     return value.fields

@@ -24,9 +24,9 @@ from raftproof.prove.interpreter.values import (
     ASCENDING,
     UNASSIGNED,
     UNORDERED,
+    ItemRange,
     Items,
-    Part,
-    Record,
+    RecordValue,
     Set,
     Union,
     Value,
@@ -91,12 +91,12 @@ def size_reads(loop: ast.For) -> list[ast.Name]:
     return [use for use in measured_names(conditions) if f"{use.id}.append" in methods]
 
 
-def any_sizes(loop: ast.For, collected: list[str]) -> Part:
+def any_sizes(loop: ast.For, collected: list[str]) -> ItemRange:
     """Return a list for each of the `size_reads` in each round. A proof must succeed for every length."""
 
-    def lists(_: Term) -> Record:
+    def lists(_: Term) -> RecordValue:
         reads = [use for use in size_reads(loop) if use.id in collected]
-        return Record(dict, {use: Items([ranged(0, natural("length"), lambda _: None)], list) for use in reads})
+        return RecordValue(dict, {use: Items([ranged(0, natural("length"), lambda _: None)], list) for use in reads})
 
     return ranged(0, 0, lists)
 
@@ -154,7 +154,7 @@ def emptied(value: Value) -> Value:
     return 0
 
 
-def accumulated(start: Value, rounds: Part) -> Value:
+def accumulated(start: Value, rounds: ItemRange) -> Value:
     """Return an accumulator after some rounds. Each item of `rounds` is what one round has added."""
     added = rounds.item
     if kind(added) != kind(start):
@@ -170,8 +170,8 @@ def accumulated(start: Value, rounds: Part) -> Value:
     return Items(start.parts + list(map(without_needless_filter, parts)), start.cls)
 
 
-def without_needless_filter(part: Part) -> Part:
-    """Drop a filter that keeps all items. It must stay if it hides a range of negative length: see `Part`."""
+def without_needless_filter(part: ItemRange) -> ItemRange:
+    """Drop a filter that keeps all items. It must stay if it hides a range of negative length: see `ItemRange`."""
     if part.low is None:
         return part
     whole = replace(part, keep=True)
@@ -179,7 +179,7 @@ def without_needless_filter(part: Part) -> Part:
     return whole if path.knows(all_of(part.low <= part.high, keeps_all)) else part
 
 
-def last_assigned(start: Value, rounds: Part) -> Value:
+def last_assigned(start: Value, rounds: ItemRange) -> Value:
     """Return a variable after some rounds. Each item of `rounds` is its value after one round."""
     if rounds.order == UNORDERED:
         raise UnsupportedError("a result that depends on the order of a set")
@@ -203,7 +203,7 @@ def running_names(loop: ast.For, variables: dict[Any, Value]) -> list[str]:
 class RunningNumber:
     """A number that each round computes from the round before. A proof must succeed for all its values."""
 
-    def __init__(self, part: Part, start: Term) -> None:
+    def __init__(self, part: ItemRange, start: Term) -> None:
         if not Items([part]).is_dense:
             raise UnsupportedError("a running number in a loop over a set or a filtered sequence")
         self._start = start
@@ -216,7 +216,7 @@ class RunningNumber:
     def before_round(self, x: Term) -> Term:
         return substitute(self._value, self._x, x)
 
-    def after_rounds(self, rounds: Part, stop: Choice) -> Term:
+    def after_rounds(self, rounds: ItemRange, stop: Choice) -> Term:
         """Return the number before the round `stop`, or after the last. Each item of `rounds` is one round's result."""
         if kind(rounds.item) is not int:
             raise UnsupportedError("a loop that changes the type of a variable")

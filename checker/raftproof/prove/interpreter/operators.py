@@ -28,9 +28,9 @@ from raftproof.prove.interpreter.terms import (
 from raftproof.prove.interpreter.values import (
     ASCENDING,
     Bytes,
+    ItemRange,
     Items,
-    Part,
-    Record,
+    RecordValue,
     Set,
     Union,
     Value,
@@ -69,7 +69,7 @@ def equal(a: Value, b: Value) -> Term:
         return number(a) == number(b)
     if kind(a) != kind(b):
         return False
-    if isinstance(a, Record):
+    if isinstance(a, RecordValue):
         return all_of(*(equal(a.fields[name], b.fields[name]) for name in a.fields))
     if isinstance(a, Bytes):
         return all_of(equal(a.size, b.size), any_of(a.size == 0, equal(a.content, b.content)))
@@ -78,9 +78,9 @@ def equal(a: Value, b: Value) -> Term:
 
 def comparable(value: Value) -> Value:
     """Return a value as == sees it: a named tuple is a tuple."""
-    if isinstance(value, Record) and issubclass(value.cls, tuple):
+    if isinstance(value, RecordValue) and issubclass(value.cls, tuple):
         return as_sequence(value)
-    is_struct = isinstance(value, Record) and issubclass(value.cls, msgspec.Struct)
+    is_struct = isinstance(value, RecordValue) and issubclass(value.cls, msgspec.Struct)
     is_constant = value is None or isinstance(value, str | type | Enum)
     if not (is_struct or is_constant or kind(value) in (int, bool, bytes, tuple, list, set, frozenset)):
         raise UnsupportedError(f"== on {kind_name(value)}")
@@ -149,11 +149,11 @@ def contains(container: Value, item: Value) -> Term:
     """Return `item in container`."""
     if isinstance(container, Union) or isinstance(item, Union):
         return split(container, lambda whole: split(item, lambda each: contains(whole, each)))
-    is_hashed = isinstance(container, Set | Record | Items) and container.cls in HASHING_CLASSES
-    if is_hashed and isinstance(item, Items | Record | Set | GenericAlias):
+    is_hashed = isinstance(container, Set | RecordValue | Items) and container.cls in HASHING_CLASSES
+    if is_hashed and isinstance(item, Items | RecordValue | Set | GenericAlias):
         raise UnsupportedError(f"the hash of {kind_name(item)}")
 
-    def has_item(part: Part) -> Term:
+    def has_item(part: ItemRange) -> Term:
         shift = offset(part) if kind(item) is int else None
         if shift is not None:
             return part.has(simplified(item - shift))
@@ -216,7 +216,7 @@ def is_less(a: Value, b: Value, or_equal: bool) -> Term:
         return split(a, lambda one: split(b, lambda other: is_less(one, other, or_equal)))
     if isinstance(a, Set) and isinstance(b, Set):
         return all_of(is_subset(a, b), or_equal or negation(is_subset(b, a)))
-    if isinstance(a, Items | Record) and isinstance(b, Items | Record):
+    if isinstance(a, Items | RecordValue) and isinstance(b, Items | RecordValue):
         left = as_sequence(a)
         right = as_sequence(b)
         if not (left.is_explicit and right.is_explicit and left.cls is right.cls is not range):
@@ -235,8 +235,8 @@ def computed(sign: ast.operator, a: Value, b: Value) -> Value:
             return split(a, lambda one: split(b, lambda other: computed(sign, one, other)))
         case (ast.BitOr(), type() | UnionType(), type() | UnionType() | None):
             return a | b
-        case ast.BitOr(), Record(), Record() if a.cls is dict and b.cls is dict:
-            return Record(dict, a.fields | b.fields)
+        case ast.BitOr(), RecordValue(), RecordValue() if a.cls is dict and b.cls is dict:
+            return RecordValue(dict, a.fields | b.fields)
         case _, Set(), Set() if type(sign) in SET_OPERATORS:
             return set_of(lambda x: SET_OPERATORS[type(sign)](a.has(x), b.has(x)), a.cls)
         case ast.BitOr() | ast.BitAnd() | ast.BitXor(), _, _ if kind(a) is bool and kind(b) is bool:

@@ -67,7 +67,7 @@ class Effort(enum.IntEnum):
     THOROUGH = enum.auto()
 
 
-class Place(NamedTuple):
+class SourceLine(NamedTuple):
     """A line of source code."""
 
     file: str = ""
@@ -85,10 +85,10 @@ class Goal(NamedTuple):
     kind: Literal["condition", "exception", "support"]
     name: str
     formula: Term
-    place: Place
+    place: SourceLine
 
 
-class Definition(NamedTuple):
+class SymbolDefinition(NamedTuple):
     """The meaning of a new symbol. Proofs do without `example_laws`, which are too costly for them."""
 
     laws: Sequence[Term]
@@ -147,7 +147,7 @@ class Path:
         self.seed = seed
         self.queries = 0
         self.proofs: list[list[Query]] | None = [] if keeps_proofs else None
-        self.executed: set[Place] = set()
+        self.executed: set[SourceLine] = set()
         self.plain_classes: set[type] = set()
         self._answers: dict[tuple[Any, ...], tuple[bool, Term]] = {}
         self._symbols: dict[int, tuple[list[str], Term]] = {}
@@ -156,11 +156,11 @@ class Path:
 
     def _begin(self, forks: list[tuple[Term, bool]]) -> None:
         self.facts: list[Term] = []
-        self.definitions: dict[str, Definition] = {}
+        self.definitions: dict[str, SymbolDefinition] = {}
         self.guards: list[Term] = []
         self.binders: list[Term] = []
         self.goals: list[Goal] = []
-        self.place = Place()
+        self.place = SourceLine()
         self._planned_forks = forks
         self._forks: list[tuple[Term, bool]] = []
         self._defined: dict[tuple[Any, ...], tuple[Term, list[Term]]] = {}
@@ -247,7 +247,7 @@ class Path:
         finally:
             self.binders.pop()
 
-    def arrive_at(self, place: Place) -> None:
+    def arrive_at(self, place: SourceLine) -> None:
         self.place = place
         self.executed.add(place)
         self._statement_count += 1
@@ -265,7 +265,7 @@ class Path:
         return z3.Function(self.name(stem), *[INT] * len(self.binders), sort)(*self.binders)
 
     def define(
-        self, stem: str, sort: Any, variable: Term, terms: Iterable[Term], meaning: Callable[[Term], Definition]
+        self, stem: str, sort: Any, variable: Term, terms: Iterable[Term], meaning: Callable[[Term], SymbolDefinition]
     ) -> Term:
         """Return a symbol for a value that depends only on some terms, in which `variable` is bound.
 
@@ -282,13 +282,13 @@ class Path:
             def closed(laws: Sequence[Term]) -> list[Term]:
                 return [z3.ForAll(free, as_z3(law), patterns=[value]) if free else as_z3(law) for law in laws]
 
-            self.definitions[name] = Definition(*map(closed, meaning(value)))
+            self.definitions[name] = SymbolDefinition(*map(closed, meaning(value)))
         return self._defined[key][0]
 
     def describe_for_examples(self, law: Term) -> None:
         """Give an unknown value its exact meaning, in examples only."""
         closed = z3.ForAll(self.binders, as_z3(law)) if self.binders else as_z3(law)
-        self.definitions[self.name("description")] = Definition([], [closed])
+        self.definitions[self.name("description")] = SymbolDefinition([], [closed])
 
     def assume(self, *facts: Term) -> None:
         if self.binders:
@@ -440,11 +440,11 @@ def choose(x: Term, condition: Term, key: Term = 0, is_new: bool = False, likely
     if simplified(condition) is False:
         return Choice(False, 0)
 
-    def meaning(chosen: Term) -> Definition:
+    def meaning(chosen: Term) -> SymbolDefinition:
         law = as_z3(implies(condition, all_of(substitute(condition, x, chosen), substitute(key, x, chosen) >= key)))
         # The solver would not think of the instance for the round before the first one.
         hints = [substitute(law, x, chosen - 1)] if is_same(key, -x) else []
-        return Definition([z3.ForAll([x], law), *hints, *(substitute(law, x, each) for each in likely)])
+        return SymbolDefinition([z3.ForAll([x], law), *hints, *(substitute(law, x, each) for each in likely)])
 
     chosen = path.define("chosen", INT, x, (condition, key, *([path.unknown("choice")] if is_new else [])), meaning)
     return Choice(substitute(condition, x, chosen), chosen)

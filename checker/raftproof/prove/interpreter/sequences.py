@@ -6,7 +6,7 @@ from enum import Enum
 
 import z3
 
-from raftproof.prove.interpreter.path import Choice, Definition, UnsupportedError, choose, for_all, path
+from raftproof.prove.interpreter.path import Choice, SymbolDefinition, UnsupportedError, choose, for_all, path
 from raftproof.prove.interpreter.terms import (
     CARDINALITY,
     FINITE_SET,
@@ -30,9 +30,9 @@ from raftproof.prove.interpreter.values import (
     DESCENDING,
     UNORDERED,
     Bytes,
+    ItemRange,
     Items,
-    Part,
-    Record,
+    RecordValue,
     Set,
     Union,
     Value,
@@ -73,7 +73,7 @@ def truth(value: Value) -> Term:
             return value.size > 0
         case Items() | Set() if value.cls in (tuple, list, range, set, frozenset):
             return length(value) > 0 if isinstance(value, Items) and value.is_dense else exists(value, lambda _: True)
-        case Record():
+        case RecordValue():
             return bool(value.fields) or not issubclass(value.cls, tuple | dict)
         case None | str() | Enum():
             return bool(value)
@@ -95,7 +95,7 @@ def greater(a: Term, b: Term) -> Term:
 # Searches
 
 
-def choose_in(part: Part, direction: Term = 0) -> Choice:
+def choose_in(part: ItemRange, direction: Term = 0) -> Choice:
     """Return the x of some item; with the `direction` x or -x, of the one where that is greatest.
 
     A loop over `range(n)` reaches the items of another sequence at x + d. The solver finds no instances of a law about
@@ -114,7 +114,7 @@ def exists(value: Value, test: Callable[[Value], Term]) -> Term:
     return any_of(*(part.keep if part.is_single else choose_in(part).is_found for part in parts))
 
 
-def best(part: Part, key: Term) -> Choice:
+def best(part: ItemRange, key: Term) -> Choice:
     """Return the item with the greatest key, a term in `part.x`."""
     if part.is_single:
         return Choice(part.keep, part.item)
@@ -122,14 +122,14 @@ def best(part: Part, key: Term) -> Choice:
     return Choice(is_found, part.at(x))
 
 
-def first_position(part: Part) -> Choice:
+def first_position(part: ItemRange) -> Choice:
     """Return the x of the first item. For a set, it is any x: the proof must then succeed for every order."""
     if part.order == UNORDERED:
         return choose(part.x, part.has(part.x), is_new=True)
     return choose_in(part, -part.x if part.order == ASCENDING else part.x)
 
 
-def first(parts: list[Part], otherwise: Callable[[], Value]) -> Value:
+def first(parts: list[ItemRange], otherwise: Callable[[], Value]) -> Value:
     """Return the first item; `otherwise()` if there is none."""
     if not parts:
         return otherwise()
@@ -138,11 +138,11 @@ def first(parts: list[Part], otherwise: Callable[[], Value]) -> Value:
     return branch(is_found, lambda: part.item if part.is_single else part.at(x), lambda: first(parts[1:], otherwise))
 
 
-def backwards(parts: list[Part]) -> list[Part]:
+def backwards(parts: list[ItemRange]) -> list[ItemRange]:
     return [replace(part, order=-part.order) for part in reversed(parts)]
 
 
-def before(part: Part, stop: Choice) -> Part:
+def before(part: ItemRange, stop: Choice) -> ItemRange:
     """Return the items before the position `stop`; all items if it is not found."""
     if stop.is_found is False:
         return part
@@ -156,7 +156,7 @@ def before(part: Part, stop: Choice) -> Part:
     return replace(part, low=if_else(stop.is_found, stop.value + 1, part.low))
 
 
-def offset(part: Part) -> Term | None:
+def offset(part: ItemRange) -> Term | None:
     """Return d if the items are x + d."""
     if part.is_single or isinstance(part.item, Union) or kind(part.item) is not int:
         return None
@@ -172,8 +172,8 @@ def name_of(members: Set) -> Term:
     if members.name is not None:
         return members.name
 
-    def meaning(name: Term) -> Definition:
-        return Definition([for_all(lambda x: HAS(name, x) == members.has(x))])
+    def meaning(name: Term) -> SymbolDefinition:
+        return SymbolDefinition([for_all(lambda x: HAS(name, x) == members.has(x))])
 
     return path.define("set", FINITE_SET, members.x, [members.body], meaning)
 
@@ -181,16 +181,16 @@ def name_of(members: Set) -> Term:
 def cardinality(members: Set) -> Term:
     """Return the size of a set. A proof only knows that it is 0 for the empty set alone, and `path.AXIOM`."""
 
-    def meaning(size: Term) -> Definition:
+    def meaning(size: Term) -> SymbolDefinition:
         name = name_of(members)
-        return Definition(
+        return SymbolDefinition(
             [size >= 0, size == CARDINALITY(name), size == MEMBER_COUNT(name), (size > 0) == truth(members)]
         )
 
     return path.define("size", INT, members.x, [members.body], meaning)
 
 
-def count(part: Part) -> Term:
+def count(part: ItemRange) -> Term:
     if part.is_single:
         return if_else(part.keep, 1, 0)
     return part.high - part.low if part.is_full_range else cardinality(set_of(part.has))
@@ -205,7 +205,7 @@ def length(value: Value) -> Term:
             return value.size
         case Set():
             return cardinality(value)
-        case Record() if issubclass(value.cls, tuple | dict):
+        case RecordValue() if issubclass(value.cls, tuple | dict):
             return len(value.fields)
         case Items() if value.cls in (tuple, list, range):
             return simplified(sum(map(count, value.parts)))
@@ -214,7 +214,7 @@ def length(value: Value) -> Term:
     raise UnsupportedError(f"the length of {kind_name(value)}")
 
 
-def total(part: Part) -> Term:
+def total(part: ItemRange) -> Term:
     """Return the sum of the items. Unless it counts items, a proof must succeed for every sum."""
     if not isinstance(part.item, Union) and kind(part.item) is bool:
         return count_true(part)
@@ -226,24 +226,24 @@ def total(part: Part) -> Term:
     if part.low is None:
         raise UnsupportedError("a sum over a set, other than a count")
 
-    def meaning(result: Term) -> Definition:
+    def meaning(result: Term) -> SymbolDefinition:
         positions = [part.low + step for step in range(MAX_SUMMED_ITEMS)]
         written_out = sum(if_else(part.has(x), substitute(item, part.x, x), 0) for x in positions)
-        return Definition([], [implies(part.high - part.low <= MAX_SUMMED_ITEMS, result == written_out)])
+        return SymbolDefinition([], [implies(part.high - part.low <= MAX_SUMMED_ITEMS, result == written_out)])
 
     return path.define("sum", INT, part.x, (item, part.keep, part.low, part.high), meaning)
 
 
-def count_true(part: Part) -> Term:
+def count_true(part: ItemRange) -> Term:
     """Return the number of true items. A proof also knows whether these are all items."""
     counted = count(replace(part, keep=all_of(part.keep, part.item)))
     if not part.is_full_range:
         return counted
 
-    def meaning(result: Term) -> Definition:
+    def meaning(result: Term) -> SymbolDefinition:
         has_false = exists(Items([part]), negation)
         is_bounded = all_of(result <= count(part), (result < count(part)) == has_false)
-        return Definition([result == counted, implies(part.low <= part.high, is_bounded)])
+        return SymbolDefinition([result == counted, implies(part.low <= part.high, is_bounded)])
 
     return path.define("count", INT, part.x, (part.item, part.low, part.high), meaning)
 
@@ -251,13 +251,13 @@ def count_true(part: Part) -> Term:
 # Positions, indexes and slices
 
 
-def ordered_name(part: Part) -> Term:
+def ordered_name(part: ItemRange) -> Term:
     """Return the set of all x of a part, with the laws of MEMBERS_BELOW and MEMBER_AT."""
     if part.order == UNORDERED:
         raise UnsupportedError("a result that depends on the order of a set")
     members = set_of(part.has)
 
-    def meaning(name: Term) -> Definition:
+    def meaning(name: Term) -> SymbolDefinition:
         size = MEMBER_COUNT(name)
         with path.bound() as x, path.bound() as y:
             below_x = MEMBERS_BELOW(name, x)
@@ -265,7 +265,7 @@ def ordered_name(part: Part) -> Term:
             up_to_x = below_x + if_else(members.has(x), 1, 0)
             member = MEMBER_AT(name, x)
             is_inverse = all_of(members.has(member), MEMBERS_BELOW(name, member) == x)
-        return Definition(
+        return SymbolDefinition(
             [
                 all_of(name == name_of(members), size >= 0),
                 z3.ForAll([x], all_of(below_x >= 0, up_to_x <= size)),  # no pattern: it also counts for any member
@@ -278,23 +278,23 @@ def ordered_name(part: Part) -> Term:
     return path.define("ordered", FINITE_SET, members.x, [members.body], meaning)
 
 
-def position_count(part: Part) -> Term:
+def position_count(part: ItemRange) -> Term:
     return count(part) if Items([part]).is_dense else MEMBER_COUNT(ordered_name(part))
 
 
-def in_order(part: Part, position: Term) -> Term:
+def in_order(part: ItemRange, position: Term) -> Term:
     """Convert between a position in a part, and the one in its ascending order."""
     return position_count(part) - 1 - position if part.order == DESCENDING else position
 
 
-def by_position(value: Value) -> Part:
+def by_position(value: Value) -> ItemRange:
     """Return the items of any sequence as one ascending part without a filter."""
     if isinstance(value, Items) and value.sorted_order:
         (unsorted,) = value.parts
         last = count(unsorted) - 1
         return ranged(0, last + 1, lambda k: ranked(unsorted, last - k if value.sorted_order == ASCENDING else k))
 
-    def dense(part: Part) -> Part:
+    def dense(part: ItemRange) -> ItemRange:
         if Items([part]).is_dense:
             return part
         name = ordered_name(part)
@@ -305,7 +305,7 @@ def by_position(value: Value) -> Part:
 
 def as_sequence(value: Value) -> Items:
     """Return a tuple, a named tuple, a list or a range as Items."""
-    if isinstance(value, Record) and issubclass(value.cls, tuple):
+    if isinstance(value, RecordValue) and issubclass(value.cls, tuple):
         return Items(parts_of(value))
     if value is None:
         path.raises("TypeError")
@@ -346,15 +346,15 @@ def with_item(items: Items, index: Term, item: Value) -> Items:
     return Items([ranged(whole.low, whole.high, lambda x: merged(x == changed, item, whole.at(x)))], list)
 
 
-def ranked(part: Part, rank: Term) -> Term:
+def ranked(part: ItemRange, rank: Term) -> Term:
     """Return `sorted(part, reverse=True)[rank]`: more than `rank` items are at least as great, and no more greater."""
 
-    def meaning(chosen: Term) -> Definition:
+    def meaning(chosen: Term) -> SymbolDefinition:
         value = part.at(chosen)
         at_least = cardinality(set_of(lambda x: all_of(part.has(x), part.at(x) >= value)))
         above = cardinality(set_of(lambda x: all_of(part.has(x), part.at(x) > value)))
         is_rank = all_of(rank >= 0, rank < count(part))
-        return Definition([implies(is_rank, all_of(part.has(chosen), at_least > rank, above <= rank))])
+        return SymbolDefinition([implies(is_rank, all_of(part.has(chosen), at_least > rank, above <= rank))])
 
     return part.at(path.define("ranked", INT, part.x, (part.has(part.x), part.item, rank), meaning))
 
@@ -382,7 +382,7 @@ def sliced(items: Items, start: Term | None, stop: Term | None) -> Items:
     return Items([replace(whole, low=low, high=high)], items.cls)
 
 
-def filtered_slice(items: Items, start: Term | None, stop: Term | None) -> Iterator[Part]:
+def filtered_slice(items: Items, start: Term | None, stop: Term | None) -> Iterator[ItemRange]:
     """Yield the parts of a slice. It is one more filter, so that x keeps its meaning."""
 
     def is_before(position: Term, index: Term) -> Term:

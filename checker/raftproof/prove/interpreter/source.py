@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from raftproof.prove.interpreter.path import Place, UnsupportedError, path
+from raftproof.prove.interpreter.path import SourceLine, UnsupportedError, path
 
 Function = ast.FunctionDef | ast.Lambda
 
@@ -103,7 +103,7 @@ def definition_in(file: str, code: CodeType) -> ast.FunctionDef:
         first_line = min(each.lineno for each in (node, *node.decorator_list))
         if (node.name, first_line) == (code.co_name, code.co_firstlineno):
             for refused in inside(node, *REFUSED_STATEMENTS):
-                path.place = Place(file, refused.lineno, code.co_qualname)
+                path.place = SourceLine(file, refused.lineno, code.co_qualname)
                 raise UnsupportedError(f"the statement `{REFUSED_STATEMENTS[type(refused)]}`")
             if any(getattr(each, "type_params", None) for each in inside(node, ast.FunctionDef)):
                 raise UnsupportedError(f"type parameters ({code.co_qualname})")

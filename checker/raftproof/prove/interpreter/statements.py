@@ -13,7 +13,7 @@ from typing import NamedTuple
 from raftproof.prove.interpreter import loops
 from raftproof.prove.interpreter.built_ins import is_instance, range_of
 from raftproof.prove.interpreter.expressions import (
-    Evaluator,
+    ExpressionEvaluator,
     Variables,
     can_unpack,
     captured_names,
@@ -22,14 +22,14 @@ from raftproof.prove.interpreter.expressions import (
     unpacked,
 )
 from raftproof.prove.interpreter.operators import as_set, computed, equal, identical, integer
-from raftproof.prove.interpreter.path import Choice, Place, UnsupportedError, path
+from raftproof.prove.interpreter.path import Choice, SourceLine, UnsupportedError, path
 from raftproof.prove.interpreter.sequences import before, first_position, greater, lesser, with_item
 from raftproof.prove.interpreter.source import bound_names, definition_of, inside
 from raftproof.prove.interpreter.terms import Term, all_of, any_of
 from raftproof.prove.interpreter.values import (
     UNASSIGNED,
+    ItemRange,
     Items,
-    Part,
     Value,
     branch,
     cases,
@@ -59,7 +59,7 @@ def unchanged(variables: Variables) -> Variables:
     return variables
 
 
-class Frame(Evaluator):
+class Frame(ExpressionEvaluator):
     """Executes the body of one call."""
 
     def run(self, variables: Variables) -> Value:
@@ -93,7 +93,7 @@ class Frame(Evaluator):
 
     def arrive_at(self, node: ast.stmt) -> None:
         code = self.function.__code__
-        path.arrive_at(Place(code.co_filename, node.lineno, code.co_qualname))
+        path.arrive_at(SourceLine(code.co_filename, node.lineno, code.co_qualname))
 
     def statement(self, node: ast.stmt, variables: Variables, then: Next) -> Value:
         match node:
@@ -143,7 +143,7 @@ class Frame(Evaluator):
                     argument = Items(parts_of(argument))
                 return self.mutate(node, name, method, eager(argument), variables)
             case ast.Expr(ast.Yield(value)):
-                new = [Part(eager(value and self.value(value, variables)))]
+                new = [ItemRange(eager(value and self.value(value, variables)))]
                 return {**variables, YIELDED: Items(variables[YIELDED].parts + new)}
             case ast.Expr(ast.YieldFrom(value)):
                 new = eager(Items(parts_of(self.value(value, variables)))).parts
@@ -264,7 +264,9 @@ class Frame(Evaluator):
         parts = range_of(start, stop, counting.step).parts
         return self.loop(counting.loop, parts, variables, then, lambda new: then.at_end(new | {counting.counter: last}))
 
-    def loop(self, node: ast.For, parts: list[Part], variables: Variables, then: Next, finish: Continuation) -> Value:
+    def loop(
+        self, node: ast.For, parts: list[ItemRange], variables: Variables, then: Next, finish: Continuation
+    ) -> Value:
         """Execute the rounds for some parts; then `finish`, unless one exits."""
         if not parts:
             return finish(variables)
@@ -285,7 +287,7 @@ class Frame(Evaluator):
     def round(self, node: ast.For, item: Value, variables: Variables, then: Next) -> Value:
         return self.block(node.body, self.assign(node.target, item, variables), then)
 
-    def any_rounds(self, node: ast.For, part: Part, variables: Variables, then: Next, rest: Continuation) -> Value:
+    def any_rounds(self, node: ast.For, part: ItemRange, variables: Variables, then: Next, rest: Continuation) -> Value:
         """Execute the rounds for a part of any length: all up to the first that exits together, then that one."""
         collected = [name for name in (*loops.accumulators(node), YIELDED) if name in variables]
         assigned = loops.assigned_names(node) - set(collected)

@@ -30,7 +30,7 @@ UNASSIGNED = Marker.UNASSIGNED
 
 
 @dataclass(eq=False)
-class Record:
+class RecordValue:
     """An instance of a class, or a dict whose keys are constants. Fields can be read as attributes."""
 
     cls: type
@@ -42,8 +42,8 @@ class Record:
         except KeyError:
             raise AttributeError(name) from None
 
-    def but(self, /, **changes: Value) -> "Record":
-        return Record(self.cls, self.fields | changes)
+    def but(self, /, **changes: Value) -> "RecordValue":
+        return RecordValue(self.cls, self.fields | changes)
 
 
 class Case(NamedTuple):
@@ -87,7 +87,7 @@ UNORDERED = 0
 
 
 @dataclass(eq=False)
-class Part:
+class ItemRange:
     """The items `item for x in range(low, high) if keep`, in some order of x.
 
     low <= high where the guards were true when the part was made. So no law of a definition may rely on it.
@@ -121,7 +121,7 @@ class Part:
         is_in_range = True if self.low is None else all_of(self.low <= x, x < self.high)
         return all_of(is_in_range, substitute(self.keep, self.x, x))
 
-    def only_if(self, condition: Term) -> "Part":
+    def only_if(self, condition: Term) -> "ItemRange":
         """Return a part without items unless a condition is true. If that was its guard, low <= high holds again."""
         if self.low is not None:
             return replace(self, high=if_else(condition, self.high, self.low))
@@ -134,7 +134,7 @@ class Items:
     `sorted_order` is set for a result of `sorted`. Its one part has the items in no order; an index selects by rank.
     """
 
-    def __init__(self, parts: Sequence[Part], cls: type = tuple, sorted_order: int = UNORDERED) -> None:
+    def __init__(self, parts: Sequence[ItemRange], cls: type = tuple, sorted_order: int = UNORDERED) -> None:
         self.parts = list(parts)
         self.cls = cls
         self.sorted_order = sorted_order
@@ -153,13 +153,15 @@ class Items:
 
 
 def explicit(items: Iterable[Value], cls: type = tuple) -> Items:
-    return Items([Part(item) for item in items], cls)
+    return Items([ItemRange(item) for item in items], cls)
 
 
-def ranged(low: Term, high: Term, item: Callable[[Term], Value], keep: Callable[[Term], Term] | None = None) -> Part:
+def ranged(
+    low: Term, high: Term, item: Callable[[Term], Value], keep: Callable[[Term], Term] | None = None
+) -> ItemRange:
     """Return the part `item(x) for x in range(low, high) if keep(x)`. Requires low <= high."""
     with path.bound() as x:
-        return Part(item(x), keep(x) if keep else True, x, simplified(low), simplified(high))
+        return ItemRange(item(x), keep(x) if keep else True, x, simplified(low), simplified(high))
 
 
 def set_of(condition: Callable[[Term], Term], cls: type = frozenset) -> Set:
@@ -171,7 +173,7 @@ def set_named(name: Term) -> Set:
     return replace(set_of(lambda x: HAS(name, x)), name=name)
 
 
-class Constant(NamedTuple):
+class ConstantKind(NamedTuple):
     """The kind of a value that cannot be merged with another one."""
 
     value: Hashable
@@ -181,18 +183,18 @@ def kind(value: Value) -> Any:
     """Return the class of a value that is not a Union. Values of one kind can be merged."""
     if isinstance(value, z3.ExprRef):
         return bool if isinstance(value, z3.BoolRef) else int
-    if isinstance(value, Record):
+    if isinstance(value, RecordValue):
         return (dict, tuple(value.fields)) if value.cls is dict else value.cls
     if isinstance(value, Items | Set):
         return value.cls
     if isinstance(value, Bytes):
         return bytes
-    return type(value) if type(value) in (bool, int) else Constant(value)
+    return type(value) if type(value) in (bool, int) else ConstantKind(value)
 
 
 def kind_name(value: Value) -> str:
     found = kind(value)
-    if isinstance(found, Constant):
+    if isinstance(found, ConstantKind):
         return type(value).__name__
     return "dict" if isinstance(found, tuple) else str(found.__name__)
 
@@ -208,15 +210,15 @@ def substituted(value: Value, x: Term, number: Term) -> Value:
         match inner:
             case None | z3.ExprRef() | int() | str() | type() | enum.Enum():
                 return substitute(inner, x, number)
-            case Record():
-                return Record(inner.cls, {name: within(field) for name, field in inner.fields.items()})
+            case RecordValue():
+                return RecordValue(inner.cls, {name: within(field) for name, field in inner.fields.items()})
             case Union():
                 return Union([Case(within(condition), within(each)) for condition, each in inner.cases])
             case Bytes():
                 return Bytes(within(inner.size), within(inner.content))
             case Set():
                 return Set(inner.x, within(inner.body), within(inner.name), inner.cls)
-            case Part():
+            case ItemRange():
                 fields = {name: within(getattr(inner, name)) for name in ("item", "keep", "low", "high")}
                 return replace(inner, **fields)
             case Items() if inner.cls is not GeneratorType:
@@ -226,13 +228,13 @@ def substituted(value: Value, x: Term, number: Term) -> Value:
     return within(value)
 
 
-def parts_of(value: Value) -> list[Part]:
+def parts_of(value: Value) -> list[ItemRange]:
     """Return the items that a loop over a value gets."""
     if isinstance(value, Union):
         return parts_of(split(value, lambda each: Items(parts_of(each))))
     if isinstance(value, Set):
-        return [Part(value.x, value.body, value.x, order=UNORDERED)]
-    if isinstance(value, Record) and issubclass(value.cls, tuple | dict):
+        return [ItemRange(value.x, value.body, value.x, order=UNORDERED)]
+    if isinstance(value, RecordValue) and issubclass(value.cls, tuple | dict):
         return explicit(value.fields if value.cls is dict else value.fields.values()).parts
     if value is None or kind(value) in (int, bool):
         path.raises("TypeError")
@@ -249,20 +251,20 @@ def distance(start: Term, end: Term) -> Term:
     return 0 if path.knows(start == end) else end - start
 
 
-def as_range(value: Value) -> Part:
+def as_range(value: Value) -> ItemRange:
     """Return the items of a dense sequence as one ascending part without a filter."""
     parts = parts_of(value)
     if not Items(parts).is_dense:
         raise UnsupportedError("a position in a filtered sequence or in a set")
 
-    def ascending(part: Part) -> Part:
+    def ascending(part: ItemRange) -> ItemRange:
         if part.is_single:
             return ranged(0, if_else(part.keep, 1, 0), lambda _: part.item)
         if part.order == DESCENDING:
             return ranged(part.low, part.high, lambda x: part.at(part.low + part.high - 1 - x))
         return part
 
-    def joined(left: Part, right: Part) -> Part:
+    def joined(left: ItemRange, right: ItemRange) -> ItemRange:
         shift = distance(left.high, right.low)
         return ranged(left.low, right.high - shift, lambda x: merged(x < left.high, left.at(x), right.at(x + shift)))
 
@@ -282,10 +284,10 @@ def merged(condition: Term, a: Value, b: Value) -> Value:
         return {name: merged(condition, a.get(name, UNASSIGNED), b.get(name, UNASSIGNED)) for name in a | b}
     if isinstance(a, Union) or isinstance(b, Union) or kind(a) != kind(b):
         return merged_cases(condition, a, b)
-    if isinstance(a, Record):
+    if isinstance(a, RecordValue):
         if a.fields.keys() != b.fields.keys():
             raise UnsupportedError("an attribute that only one branch assigns")
-        return Record(a.cls, merged(condition, a.fields, b.fields))
+        return RecordValue(a.cls, merged(condition, a.fields, b.fields))
     if isinstance(a, Bytes):
         return Bytes(if_else(condition, a.size, b.size), if_else(condition, a.content, b.content))
     if isinstance(a, Set):
@@ -293,7 +295,7 @@ def merged(condition: Term, a: Value, b: Value) -> Value:
         return replace(set_of(lambda x: if_else(condition, a.has(x), b.has(x)), a.cls), name=name)
     if isinstance(a, Items):
         return Items(merged_parts(condition, parts_of(a), parts_of(b)), a.cls)
-    return a if isinstance(kind(a), Constant) else if_else(condition, a, b)
+    return a if isinstance(kind(a), ConstantKind) else if_else(condition, a, b)
 
 
 def merged_cases(condition: Term, a: Value, b: Value) -> Union:
@@ -309,13 +311,13 @@ def merged_cases(condition: Term, a: Value, b: Value) -> Union:
     return Union(found)
 
 
-def merged_parts(condition: Term, a: list[Part], b: list[Part]) -> list[Part]:
+def merged_parts(condition: Term, a: list[ItemRange], b: list[ItemRange]) -> list[ItemRange]:
     """Merge item by item where that is possible, so that the result has few parts."""
     if a and b and a[0] is b[0]:
         return [a[0], *merged_parts(condition, a[1:], b[1:])]
     if len(a) == len(b) and all(part.is_single for part in (*a, *b)):
         return [
-            Part(merged(condition, one.item, other.item), if_else(condition, one.keep, other.keep))
+            ItemRange(merged(condition, one.item, other.item), if_else(condition, one.keep, other.keep))
             for one, other in zip(a, b, strict=True)
         ]
     if a and b and Items(a + b).is_dense and not a[0].is_single and not b[0].is_single:
@@ -371,13 +373,13 @@ def number(value: Value) -> Term:
     return if_else(value, 1, 0) if kind(value) is bool else value
 
 
-def mapped(value: Value, compute: Callable[[Value], tuple[Term, Value]]) -> list[Part]:
+def mapped(value: Value, compute: Callable[[Value], tuple[Term, Value]]) -> list[ItemRange]:
     """Return the parts of a comprehension. `compute(item)` returns whether to keep an item, and the new item."""
     parts = []
     for part in parts_of(value):
         if part.is_single:
             for keep, item in path.attempt(part.keep, partial(compute, part.item)):
-                parts.append(Part(item, all_of(part.keep, keep)))
+                parts.append(ItemRange(item, all_of(part.keep, keep)))
         else:
             with path.bound() as x:
                 for keep, item in path.attempt(part.has(x), partial(compute, part.at(x))):

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from raftproof.errors import UsageError
 from raftproof.prove.quorum.deployments import Deployment, Rule, names_servers
 from raftproof.prove.quorum.overlaps import QuorumKind, across_a_change, required_overlaps
-from raftproof.prove.quorum.search import Failure, Loss, Search, SearchLimitError
+from raftproof.prove.quorum.search import Failure, Loss, QuorumSearch, SearchLimitError
 from raftproof.prove.quorum.survival import (
     SplitQuorums,
     assumptions_of,
@@ -46,7 +46,7 @@ class Flaw(NamedTuple):
     cause: Failure | SplitQuorums
 
 
-class Plan(NamedTuple):
+class ChangePlan(NamedTuple):
     """A way to change. With a `flaw`, its stages end with the one that has it."""
 
     name: str
@@ -69,12 +69,12 @@ class PlanResult:
     verdict: Verdict
     start: Deployment
     survive: tuple[Loss, ...]
-    plans: tuple[Plan, ...]
+    plans: tuple[ChangePlan, ...]
     has_no_order: bool = False
     inconclusive_reason: str = ""
 
     @property
-    def plan(self) -> Plan | None:
+    def plan(self) -> ChangePlan | None:
         """The simplest plan without a flaw."""
         return next((plan for plan in self.plans if plan.flaw is None), None)
 
@@ -113,7 +113,7 @@ def plan_change(
         [('add first', False), ('remove first', False), ('joint consensus', True)]
     """
     planner = Planner(start, end)
-    plans: list[Plan] = []
+    plans: list[ChangePlan] = []
     try:
         planner.require(None if survive is None else required_losses(start, survive))
         plans.extend(planner.plans(joint))
@@ -134,7 +134,7 @@ class Planner:
         self.inconclusive_reason = ""
         self._start = start
         self._end = end
-        self._search = Search()
+        self._search = QuorumSearch()
         self._added = [server for server in end.voters if server not in start.voters]
         self._removed = [server for server in start.voters if server not in end.voters]
         self._flaws: dict[object, Flaw | None] = {}
@@ -149,10 +149,10 @@ class Planner:
             ]
         self.losses = tuple(dict.fromkeys(losses))
 
-    def plans(self, joint: bool) -> Iterator[Plan]:
+    def plans(self, joint: bool) -> Iterator[ChangePlan]:
         for name, deployment in (("the first deployment", self._start), ("the last deployment", self._end)):
             if flaw := self._flaw_of(deployment):
-                yield Plan(name, (Stage("as it is", deployment),), flaw)
+                yield ChangePlan(name, (Stage("as it is", deployment),), flaw)
                 return
         found = False
         try:
@@ -161,7 +161,7 @@ class Planner:
                 yield plan
         except SearchLimitError:
             self.inconclusive_reason = TOO_MANY_ORDERS
-            self._search = Search()  # joint consensus has only two stages, and gets a limit of its own
+            self._search = QuorumSearch()  # joint consensus has only two stages, and gets a limit of its own
         if joint and not found:
             both = {kind: all_of(self._start.quorums[kind], new) for kind, new in self._end.quorums.items()}
             stages = [
@@ -170,7 +170,7 @@ class Planner:
             ]
             yield self._checked(JOINT, stages)
 
-    def _one_step(self, allows_several: bool) -> Iterator[Plan]:
+    def _one_step(self, allows_several: bool) -> Iterator[ChangePlan]:
         """Rules that name servers ask whether they can follow each other directly."""
         is_single = len(self._added) + len(self._removed) <= 1
         is_asked = self._rules is None or (bool(self._end.names_in_rules) and not is_single)
@@ -180,7 +180,7 @@ class Planner:
                 "in one step", [Stage("change the rules" if is_single else "change all at once", after)]
             )
 
-    def _single_changes(self) -> Iterator[Plan]:
+    def _single_changes(self) -> Iterator[ChangePlan]:
         if self._rules is None:
             self.inconclusive_reason = NO_RULE_BETWEEN
             return
@@ -190,7 +190,7 @@ class Planner:
         plans = [self._checked(name, self._stages(order)) for name, order in orders.items()]
         yield from plans
         if all(plan.flaw for plan in plans) and (order := self._safe_order()):
-            yield Plan("another order", tuple(filter(None, self._stages(order))))
+            yield ChangePlan("another order", tuple(filter(None, self._stages(order))))
 
     def _with_voters(self, voters: set[str], quorums: Any = None) -> Deployment:
         """Return the servers of both deployments, with these voters; by default under their common rules."""
@@ -216,16 +216,18 @@ class Planner:
     def _stages(self, order: Sequence[str]) -> Iterator[Stage | None]:
         return (self._stage(order[:length]) for length in range(1, len(order) + 1))
 
-    def _checked(self, name: str, stages: Iterable[Stage | None]) -> Plan:
+    def _checked(self, name: str, stages: Iterable[Stage | None]) -> ChangePlan:
         done: list[Stage] = []
         for stage in stages:
             if stage is None:
-                return Plan(name, tuple(done), Flaw("the next step would remove the last voter with data", Failure()))
+                return ChangePlan(
+                    name, tuple(done), Flaw("the next step would remove the last voter with data", Failure())
+                )
             flaw = self._flaw_of_step(done[-1].deployment if done else self._start, stage.deployment)
             done.append(stage)
             if flaw:
-                return Plan(name, tuple(done), flaw)
-        return Plan(name, tuple(done))
+                return ChangePlan(name, tuple(done), flaw)
+        return ChangePlan(name, tuple(done))
 
     def _safe_order(self) -> list[str] | None:
         """Search depth first. Servers of the same zone, weight and role are alike, so they keep their order."""

@@ -37,7 +37,7 @@ from raftproof.prove.quorum.rule_sizes import (
 )
 from raftproof.prove.quorum.rule_tolerance import Availability, Tolerance, greater, progress_of, tolerance_of
 from raftproof.prove.quorum.theorems import sizes_overlap
-from raftproof.prove.results import Outcome, in_words, verdict_of
+from raftproof.prove.results import TheoremResult, in_words, verdict_of
 from raftproof.verdict import Verdict
 from raftproof.wording import counted
 
@@ -88,7 +88,7 @@ class RuleResult:
 
     verdict: Verdict
     rules: Mapping[str, str]
-    outcomes: tuple[Outcome, ...]
+    outcomes: tuple[TheoremResult, ...]
     counterexample: DisjointQuorums | None
     without_empty: DisjointQuorums | None
     progress: Availability
@@ -252,7 +252,7 @@ def change_requirement(overlap: Overlap, sizes: Mapping[QuorumKind, QuorumSizes]
     )
 
 
-def examine(wanted: Requirement, unsure: str) -> tuple[Outcome, DisjointQuorums | None]:
+def examine(wanted: Requirement, unsure: str) -> tuple[TheoremResult, DisjointQuorums | None]:
     """Execute the rules for small clusters, then ask Z3 about all sizes.
 
     If `unsure` says why a rule may be undefined for some n, the result is "inconclusive" instead of "proved".
@@ -279,7 +279,9 @@ def examine(wanted: Requirement, unsure: str) -> tuple[Outcome, DisjointQuorums 
         detail += f"; it also fails for n = {', '.join(sizes)}" if sizes else ""
     elif verdict == "inconclusive":
         detail = f"{detail}; true for n <= {CHECKED_UP_TO:,}"
-    return Outcome(wanted.name, wanted.meaning, wanted.source, verdict, time.perf_counter() - started, detail), pair
+    return TheoremResult(
+        wanted.name, wanted.meaning, wanted.source, verdict, time.perf_counter() - started, detail
+    ), pair
 
 
 def smallest_by_solver(wanted: Requirement, known: int) -> DisjointQuorums:

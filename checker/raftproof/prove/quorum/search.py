@@ -51,7 +51,7 @@ class Failure(NamedTuple):
         return ", ".join((*self.zones, *self.servers)) or "nothing"
 
 
-class Search:
+class QuorumSearch:
     """Answers questions about systems within one limit for all. Each method may raise SearchLimitError."""
 
     def __init__(self) -> None:

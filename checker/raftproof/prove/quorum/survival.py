@@ -10,9 +10,9 @@ from typing import Literal, NamedTuple
 from raftproof.errors import UsageError, unknown_name
 from raftproof.prove.quorum.deployments import Deployment
 from raftproof.prove.quorum.overlaps import WITHOUT_ELECTIONS, Overlap, QuorumKind, required_overlaps
-from raftproof.prove.quorum.search import Failure, Loss, Search, SearchLimitError, Servers, ZoneRisk
+from raftproof.prove.quorum.search import Failure, Loss, QuorumSearch, SearchLimitError, Servers, ZoneRisk
 from raftproof.prove.quorum.systems import QuorumSystem, any_of
-from raftproof.prove.results import Outcome, verdict_of
+from raftproof.prove.results import TheoremResult, verdict_of
 from raftproof.verdict import Verdict
 from raftproof.wording import listed
 
@@ -61,7 +61,7 @@ class DeploymentResult:
 
     deployment: Deployment
     verdict: Verdict = "inconclusive"
-    outcomes: list[Outcome] = field(default_factory=list)
+    outcomes: list[TheoremResult] = field(default_factory=list)
     counterexample: SplitQuorums | None = None
     failures: dict[Loss, Failures] = field(default_factory=dict)
     resilience: dict[Ability, int] = field(default_factory=dict)
@@ -119,7 +119,7 @@ def check_deployment(
         None if server_failure is None and zone_failure is None else risks_of(deployment, server_failure, zone_failure)
     )
     result = DeploymentResult(deployment)
-    search = Search()
+    search = QuorumSearch()
     splits = []
     try:
         for outcome, split in check_overlaps(search, deployment):
@@ -143,7 +143,9 @@ def check_deployment(
     return replace(result, verdict=verdict, counterexample=splits[0] if splits else None)
 
 
-LIMIT_REACHED = Outcome("All questions are answered", "", "", "inconclusive", 0, "the search has reached its limit")
+LIMIT_REACHED = TheoremResult(
+    "All questions are answered", "", "", "inconclusive", 0, "the search has reached its limit"
+)
 
 
 def usual_losses(deployment: Deployment) -> list[Loss]:
@@ -168,17 +170,20 @@ def read_loss(loss: Loss | str) -> Loss:
     return Loss(counts.get("zone", 0), counts.get("server", 0))
 
 
-def check_overlaps(search: Search, deployment: Deployment) -> Iterator[tuple[Outcome, SplitQuorums | None]]:
+def check_overlaps(search: QuorumSearch, deployment: Deployment) -> Iterator[tuple[TheoremResult, SplitQuorums | None]]:
     quorums = deployment.quorums
     for overlap in required_overlaps(quorums, quorums.get("election") == quorums.get("commit")):
         started = time.perf_counter()
         split = split_quorums(search, overlap, deployment, deployment)
         verdict: Verdict = "refuted" if split else "proved"
         seconds = time.perf_counter() - started
-        yield Outcome(overlap.name, f"So {overlap.reason}.", overlap.source, verdict, seconds, str(split or "")), split
+        yield (
+            TheoremResult(overlap.name, f"So {overlap.reason}.", overlap.source, verdict, seconds, str(split or "")),
+            split,
+        )
 
 
-def split_quorums(search: Search, overlap: Overlap, one: Deployment, other: Deployment) -> SplitQuorums | None:
+def split_quorums(search: QuorumSearch, overlap: Overlap, one: Deployment, other: Deployment) -> SplitQuorums | None:
     """Return a quorum of each deployment that break an overlap. A witness has no copy for a reader."""
     useless = {*one.witnesses, *other.witnesses} if "read" in (overlap.first, overlap.second) else ()
     pair = search.disjoint_quorums(one.usable_quorums[overlap.first], other.usable_quorums[overlap.second], useless)
@@ -194,7 +199,7 @@ def fatal_sets(deployment: Deployment) -> dict[Ability, QuorumSystem]:
     return fatal | {"keep all writes": acknowledging.given(deployment.witnesses, True)}
 
 
-def failures_of(search: Search, deployment: Deployment, loss: Loss) -> Failures:
+def failures_of(search: QuorumSearch, deployment: Deployment, loss: Loss) -> Failures:
     zones = deployment.zones or {"": deployment.servers}
     fatal = fatal_sets(deployment)
     found = {system: search.smallest_failure(system, zones, loss) for system in set(fatal.values())}
@@ -211,13 +216,15 @@ def inability(failures: Failures) -> tuple[str, Failure] | None:
     return f"{when}, it cannot {lacking}", smallest
 
 
-def survival_outcome(loss: Loss, failures: Failures, seconds: float) -> Outcome:
+def survival_outcome(loss: Loss, failures: Failures, seconds: float) -> TheoremResult:
     meaning = "The other servers have every kind of quorum, and every acknowledged write."
     detail, failure = inability(failures) or ("", None)
-    return Outcome(f"It survives the loss of {loss}", meaning, "", "refuted" if failure else "proved", seconds, detail)
+    return TheoremResult(
+        f"It survives the loss of {loss}", meaning, "", "refuted" if failure else "proved", seconds, detail
+    )
 
 
-def availability_of(search: Search, deployment: Deployment, risks: Sequence[ZoneRisk]) -> dict[str, Fraction]:
+def availability_of(search: QuorumSearch, deployment: Deployment, risks: Sequence[ZoneRisk]) -> dict[str, Fraction]:
     fatal = fatal_sets(deployment)
     stopping = dict.fromkeys(system for ability, system in fatal.items() if ability != "keep all writes")
     systems: dict[str, QuorumSystem] = {"serve": any_of(*stopping), **{str(name): fatal[name] for name in fatal}}

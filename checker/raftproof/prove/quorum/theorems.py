@@ -18,7 +18,7 @@ import z3
 from raftproof.prove.queries import Argument, Query, QueryResult, Theorem, follow
 from raftproof.prove.quorum.overlaps import OF_ONE_RULE
 from raftproof.prove.quorum.symbolic_int import formula
-from raftproof.prove.results import Outcome, in_words
+from raftproof.prove.results import TheoremResult, in_words
 from raftspec import quorum
 
 n, k, q, f = z3.Ints("n k q f")
@@ -47,7 +47,7 @@ TWO_QUORUMS_SHARE_A_SERVER = OF_ONE_RULE.name
 THEOREMS: list[Theorem] = []
 
 
-def prove_quorums() -> tuple[Outcome, ...]:
+def prove_quorums() -> tuple[TheoremResult, ...]:
     """Prove the theorems about the functions of `raftspec.quorum`, such as: any two quorums share a server.
 
     Returns:

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from raftspec.logic import Specification
-from raftspec.logic.evaluator import Evaluator, State, Value
+from raftspec.logic.evaluator import FormulaEvaluator, State, Value
 from raftspec.universe import Entry, VoterSets, cluster
 
 
@@ -35,7 +35,7 @@ class GuardError(Exception):
 class SpecExecution:
     """An execution: its steps, the current state, and the state before the last step."""
 
-    def __init__(self, evaluator: Evaluator, initial: State, steps: Iterable[ActionStep] = ()) -> None:
+    def __init__(self, evaluator: FormulaEvaluator, initial: State, steps: Iterable[ActionStep] = ()) -> None:
         self.evaluator = evaluator
         self.initial = initial
         self.before = initial
@@ -126,7 +126,7 @@ def usual_operation(specification: Specification, when_appended: bool = False) -
     universe = cluster(
         3, terms=2, indexes=3, messages=3, configurations=(ALL, FEWER), when_appended=when_appended, reads=1
     )
-    evaluator = Evaluator(specification, universe)
+    evaluator = FormulaEvaluator(specification, universe)
     run = SpecExecution(evaluator, evaluator.initial())
     for step in USUAL_OPERATION:
         run.take(step)

@@ -14,9 +14,10 @@ import z3
 
 from raftproof.prove.queries import answer_of
 from raftproof.prove.safety.obligations import EncodedObligation, Encoding, Obligation
+from raftproof.prove.safety.symbolic import State as SymbolicState
 from raftproof.prove.safety.symbolic import (
-    Scope,
     Symbolic,
+    SymbolicScope,
     conjunction,
     disjunction,
     equal,
@@ -24,7 +25,6 @@ from raftproof.prove.safety.symbolic import (
     implication,
     is_plainly,
 )
-from raftproof.prove.safety.symbolic import State as SymbolicState
 from raftspec import raft
 from raftspec.logic import (
     BOOLEAN,
@@ -38,7 +38,7 @@ from raftspec.logic import (
     Specification,
     Variable,
 )
-from raftspec.logic.evaluator import Evaluator, State, Universe, Value, Values, premises_of, staged
+from raftspec.logic.evaluator import FormulaEvaluator, State, Universe, Value, Values, premises_of, staged
 from raftspec.universe import Entry, VoterSets, cluster
 
 
@@ -177,13 +177,17 @@ class Finite(Symbolic):
     def _common(self, one: Any, other: Any) -> Any:
         raise NotImplementedError("`common` is not needed: the universe determines which quorums intersect")
 
-    def for_all(self, formula: ForAll, scope: Scope) -> Any:
+    def for_all(self, formula: ForAll, scope: SymbolicScope) -> Any:
         premises, conclusion = premises_of(formula.body)
         stages = staged(premises, [variable.name for variable in formula.variables])
         return self._all(formula.variables, stages, conclusion, scope)
 
     def _all(
-        self, variables: Sequence[Variable], stages: Sequence[Sequence[Expression]], body: Expression, scope: Scope
+        self,
+        variables: Sequence[Variable],
+        stages: Sequence[Sequence[Expression]],
+        body: Expression,
+        scope: SymbolicScope,
     ) -> Any:
         """Expand one variable after the other; skip branches with a false premise."""
         premise = conjunction(self.value(formula, scope) for formula in stages[0])
@@ -234,7 +238,7 @@ class FiniteSearch:
 
     def _broken_at_first(self, obligations: Sequence[Obligation]) -> InductionCounterexample | None:
         """Return the initial state if it breaks the invariant."""
-        evaluator = Evaluator(self._specification, self._size.universe())
+        evaluator = FormulaEvaluator(self._specification, self._size.universe())
         state = evaluator.initial()
         broken = evaluator.broken(self._specification.invariants, state)
         if {obligation.proposition.name for obligation in obligations}.isdisjoint(broken):
@@ -261,7 +265,7 @@ class FiniteSearch:
         """Convert a Z3 model to a minimal counterexample, if evaluation confirms it."""
         elements = self._elements(model)
         when_appended_ = element_of(model, self._encoding.state[raft.when_appended.name]())
-        evaluator = Evaluator(self._specification, self._size.universe(elements[raft.ENTRY], when_appended_))
+        evaluator = FormulaEvaluator(self._specification, self._size.universe(elements[raft.ENTRY], when_appended_))
         action = obligations[0].action
         wanted = {obligation.proposition.name for obligation in obligations}
         arguments: dict[str, Value] = {}
@@ -288,7 +292,7 @@ class FiniteSearch:
             entries.append(Entry(term, number, configurations[members], change))
         return {raft.QUORUM: self._finite.quorums, raft.ENTRY: entries, raft.CONFIGURATION: configurations}
 
-    def _state(self, model: Any, elements: Mapping[Sort, Sequence[Value]], evaluator: Evaluator) -> State:
+    def _state(self, model: Any, elements: Mapping[Sort, Sequence[Value]], evaluator: FormulaEvaluator) -> State:
         state: dict[str, Values] = {}
         for function in self._specification.state:
             values: dict[tuple[Value, ...], Value] = {}
@@ -306,7 +310,9 @@ def state_propositions(specification: Specification) -> tuple[Proposition, ...]:
     return (*specification.invariants, *(derivation.proposition for derivation in specification.derived))
 
 
-def broken_by(evaluator: Evaluator, action: Action | None, arguments: Mapping[str, Value], before: State) -> list[str]:
+def broken_by(
+    evaluator: FormulaEvaluator, action: Action | None, arguments: Mapping[str, Value], before: State
+) -> list[str]:
     """Return the propositions broken by an action, or by the state if there is no action.
 
     Return nothing if the state breaks an invariant or the action is disabled.

@@ -10,7 +10,7 @@ from functools import partial
 from itertools import chain
 
 from raftproof.errors import ModelError
-from raftproof.prove.results import Outcome
+from raftproof.prove.results import TheoremResult
 from raftproof.prove.safety.executions import GuardError, usual_operation
 from raftproof.prove.safety.finite import LARGE, SMALL, find_counterexample, state_propositions
 from raftproof.prove.safety.induction_text import counterexample_text, summary
@@ -75,7 +75,7 @@ class SafetyProof:
     """The outcomes of the theorems, and the proofs found by obligation."""
 
     specification: Specification
-    outcomes: tuple[Outcome, ...]
+    outcomes: tuple[TheoremResult, ...]
     found: Certificate
 
     def certificate(self) -> Certificate:
@@ -125,13 +125,13 @@ def prove_raft(
     return SafetyProof(specification, (*outcomes, every_action_happens(specification)), prover.found)
 
 
-def prove_theorem(certificate: Certificate, number: int) -> tuple[Certificate, Outcome]:
+def prove_theorem(certificate: Certificate, number: int) -> tuple[Certificate, TheoremResult]:
     """Return the obligations of one theorem that could be proved, and its outcome."""
     prover = Prover(RAFT, certificate, None)
     return prover.found, prover.outcome(theorems(RAFT)[number])
 
 
-def every_action_happens(specification: Specification) -> Outcome:
+def every_action_happens(specification: Specification) -> TheoremResult:
     """Prove that the theorems are not vacuous.
 
     An execution must contain every action, and the axioms and invariants must be true in all its states. Contradictory
@@ -139,7 +139,7 @@ def every_action_happens(specification: Specification) -> Outcome:
     """
     started = time.perf_counter()
     meaning = "The theorems are not empty: no guard excludes everything, and the hypotheses can all be true."
-    outcome = Outcome("Every action happens", meaning, "", "proved", 0.0)
+    outcome = TheoremResult("Every action happens", meaning, "", "proved", 0.0)
     hypotheses = (*specification.axioms, *state_propositions(specification))
     happened = set()
     broken = set()
@@ -188,7 +188,7 @@ class Prover:
         self._seconds_of_workers: dict[str, float] = {}
         self._is_invariant = True
 
-    def collect(self, results: Iterable[tuple[Certificate, Outcome]]) -> None:
+    def collect(self, results: Iterable[tuple[Certificate, TheoremResult]]) -> None:
         """Accept the obligations that workers have proved. All others are tried again here."""
         for found, outcome in results:
             self._proved_by_workers.update(found)
@@ -196,11 +196,11 @@ class Prover:
             if self._progress:
                 self._progress(len(self._proved_by_workers), self._count, outcome.name)
 
-    def outcome(self, theorem: SafetyTheorem) -> Outcome:
+    def outcome(self, theorem: SafetyTheorem) -> TheoremResult:
         started = time.perf_counter() - self._seconds_of_workers.get(theorem.name, 0)
         failed = next((obligation for obligation in theorem.obligations if not self._proves(obligation)), None)
         queries = len(theorem.obligations)
-        outcome = Outcome(theorem.name, theorem.meaning, theorem.source, "proved", 0.0, queries=queries)
+        outcome = TheoremResult(theorem.name, theorem.meaning, theorem.source, "proved", 0.0, queries=queries)
         if failed is not None:
             outcome = self._failed(outcome, failed, theorem)
         elif not theorem.is_induction and not self._is_invariant:
@@ -227,7 +227,7 @@ class Prover:
             self.found[obligation.key] = found
         return found is not None
 
-    def _failed(self, outcome: Outcome, failed: Obligation, theorem: SafetyTheorem) -> Outcome:
+    def _failed(self, outcome: TheoremResult, failed: Obligation, theorem: SafetyTheorem) -> TheoremResult:
         """Search for a small counterexample, then longer for a proof, then for a large counterexample.
 
         A lemma, or a step of a derivation, only helps to prove a proposition. If it fails, the proposition may still be

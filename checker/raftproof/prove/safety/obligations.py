@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any, Literal, NamedTuple
 
-from raftproof.prove.safety.symbolic import Scope, State, Symbolic, conjunction, formula_of
+from raftproof.prove.safety.symbolic import State, Symbolic, SymbolicScope, conjunction, formula_of
 from raftspec.logic import (
     Action,
     Derivation,
@@ -144,7 +144,7 @@ class Encoding:
         self.specification = specification
         self.symbolic = symbolic
         self.state: State = symbolic.state(specification.functions)
-        scope = Scope(self.state)
+        scope = SymbolicScope(self.state)
         self.axioms = tuple(symbolic.value(proposition.formula, scope) for proposition in specification.axioms)
         self.invariants = {
             proposition.name: symbolic.value(proposition.formula, scope) for proposition in specification.invariants
@@ -157,13 +157,15 @@ class Encoding:
         proposition = obligation.proposition
         action = obligation.action
         if rule == "initial":
-            return self._pose({INITIAL_STATE: self.initial_state()}, proposition, Scope(self.state))
-        scope, guard = self._scope_and_guard(action) if action else (Scope(self.state), True)
+            return self._pose({INITIAL_STATE: self.initial_state()}, proposition, SymbolicScope(self.state))
+        scope, guard = self._scope_and_guard(action) if action else (SymbolicScope(self.state), True)
         hypotheses = {**self.invariants, GUARD: guard}
         for known in obligation.known:
             hypotheses[f"known: {known.name}"] = self._known(action, known)
         parameters = tuple((p, scope.bindings[p.name]) for p in action.parameters) if action else ()
-        return self._pose(hypotheses, proposition, Scope(scope.after) if rule == "preserved" else scope, parameters)
+        return self._pose(
+            hypotheses, proposition, SymbolicScope(scope.after) if rule == "preserved" else scope, parameters
+        )
 
     def initial_state(self) -> Any:
         formulas = []
@@ -171,24 +173,24 @@ class Encoding:
             if function.initially is not None:
                 variables = tuple(Variable(f"x{i}", sort) for i, sort in enumerate(function.arguments))
                 formulas.append(for_all(variables, function[variables] == function.initially))
-        return conjunction([self.symbolic.value(formula, Scope(self.state)) for formula in formulas])
+        return conjunction([self.symbolic.value(formula, SymbolicScope(self.state)) for formula in formulas])
 
     def _value(self, action: Action | None, proposition: Proposition) -> Any:
-        scope = Scope(self.state)
+        scope = SymbolicScope(self.state)
         if action:
             scope, _ = self._scope_and_guard(action)
         return self.symbolic.value(proposition.formula, scope)
 
-    def _encode_action(self, action: Action) -> tuple[Scope, Any]:
+    def _encode_action(self, action: Action) -> tuple[SymbolicScope, Any]:
         """Return the states before and after an action, with its parameters, and its guard."""
-        before = Scope(self.state, bindings={p.name: self.symbolic.constant(p) for p in action.parameters})
+        before = SymbolicScope(self.state, bindings={p.name: self.symbolic.constant(p) for p in action.parameters})
         return before._replace(after=self.symbolic.after(action, before)), self.symbolic.guard(action, before)
 
     def _pose(
         self,
         hypotheses: Mapping[str, Any],
         proposition: Proposition,
-        scope: Scope,
+        scope: SymbolicScope,
         parameters: Sequence[tuple[Variable, Any]] = (),
     ) -> EncodedObligation:
         goal, variables = self.symbolic.goal(proposition.formula, scope)

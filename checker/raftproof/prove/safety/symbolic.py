@@ -34,14 +34,14 @@ State = Mapping[str, Callable[..., Any]]
 NOTHING: Mapping[str, Any] = {}
 
 
-class Scope(NamedTuple):
+class SymbolicScope(NamedTuple):
     """The context for evaluating an expression: two states and the variable bindings."""
 
     state: State
     after: State = NOTHING
     bindings: Mapping[str, Any] = NOTHING
 
-    def with_bindings(self, variables: Sequence[Variable], values: Sequence[Any]) -> "Scope":
+    def with_bindings(self, variables: Sequence[Variable], values: Sequence[Any]) -> "SymbolicScope":
         added = {variable.name: value for variable, value in zip(variables, values, strict=True)}
         return self._replace(bindings={**self.bindings, **added})
 
@@ -74,12 +74,12 @@ class Symbolic:
 
     # States
 
-    def after(self, action: Action, scope: Scope) -> State:
+    def after(self, action: Action, scope: SymbolicScope) -> State:
         """Return the state after an action."""
         changed = {a.function.name: self._assigned(a, action, scope) for a in action.update}
         return {**scope.state, **changed}
 
-    def _assigned(self, assignment: Assignment, action: Action, scope: Scope) -> Callable[..., Any]:
+    def _assigned(self, assignment: Assignment, action: Action, scope: SymbolicScope) -> Callable[..., Any]:
         """Return the changed function: the old one, except where the assignment applies."""
         old = scope.state[assignment.function.name]
 
@@ -96,12 +96,12 @@ class Symbolic:
 
         return new
 
-    def guard(self, action: Action, scope: Scope) -> Any:
+    def guard(self, action: Action, scope: SymbolicScope) -> Any:
         return self.value(all_of(*action.guard.values()), scope)
 
     # Expressions
 
-    def value(self, expression: Expression, scope: Scope) -> Any:
+    def value(self, expression: Expression, scope: SymbolicScope) -> Any:
         match expression:
             case Variable(name):
                 return scope.bindings[name]
@@ -119,17 +119,17 @@ class Symbolic:
                 return self.for_all(expression, scope)
         raise TypeError(f"unknown expression {expression!r}")
 
-    def _values(self, expressions: Iterable[Expression], scope: Scope) -> list[Any]:
+    def _values(self, expressions: Iterable[Expression], scope: SymbolicScope) -> list[Any]:
         return [self.value(expression, scope) for expression in expressions]
 
-    def for_all(self, formula: ForAll, scope: Scope) -> Any:
+    def for_all(self, formula: ForAll, scope: SymbolicScope) -> Any:
         constants = [self.constant(variable) for variable in formula.variables]
         within = scope.with_bindings(formula.variables, constants)
         patterns = [self._values(pattern, within) for pattern in formula.patterns] if self.with_patterns else []
         usable = [z3.MultiPattern(*terms) for terms in patterns if all(map(may_be_pattern, terms))]
         return z3.ForAll(constants, formula_of(self.value(formula.body, within)), patterns=usable)
 
-    def goal(self, formula: Expression, scope: Scope) -> tuple[Any, tuple[tuple[Variable, Any], ...]]:
+    def goal(self, formula: Expression, scope: SymbolicScope) -> tuple[Any, tuple[tuple[Variable, Any], ...]]:
         """Return a formula to prove, with constants in place of its outermost quantified variables; and these."""
         if not isinstance(formula, ForAll):
             return self.value(formula, scope), ()

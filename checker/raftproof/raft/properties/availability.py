@@ -19,7 +19,7 @@ from raftproof.engine.result import GlobalState
 from raftproof.engine.semantics import Semantics, Successor, describe
 from raftproof.model import DEFER, FORBID, Deferral, Deliver, Prohibition, Property, Step, System, always
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.process import HearsLeader, ModelInput, Node, RaftProcess, at_rest, has_majorities, members_in
+from raftproof.raft.process import HearsLeader, ModelInput, ModelNode, RaftProcess, at_rest, has_majorities, members_in
 from raftproof.raft.properties.views import entries_committed, log_of
 from raftspec import properties
 
@@ -36,7 +36,7 @@ AVAILABILITY = properties.AVAILABILITY.name
 
 FAILED = None
 
-Situation = tuple[Node | None, ...]
+Situation = tuple[ModelNode | None, ...]
 """The states of all servers by id just after the failure; FAILED for those that failed."""
 
 TICK_EVERY = 256
@@ -48,7 +48,7 @@ MAX_CALM_ROUNDS = 6
 MAX_CALM_STEPS = 200
 """Steps after each of them; further messages are lost."""
 
-Nodes = tuple[Node, ...]
+Nodes = tuple[ModelNode, ...]
 
 
 class UnfinishedError(Exception):
@@ -63,11 +63,11 @@ def more_terms(bounds: Bounds) -> int:
 class NonRaisingServer(RaftProcess):
     """A server that skips steps in which the core raises. Only broken variants have such steps."""
 
-    def inputs(self, node: Node) -> Iterable[ModelInput]:
+    def inputs(self, node: ModelNode) -> Iterable[ModelInput]:
         # Ignoring a candidate is like losing its message, so it leads to no other situation.
         return (input for input in super().inputs(node) if input != HearsLeader())
 
-    def step(self, node: Node, input: ModelInput | Deliver) -> Step | Deferral:
+    def step(self, node: ModelNode, input: ModelInput | Deliver) -> Step | Deferral:
         try:
             return super().step(node, input)
         except RaftError:
@@ -77,7 +77,7 @@ class NonRaisingServer(RaftProcess):
 class Survivor(NonRaisingServer):
     """A server after the failure, or FAILED. `bounds` are those of the run before."""
 
-    def inputs(self, node: Node | None) -> Iterable[ModelInput]:
+    def inputs(self, node: ModelNode | None) -> Iterable[ModelInput]:
         if node is FAILED:
             return
         if node.server.role is Role.LEADER:
@@ -86,7 +86,7 @@ class Survivor(NonRaisingServer):
         elif node.server.current_term < self.bounds.terms + more_terms(self.bounds):
             yield core.ElectionTimeout()
 
-    def step(self, node: Node | None, input: ModelInput | Deliver) -> Step | Deferral:
+    def step(self, node: ModelNode | None, input: ModelInput | Deliver) -> Step | Deferral:
         return DEFER if node is FAILED else super().step(node, input)
 
 
@@ -96,7 +96,7 @@ class OneNewWrite:
     initial = False
 
     def observe(
-        self, asked: bool, pid: int, before: Node, input: ModelInput | Deliver, step: Step
+        self, asked: bool, pid: int, before: ModelNode, input: ModelInput | Deliver, step: Step
     ) -> bool | Prohibition:
         is_asked_now = isinstance(input, core.ClientRequest)
         return FORBID if asked and is_asked_now else asked or is_asked_now
@@ -163,7 +163,7 @@ def order_of(state: GlobalState, successor: Successor) -> tuple[bool, bool, bool
     before they receive a write. Among the other servers, those with the most up-to-date logs are elected first.
     """
     pid, input, _ = successor.event
-    node: Node = state.processes[pid]  # type: ignore[assignment]
+    node: ModelNode = state.processes[pid]  # type: ignore[assignment]
     server = node.server
     return (
         not isinstance(input, Deliver),
@@ -227,7 +227,7 @@ def reaches_goal(step: Step | None) -> bool:
     """Return whether a leader applies the new write in this step."""
     if step is None:
         return False
-    after: Node = step.state  # type: ignore[assignment]
+    after: ModelNode = step.state  # type: ignore[assignment]
     return after.server.role is Role.LEADER and any(
         isinstance(output, core.Apply) and output.entry.command == NEW_WRITE for output in step.outputs
     )

@@ -15,7 +15,7 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import (
     Crash,
-    Node,
+    ModelNode,
     NondeterministicChoice,
     applied_after,
     changed,
@@ -33,11 +33,11 @@ class CoreCall(NamedTuple):
     """A step of the core without a crash."""
 
     bounds: Bounds
-    before: Node
+    before: ModelNode
     sender: int | None
     input: Any
     """The message itself if there is a `sender`, else the timeout or the request."""
-    after: Node
+    after: ModelNode
     outputs: tuple[core.Output, ...]
 
     @property
@@ -234,14 +234,14 @@ def contract_properties(bounds: Bounds) -> list[Property]:
 
 
 def property_of(entry: properties.RaftProperty, clause: Clause, bounds: Bounds) -> Property:
-    def fault(before: Node, input: Any, step: Any) -> str | None:
+    def fault(before: ModelNode, input: Any, step: Any) -> str | None:
         if before.crash_after is not None or isinstance(input, NOT_OF_THE_CORE):
             return None
         if isinstance(input, Deliver):
             return next(clause(CoreCall(bounds, before, input.sender, input.message, step.state, step.outputs)), None)
         return next(clause(CoreCall(bounds, before, None, input, step.state, step.outputs)), None)
 
-    def holds(before: Node, input: Any, step: Any) -> bool:
+    def holds(before: ModelNode, input: Any, step: Any) -> bool:
         return fault(before, input, step) is None
 
     return always_step(entry.name, holds, source=entry.description, symmetric=True, explain=fault)

@@ -14,7 +14,7 @@ from raftimpl.core.types import Step as CoreStep
 from raftproof.model import Deliver, Property, Scope, always, always_step
 from raftproof.model.properties import Predicate, View
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.process import Crash, ModelInput, Node, NondeterministicChoice, members_in
+from raftproof.raft.process import Crash, ModelInput, ModelNode, NondeterministicChoice, members_in
 from raftproof.raft.properties.views import (
     LeaderView,
     applied,
@@ -24,7 +24,7 @@ from raftproof.raft.properties.views import (
     log_of,
     nothing,
 )
-from raftproof.raft.system import Committed, Election, Read
+from raftproof.raft.system import Committed, Election, ModelRead
 from raftspec import properties
 from raftspec.quorum import majority
 
@@ -114,12 +114,12 @@ def acknowledged_writes_are_never_lost(bounds: Bounds) -> Property:
 
 
 @invariant(properties.LINEARIZABLE_READS, "cluster", nothing, attrgetter("reads"))
-def linearizable_reads(_: Nothing, reads: tuple[Read, ...]) -> bool:
+def linearizable_reads(_: Nothing, reads: tuple[ModelRead, ...]) -> bool:
     return all(read.answered_from is None or read.answered_from >= read.committed_before for read in reads)
 
 
 @invariant(properties.DISK_HOLDS_DURABLE_STATE, "process")
-def disk_holds_durable_state(node: Node) -> bool:
+def disk_holds_durable_state(node: ModelNode) -> bool:
     return node.disk == core.durable(node.server)
 
 
@@ -131,7 +131,7 @@ def core_invariant(
 ) -> Property:
     """Return an invariant of the core's steps as a property of the model's steps."""
 
-    def predicate(before: Node, input: ModelInput | Deliver, step: Any) -> bool:
+    def predicate(before: ModelNode, input: ModelInput | Deliver, step: Any) -> bool:
         server = step.state.server
         if server is before.server and not step.outputs:
             return True  # nothing happened, so nothing broke

@@ -18,7 +18,7 @@ from raftproof.engine.semantics import describe
 from raftproof.model import Deliver, Property, always
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.process import Node, RaftProcess, at_rest, changed, members_in, whole
+from raftproof.raft.process import ModelNode, RaftProcess, at_rest, changed, members_in, whole
 from raftspec import properties
 
 PROGRESS = properties.PROGRESS.name
@@ -35,7 +35,7 @@ FIRST_READ_ID = 10_000
 
 LABELS = RaftLabels()
 
-Nodes = tuple[Node, ...]
+Nodes = tuple[ModelNode, ...]
 
 
 class StuckError(Exception):
@@ -59,7 +59,7 @@ class Quiet(NamedTuple):
 class StepResult(NamedTuple):
     """The result of a step of one server."""
 
-    node: Node
+    node: ModelNode
     deliveries: list[tuple[int, Deliver]]
     """The inputs that its messages cause, each with its receiver."""
     reads: list[AnsweredRead]
@@ -245,7 +245,7 @@ class CalmCluster:
                 return Quiet(tuple(now), frozenset(answered))
         raise StuckError(f"the servers answer each other without end: s{pid} {LABELS.input(input)}")
 
-    def _execute(self, node: Node, input: Any, hears_leader: bool) -> StepResult:
+    def _execute(self, node: ModelNode, input: Any, hears_leader: bool) -> StepResult:
         pid = node.server.id
         try:
             step: Any = self._process.step(replace(node, hears_leader=hears_leader), input)

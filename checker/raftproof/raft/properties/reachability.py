@@ -12,7 +12,7 @@ from raftimpl.core import types as core
 from raftproof.model import Network, Property, Scope, sometimes
 from raftproof.model.properties import Predicate, View
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.process import Crash, Node, is_delivery
+from raftproof.raft.process import Crash, ModelNode, is_delivery
 from raftproof.raft.properties.views import (
     applied,
     entries_committed,
@@ -72,7 +72,7 @@ def may_keep_suffix(bounds: Bounds) -> bool:
     return may_install_snapshots(bounds) and has_later_entries and bounds.network is not Network.FIFO
 
 
-def refuses_stale_log(before: Node, input: Any, step: Any) -> bool:
+def refuses_stale_log(before: ModelNode, input: Any, step: Any) -> bool:
     """Return whether a server with a free vote rejects a candidate whose log is behind (section 5.4.1)."""
     if not is_delivery(input, core.RequestVote):
         return False
@@ -83,7 +83,7 @@ def refuses_stale_log(before: Node, input: Any, step: Any) -> bool:
     return is_behind and request.term == after.current_term and after.voted_for is None
 
 
-def learner_steps_down(before: Node, _: Any, step: Any) -> bool:
+def learner_steps_down(before: ModelNode, _: Any, step: Any) -> bool:
     """Return whether a leader that is a learner commits an entry, and becomes a follower."""
     was = before.server
     members = was.log.configuration_at(was.log.last_index)
@@ -92,11 +92,11 @@ def learner_steps_down(before: Node, _: Any, step: Any) -> bool:
     return is_learner and is_leader(before) and commits and not is_leader(step.state)
 
 
-def installs_snapshot(before: Node, input: Any, step: Any) -> bool:
+def installs_snapshot(before: ModelNode, input: Any, step: Any) -> bool:
     return is_delivery(input, core.InstallSnapshot) and step.state.server.log.snapshot != before.server.log.snapshot
 
 
-def appends_before_snapshot(before: Node, input: Any, _: Any) -> bool:
+def appends_before_snapshot(before: ModelNode, input: Any, _: Any) -> bool:
     """Return whether AppendEntries begins before the end of the receiver's snapshot."""
     server = before.server
     return (

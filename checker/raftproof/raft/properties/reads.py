@@ -11,16 +11,16 @@ from typing import Any
 
 from raftimpl.core import types as core
 from raftproof.oracle.actions import ACTIONS, WITHOUT_GHOSTS, StepViolation
-from raftspec.logic.evaluator import Evaluator
+from raftspec.logic.evaluator import FormulaEvaluator
 from raftspec.universe import Entry, VoterSets, cluster
 
 READ_ACTIONS = ("StartRead", "ChooseReadIndex", "AcknowledgeReads", "ConfirmRead", "AnswerRead")
 
 
 @cache
-def evaluator_for(members: VoterSets) -> Evaluator:
+def evaluator_for(members: VoterSets) -> FormulaEvaluator:
     universe = cluster(1 + max(members.voters | members.outgoing), 0, 0, configurations=(members,), when_appended=True)
-    return Evaluator(WITHOUT_GHOSTS, universe)
+    return FormulaEvaluator(WITHOUT_GHOSTS, universe)
 
 
 def involves_reads(before: core.ServerState, step: core.Step) -> bool:

@@ -22,13 +22,13 @@ from raftimpl.core import types as core
 from raftproof.engine import Counterexample
 from raftproof.errors import ModelError
 from raftproof.model import Deliver, Property, Step, always_step
-from raftproof.oracle.actions import Actions, StepViolation
+from raftproof.oracle.actions import ActionEvaluator, StepViolation
 from raftproof.oracle.inference import check_sent, content_of, infer_actions, require_equal, unexplained_counts
-from raftproof.oracle.log import Log, LogEntry
+from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.sequence import ActionSequence
-from raftproof.oracle.server import AppliedConfiguration, Server
+from raftproof.oracle.server import AppliedConfiguration, SpecServer
 from raftproof.oracle.steps import TraceConfiguration, TraceState, TraceStep
-from raftproof.raft.process import Crash, Lost, ModelInput, Node, NondeterministicChoice, entries_in, whole
+from raftproof.raft.process import Crash, Lost, ModelInput, ModelNode, NondeterministicChoice, entries_in, whole
 from raftproof.raft.properties.reads import ReadValidator, involves_reads
 from raftproof.raft.symmetry import permute_message, permute_server
 from raftspec import properties
@@ -58,12 +58,12 @@ class Observed(NamedTuple):
     """The voters of the first configuration."""
 
 
-def observed(before: Node, input: ModelInput | Deliver, step: Step) -> Observed:
+def observed(before: ModelNode, input: ModelInput | Deliver, step: Step) -> Observed:
     """Return the observable part of a step in the model.
 
     A crash within the step can lose a part of it. The lost part counts only if another server knows of it.
     """
-    after: Node = step.state  # type: ignore[assignment]
+    after: ModelNode = step.state  # type: ignore[assignment]
     sends: Any = tuple([core.Send(sent.to, sent.message) for sent in step.sends])  # type: ignore[arg-type]
     if isinstance(input, Crash):
         return Observed(before.server, None, before.server, (), after.server)
@@ -102,12 +102,12 @@ class Refinement:
     def __init__(self, servers: int, spares: int = 0) -> None:
         self._names = [f"s{server}" for server in range(servers + spares)]
         self._voters = frozenset(range(servers))
-        self._actions = Actions(when_appended=True)
+        self._actions = ActionEvaluator(when_appended=True)
         for name in self._names:
             self._actions.add_server(name)
         self._known: dict[Observed, bool] = {}
 
-    def holds(self, before: Node, input: ModelInput | Deliver, step: Step) -> bool:
+    def holds(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> bool:
         """Return whether a step is a sequence of actions of the specification.
 
         Servers are interchangeable, so the server is always judged as number 0, and the sender of its message as number
@@ -127,12 +127,12 @@ class Refinement:
             self._known[key] = self._validate(key) is None
         return self._known[key]
 
-    def violation(self, before: Node, input: ModelInput | Deliver, step: Step) -> StepViolation | None:
+    def violation(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> StepViolation | None:
         """Return why the specification refuses a step; None if it allows it."""
         violation = self._validate(self._visible(observed(before, input, step)))
         return violation or self._violation_of_reads(before, input, step)
 
-    def _violation_of_reads(self, before: Node, input: Any, step: Any) -> StepViolation | None:
+    def _violation_of_reads(self, before: ModelNode, input: Any, step: Any) -> StepViolation | None:
         """A crash is left out: it forgets all reads, and the step that it interrupts is also judged as a whole."""
         if before.crash_after is not None or isinstance(input, Crash):
             return None
@@ -145,7 +145,7 @@ class Refinement:
                 return violation
         return None
 
-    def actions(self, before: Node, input: ModelInput | Deliver, step: Step) -> list[str]:
+    def actions(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> list[str]:
         """Return the names of the actions that a step consists of, each once; none if it is refused."""
         try:
             return list(dict.fromkeys(self._explain(self._visible(observed(before, input, step)))))
@@ -158,7 +158,7 @@ class Refinement:
             visible(before), received, visible(after), sends, restarted and visible(restarted), self._voters
         )
 
-    def explanation(self, before: Node, input: ModelInput | Deliver, step: Step) -> str | None:
+    def explanation(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> str | None:
         """Return in words why the specification refuses a step; None if it allows it."""
         violation = self.violation(before, input, step)
         return str(violation) if violation else None
@@ -210,7 +210,7 @@ class Refinement:
         if restarted:
             self._actions.reached.add(after.current_term)  # the election that it started may be lost with the crash
         carried = carried_by(received.message).entries if received else ()
-        content = content_of(step.message, Server(log=log_of(carried))) if step.message else None
+        content = content_of(step.message, SpecServer(log=log_of(carried))) if step.message else None
         infer_actions(sequence, step, content, log_of(after.log.entries))
         require_equal(sequence, step.state, log_of(after.log.entries))
         for violation in unexplained_counts(sequence, step.state, dict(named_matches(before, self._names))):
@@ -224,9 +224,9 @@ class Refinement:
             require_equal(sequence, state, log_of(restarted.log.entries))
         return sequence.taken
 
-    def _server(self, state: core.ServerState, first: TraceConfiguration) -> Server:
+    def _server(self, state: core.ServerState, first: TraceConfiguration) -> SpecServer:
         """Return the server as the specification's actions see it; `first` is the first configuration."""
-        server = Server(
+        server = SpecServer(
             current_term=state.current_term,
             voted_for=None if state.voted_for is None else self._names[state.voted_for],
             log=log_of(state.log.entries),
@@ -259,9 +259,9 @@ def named_matches(state: core.ServerState, names: list[str]) -> Iterator[tuple[s
 
 
 @lru_cache(10_000)
-def log_of(entries: core.Entries) -> Log:
+def log_of(entries: core.Entries) -> SpecLog:
     """Return the log with the terms and configurations of these entries."""
-    return Log().followed_by(
+    return SpecLog().followed_by(
         LogEntry(entry.term, members_of(entry.configuration) if entry.configuration else None) for entry in entries
     )
 
@@ -321,7 +321,7 @@ def violated_action(found: Counterexample) -> str | None:
     pid, input, _ = found.events[-1]
     step = found.steps[-1]
     states = found.states[found.length - 1].processes
-    before: Node = states[pid]  # type: ignore[assignment]
+    before: ModelNode = states[pid]  # type: ignore[assignment]
     violation = refinement(len(states)).violation(before, input, step) if step else None  # type: ignore[arg-type]
     return violation.action if violation else None
 

@@ -7,11 +7,11 @@ the faster the check.
 from typing import Any, NamedTuple
 
 from raftimpl.core import types as core
-from raftproof.raft.process import Node, whole
-from raftproof.raft.system import History
+from raftproof.raft.process import ModelNode, whole
+from raftproof.raft.system import HistoryVariables
 
 
-def is_leader(node: Node) -> bool:
+def is_leader(node: ModelNode) -> bool:
     return node.server.role is core.Role.LEADER
 
 
@@ -22,19 +22,19 @@ class LeaderView(NamedTuple):
     log: core.Entries
 
 
-def log_of(node: Node) -> core.Entries:
+def log_of(node: ModelNode) -> core.Entries:
     return whole(node.server.log)
 
 
-def entries_on_disk(node: Node) -> core.Entries:
+def entries_on_disk(node: ModelNode) -> core.Entries:
     return whole(node.disk.log)
 
 
-def applied(node: Node) -> core.Entries:
+def applied(node: ModelNode) -> core.Entries:
     return node.applied
 
 
-def leadership(node: Node) -> LeaderView | None:
+def leadership(node: ModelNode) -> LeaderView | None:
     return LeaderView(node.server.current_term, whole(node.server.log)) if is_leader(node) else None
 
 
@@ -42,5 +42,5 @@ def nothing(_: Any) -> None:
     """Return nothing: the predicate does not depend on it."""
 
 
-def entries_committed(history: History) -> core.Entries:
+def entries_committed(history: HistoryVariables) -> core.Entries:
     return tuple(committed.entry for committed in history.committed)

@@ -9,10 +9,10 @@ from typing import NamedTuple
 
 from raftimpl.core import types as core
 from raftproof.raft.labels import command_text
-from raftproof.raft.process import Node
+from raftproof.raft.process import ModelNode
 from raftproof.raft.properties.invariants import log_matching
 from raftproof.raft.properties.views import entries_on_disk, is_leader, log_of
-from raftproof.raft.system import History
+from raftproof.raft.system import HistoryVariables
 from raftproof.report.narration.records import COMMITTED_LANE, WHOLE_SERVER, NarratedStep, Place
 from raftspec import properties
 
@@ -20,8 +20,8 @@ from raftspec import properties
 class FaultContext(NamedTuple):
     """The servers and the history after the faulty step, and the steps before it."""
 
-    nodes: Sequence[Node]
-    history: History
+    nodes: Sequence[ModelNode]
+    history: HistoryVariables
     earlier: Sequence[NarratedStep]
 
     def commit_step(self, index: int) -> int:

@@ -17,10 +17,10 @@ from raftproof.errors import ModelError
 from raftproof.model import Property, Step, always_step
 from raftproof.oracle.steps import Message, TraceStep
 from raftproof.raft import Bounds, RaftLabels, raft_properties
-from raftproof.raft.process import Crash, Node, NondeterministicChoice, core_input
+from raftproof.raft.process import Crash, ModelNode, NondeterministicChoice, core_input
 from raftproof.raft.properties.refinement import NAME, refinement
 from raftproof.raft.rules import variant_named, variant_text
-from raftproof.raft.system import History
+from raftproof.raft.system import HistoryVariables
 from raftproof.report.narration.behaviour import ExecutedEvent, SentEnvelope
 from raftproof.report.narration.evidence import EVIDENCE, FaultContext
 from raftproof.report.narration.narrator import Narrator
@@ -67,10 +67,10 @@ class RaftNarrator(Narrator):
             # Own rules can reach states that the other properties cannot judge. That must not hide the violation.
             return Narrator(labels=LABELS).counterexample(found, source, first_steps)
 
-    def values(self, state: Node) -> dict[str, Any]:
+    def values(self, state: ModelNode) -> dict[str, Any]:
         return values_of(self.state(state))
 
-    def state(self, state: Node) -> ShownState:
+    def state(self, state: ModelNode) -> ShownState:
         server = state.server
         return ShownState(
             server.role.value,
@@ -92,11 +92,11 @@ class RaftNarrator(Narrator):
         return ShownMessage(sender, to, sent.step, message.term, f"{text} (term {message.term})")
 
     def add_details(self, told: NarratedStep, transition: ExecutedEvent) -> None:
-        history = cast(History, transition.after.ghost)
+        history = cast(HistoryVariables, transition.after.ghost)
         told.committed = tuple(shown_entry(each.entry) for each in history.committed)
         if transition.step is None:
             return
-        node = cast(Node, transition.before.processes[told.lane])
+        node = cast(ModelNode, transition.before.processes[told.lane])
         input: Any = transition.event.input
         step: Any = transition.step
         told.actions = [f"{name} ({RAFT.action(name).source})" for name in self._refinement.actions(node, input, step)]
@@ -122,7 +122,9 @@ class RaftNarrator(Narrator):
             note.title = "Raft forbids this"
             note.text = FALSE_GUARD.sub(r"\g<action> requires that \g<guard>", note.text) + "."
         elif note.property in EVIDENCE:
-            context = FaultContext(cast(Sequence[Node], state.processes), cast(History, state.ghost), earlier)
+            context = FaultContext(
+                cast(Sequence[ModelNode], state.processes), cast(HistoryVariables, state.ghost), earlier
+            )
             evidence = EVIDENCE[note.property](context)
             if evidence is not None:
                 note.text = evidence.text

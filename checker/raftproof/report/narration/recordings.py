@@ -20,7 +20,7 @@ from raftproof.conformance.trace.validator import STEP, TraceValidator, without_
 from raftproof.errors import UsageError
 from raftproof.judgement import Violation
 from raftproof.oracle import steps as trace
-from raftproof.oracle.log import Log, LogEntry
+from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.report.narration.records import (
     NarratedStep,
     Narration,
@@ -62,7 +62,7 @@ class JudgedStep(NamedTuple):
 
     step: RecordedStep
     server: str
-    log: Log
+    log: SpecLog
     deviations: list[Violation]
 
 

@@ -10,7 +10,7 @@ from raftproof.conformance.trace.etcd.validator import EtcdTraceValidator
 from raftproof.conformance.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.lines import Lines
 from raftproof.model import Network
-from raftproof.oracle.log import Log
+from raftproof.oracle.log import SpecLog
 from tests.checker.conformance.trace import steady
 
 SHORT = 1_000
@@ -43,11 +43,11 @@ def test_memory_does_not_grow_with_the_trace(monkeypatch: pytest.MonkeyPatch) ->
 def test_logs_are_put_into_words_only_for_a_rejection(monkeypatch: pytest.MonkeyPatch) -> None:
     """In a long trace a log has many terms: to go through them for every event would take quadratic time."""
 
-    def fail(log: Log) -> str:
+    def fail(log: SpecLog) -> str:
         raise AssertionError(f"a log up to {log.last} is put into words")
 
     judge = EtcdTraceValidator()
     lines = Lines("generated", io.BytesIO())
-    monkeypatch.setattr(Log, "__str__", fail)
+    monkeypatch.setattr(SpecLog, "__str__", fail)
     for text in islice(steady.lines(), 2_000):
         assert judge.line(lines, text) is None

@@ -16,7 +16,7 @@ from raftproof import Deliver, Network, Send, Step, System, always, check, simul
 from raftproof.engine import Mode
 from raftproof.engine.audit.determinism import in_reverse
 from raftproof.errors import ModelError
-from raftproof.raft.process import Node
+from raftproof.raft.process import ModelNode
 
 MODES: list[Mode] = ["reference", "bfs", "subsumption"]
 
@@ -139,7 +139,7 @@ def test_the_order_in_which_messages_are_sent_to_different_processes_does_not_ma
 
 
 def test_values_in_reverse_are_equal() -> None:
-    state = (1, THREE, Node(Raft(3).start(0), DurableState()), Tally(3), Deliver(0, THREE))
+    state = (1, THREE, ModelNode(Raft(3).start(0), DurableState()), Tally(3), Deliver(0, THREE))
     again = in_reverse(state)
     assert (again, hash(again)) == (state, hash(state))
     assert list(again[1]) == list(again[4].message) == list(THREE)[::-1]

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from raftproof.errors import FormatError
 from raftproof.history import judge_history
 from raftproof.history.formats.edn import EdnReader
-from raftproof.history.values import Items, Name, to_hashable
+from raftproof.history.values import MappingItems, Name, to_hashable
 from raftproof.lines import Lines
 
 SCALARS = st.one_of(
@@ -42,7 +42,7 @@ def plain(value: Any) -> Any:
     if isinstance(value, edn_format.Keyword):
         return Name(str(value))
     if isinstance(value, dict) or hasattr(value, "items"):
-        return Items(frozenset((plain(key), plain(item)) for key, item in value.items()))
+        return MappingItems(frozenset((plain(key), plain(item)) for key, item in value.items()))
     if isinstance(value, str | int | float | None):
         return value
     return tuple(plain(item) for item in value)

@@ -35,7 +35,7 @@ OPERATIONS = st.one_of(
 )
 
 
-def told(operation: Operation, result: spec.Result) -> Any:
+def told(operation: Operation, result: spec.OperationResult) -> Any:
     """What a client records of a result."""
     found: Any = [{"key": key, "value": json.loads(text)} for key, text in result.documents]
     previous = {"value": found[0]["value"]} if found else None

@@ -11,9 +11,9 @@ from raftimpl.core.raft import Raft
 from raftproof import check
 from raftproof.prove.interpreter.calls import Interpreter
 from raftproof.prove.interpreter.conversion import lifted
-from raftproof.prove.interpreter.examples import Search
+from raftproof.prove.interpreter.examples import ExampleSearch
 from raftproof.prove.interpreter.path import path
-from raftproof.prove.interpreter.values import Record
+from raftproof.prove.interpreter.values import RecordValue
 from raftproof.raft import Bounds, raft_system
 from tests.conftest import cases
 from tests.support.marks import thorough
@@ -32,11 +32,11 @@ def assert_same_result(rules: Raft, state: core.ServerState, input: core.Input) 
     results: list[Any] = []
 
     def run() -> None:
-        symbolic = Record(Raft, {name: lifted(value) for name, value in vars(rules).items()})
+        symbolic = RecordValue(Raft, {name: lifted(value) for name, value in vars(rules).items()})
         results.append(interpreter.call(Raft.step, symbolic, lifted(state), lifted(input)))
 
     for _ in path.explore(run):
-        example = Search(range(5), {"Int": range(8)}, ()).example(*(goal.formula for goal in path.goals))
+        example = ExampleSearch(range(5), {"Int": range(8)}, ()).example(*(goal.formula for goal in path.goals))
         assert example, (state, input, path.goals)
         assert example.real(results[0]) == Recording.steps[state, input], (state, input)
 

@@ -19,7 +19,7 @@ from raftproof.prove.export import TlcModel, tla_config, tla_module
 from raftproof.prove.export.tla import HINTS
 from raftproof.raft.properties.reads import READ_ACTIONS
 from raftspec.logic import Specification
-from raftspec.logic.evaluator import Evaluator, State
+from raftspec.logic.evaluator import FormulaEvaluator, State
 from raftspec.proof import RAFT
 from raftspec.universe import cluster
 from tests.support.marks import thorough
@@ -42,7 +42,7 @@ class Search:
             model.servers, model.terms + 1, model.indexes + 1,
             configurations=model.configurations, when_appended=model.when_appended, reads=model.reads,
         )  # fmt: skip
-        self.evaluator = Evaluator(RAFT, universe)
+        self.evaluator = FormulaEvaluator(RAFT, universe)
         self.bounds = {
             function.name: model.bound(function.result.name)
             for function in RAFT.state

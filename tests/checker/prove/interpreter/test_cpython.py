@@ -16,10 +16,10 @@ from hypothesis import strategies as st
 
 from raftproof.prove.interpreter.calls import Interpreter
 from raftproof.prove.interpreter.conversion import arbitrary, class_of
-from raftproof.prove.interpreter.examples import Search
+from raftproof.prove.interpreter.examples import ExampleSearch
 from raftproof.prove.interpreter.path import path
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, negation
-from raftproof.prove.interpreter.values import Bytes, Items, Record, Set, Union, Value, ranged
+from raftproof.prove.interpreter.values import Bytes, Items, RecordValue, Set, Union, Value, ranged
 from tests.checker.prove.interpreter import refused, samples
 from tests.conftest import cases
 from tests.support.marks import thorough_except
@@ -53,7 +53,7 @@ def is_value(symbolic: Value, real: Any) -> Term:
             return any_of(*(all_of(case.condition, is_value(case.value, real)) for case in symbolic.cases))
         case _ if class_of(symbolic) is not type(real):
             return False
-        case Record():
+        case RecordValue():
             return all_of(*(is_value(each, getattr(real, name)) for name, each in symbolic.fields.items()))
         case Items(parts=[part]):
             return all_of(part.high == len(real), *(part.at(at) == item for at, item in enumerate(real)))
@@ -76,16 +76,16 @@ class Interpretation:
     arguments: list[Value] = field(default_factory=list)
     result: Value = None
 
-    def paths(self) -> Iterator[Search]:
+    def paths(self) -> Iterator[ExampleSearch]:
         for _ in path.explore(self._run):
             assert [goal.name for goal in path.goals if goal.kind == "support"] == []
-            yield Search(UNIVERSE, {"Int": UNIVERSE}, ())
+            yield ExampleSearch(UNIVERSE, {"Int": UNIVERSE}, ())
 
     def _run(self) -> None:
         self.arguments = [arbitrary(hint, name) for name, hint in get_type_hints(self.function).items()]
         self.result = Interpreter(lambda _: self.forks).call(self.function, *self.arguments)
 
-    def is_on_path(self, search: Search, arguments: tuple[Any, ...]) -> bool:
+    def is_on_path(self, search: ExampleSearch, arguments: tuple[Any, ...]) -> bool:
         """Return whether the arguments take the current path; if so, assert that the result is CPython's."""
         are_given = all_of(*map(is_value, self.arguments, arguments))
         if not search.example(are_given):
@@ -160,7 +160,7 @@ def test_no_law_says_anything_about_a_branch_that_is_not_taken(function: Callabl
         path.attempt(size >= 0, lambda: Interpreter().call(function, *arguments))
 
     for _ in path.explore(run):
-        assert Search(UNIVERSE, {"Int": UNIVERSE}, ()).example(size == -1)
+        assert ExampleSearch(UNIVERSE, {"Int": UNIVERSE}, ()).example(size == -1)
 
 
 @pytest.mark.parametrize("function", functions_of(refused))

@@ -8,7 +8,7 @@ import pytest
 import z3
 
 from raftproof.errors import UsageError
-from raftproof.prove import Outcome, prove_quorums, queries, verdict_of
+from raftproof.prove import TheoremResult, prove_quorums, queries, verdict_of
 from raftproof.prove.queries import Query, Theorem, ask, follow
 from raftproof.prove.quorum.theorems import (
     THEOREMS,
@@ -133,7 +133,7 @@ def test_only_unsat_counts(monkeypatch: pytest.MonkeyPatch) -> None:
     found = follow([hard])
     assert found.verdict == "inconclusive"
     assert "gave up" in found.detail
-    outcome = Outcome("name", "meaning", "source", found.verdict, 0.0, found.detail)
+    outcome = TheoremResult("name", "meaning", "source", found.verdict, 0.0, found.detail)
     assert verdict_of([outcome]) == "inconclusive"
     assert verdict_of([]) == "inconclusive"
 

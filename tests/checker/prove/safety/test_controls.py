@@ -11,7 +11,7 @@ from raftproof.prove.safety.induction_text import counterexample_text
 from raftproof.prove.safety.obligations import Obligation, obligations
 from raftproof.prove.safety.portfolio import MEDIUM_RLIMIT, SHORT_RLIMIT, Portfolio, load_certificate
 from raftspec.logic import Proposition
-from raftspec.logic.evaluator import Evaluator
+from raftspec.logic.evaluator import FormulaEvaluator
 from raftspec.proof import RAFT
 from tests.checker.prove.safety.controls.mutants import MUTANTS, Mutant
 from tests.checker.prove.safety.controls.scripts import MORE
@@ -67,7 +67,7 @@ def test_a_harmful_mutant_has_a_counterexample_to_induction(mutant: Mutant) -> N
     assert found.action.name == mutant.action
     assert set(found.broken) & set(mutant.breaks)
     assert f"In it {mutant.action}(" in counterexample_text(found)
-    evaluator = Evaluator(mutant.specification, found.universe)
+    evaluator = FormulaEvaluator(mutant.specification, found.universe)
     assert evaluator.broken(mutant.specification.invariants, found.before) == []
     assert evaluator.false_guard(found.action, found.before, found.arguments) is None
     assert evaluator.after(found.action, found.before, found.arguments) == found.after

@@ -11,9 +11,9 @@ import z3
 from raftproof.prove.safety import symbolic
 from raftproof.prove.safety.executions import ALL, FEWER, ActionStep, SpecExecution
 from raftproof.prove.safety.finite import OF_ENTRIES, Finite, UniverseSize, state_propositions
-from raftproof.prove.safety.symbolic import Scope
+from raftproof.prove.safety.symbolic import SymbolicScope
 from raftspec.logic import Function, Kind, Sort
-from raftspec.logic.evaluator import Evaluator, State, Value
+from raftspec.logic.evaluator import FormulaEvaluator, State, Value
 from raftspec.proof import RAFT
 from raftspec.raft import CONFIGURATION, ENTRY, QUORUM, when_appended
 from raftspec.universe import cluster
@@ -25,7 +25,7 @@ SERVERS = 3
 NUMBERS = 4
 MESSAGES = 2
 CONFIGURATIONS = ALL, FEWER
-EVALUATOR = Evaluator(RAFT, cluster(SERVERS, NUMBERS, NUMBERS, MESSAGES, configurations=CONFIGURATIONS, reads=1))
+EVALUATOR = FormulaEvaluator(RAFT, cluster(SERVERS, NUMBERS, NUMBERS, MESSAGES, configurations=CONFIGURATIONS, reads=1))
 ELEMENTS: Mapping[Sort, list[Value]] = {
     sort: list(EVALUATOR.universe.domain(sort)) for sort in (QUORUM, ENTRY, CONFIGURATION)
 }
@@ -88,12 +88,12 @@ def test_propositions_are_true_of_the_same_states(seed: int) -> None:
         for state in (run.state, changed(run.state, random), falsified(run.state, random)):
             for proposition in PROPOSITIONS:
                 expected = EVALUATOR.value(proposition.formula, state)
-                assert FINITE.value(proposition.formula, Scope(known(state))) is expected, proposition.name
+                assert FINITE.value(proposition.formula, SymbolicScope(known(state))) is expected, proposition.name
 
 
-def scope_of(step: ActionStep, state: State) -> Scope:
+def scope_of(step: ActionStep, state: State) -> SymbolicScope:
     parameters = RAFT.action(step.action).parameters
-    return Scope(known(state), bindings={p.name: number_of(p.sort, step.arguments[p.name]) for p in parameters})
+    return SymbolicScope(known(state), bindings={p.name: number_of(p.sort, step.arguments[p.name]) for p in parameters})
 
 
 @pytest.mark.parametrize("seed", thorough_except(range(3), 0))
@@ -109,7 +109,9 @@ def test_actions_lead_to_the_same_states(seed: int) -> None:
                 assert after[function.name](*numbers) == value_at(run.state, function, numbers), function.name
         for proposition in RAFT.steps:
             expected = EVALUATOR.value(proposition.formula, run.before, run.state)
-            assert FINITE.value(proposition.formula, Scope(known(run.before), after)) is expected, proposition.name
+            assert FINITE.value(proposition.formula, SymbolicScope(known(run.before), after)) is expected, (
+                proposition.name
+            )
         spoilt = changed(run.before, random)
         may_happen = EVALUATOR.false_guard(action, spoilt, step.arguments) is None
         assert FINITE.guard(action, scope_of(step, run.before)) is True
@@ -133,5 +135,7 @@ def test_a_wrong_translation_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None
     """The comparison can fail: with "at most" taken for "less", propositions come out otherwise."""
     monkeypatch.setitem(symbolic.OPERATORS, "<=", lambda a, b: a < b)  # type: ignore[arg-type]
     state = list(runs(0, 60))[-1].state
-    said = {proposition.name: FINITE.value(proposition.formula, Scope(known(state))) for proposition in PROPOSITIONS}
+    said = {
+        proposition.name: FINITE.value(proposition.formula, SymbolicScope(known(state))) for proposition in PROPOSITIONS
+    }
     assert any(said[proposition.name] != EVALUATOR.value(proposition.formula, state) for proposition in PROPOSITIONS)

@@ -7,7 +7,7 @@ import msgspec
 
 from raftproof.conformance.trace.formats import format_of, require_no_history
 from raftproof.lines import Lines
-from raftproof.oracle.server import Server
+from raftproof.oracle.server import SpecServer
 from raftproof.oracle.steps import Number, TraceConfiguration
 
 NO_VOTE = "0"
@@ -114,7 +114,7 @@ class EtcdEvent(msgspec.Struct, frozen=True):
         voters, outgoing = self.conf
         return TraceConfiguration(frozenset(voters), frozenset(outgoing))
 
-    def difference(self, server: Server) -> Mismatch | None:
+    def difference(self, server: SpecServer) -> Mismatch | None:
         """Return the first value of a server that differs from the reported one; the configuration comes last."""
         state = self.state
         members = server.configuration

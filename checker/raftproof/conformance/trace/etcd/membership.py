@@ -13,8 +13,8 @@ from raftproof.conformance.trace.etcd.events import FOLLOWER, NO_VOTE, EtcdEvent
 from raftproof.conformance.trace.etcd.node import Alternative, EtcdServer, StartPhase, apply_to_each
 from raftproof.conformance.trace.properties import violation
 from raftproof.oracle.actions import StepViolation
-from raftproof.oracle.log import Log, LogEntry
-from raftproof.oracle.server import AppliedConfiguration, Server
+from raftproof.oracle.log import LogEntry, SpecLog
+from raftproof.oracle.server import AppliedConfiguration, SpecServer
 from raftproof.oracle.steps import TraceConfiguration
 from raftspec import properties
 
@@ -68,7 +68,7 @@ class Configurations:
         results = dict.fromkeys([TraceConfiguration(voters), *joint])
         return apply_to_each(product(found, results), partial(apply_next_change, node))
 
-    def note_in_force(self, server: Server) -> None:
+    def note_in_force(self, server: SpecServer) -> None:
         """Record the configuration after each change. It must be the same on all servers.
 
         The initial members are excluded: only servers that join later add them one by one.
@@ -122,14 +122,14 @@ class Configurations:
         alternative = node.alternatives[0]
         server = replace(
             alternative.server,
-            log=Log().followed_by(entries),
+            log=SpecLog().followed_by(entries),
             commit_index=count,
             configuration=members,
             configurations=(AppliedConfiguration(0, TraceConfiguration()), AppliedConfiguration(0, members)),
         )
         return alternative._replace(server=server)
 
-    def _of_snapshot(self, server: Server, voters: frozenset[str]) -> Server:
+    def _of_snapshot(self, server: SpecServer, voters: frozenset[str]) -> SpecServer:
         """Return a server with the configuration of its snapshot: the one that other servers had at that index."""
         index = server.log.last_change(server.commit_index)
         members = self._in_force.get(index, TraceConfiguration())

@@ -17,10 +17,10 @@ from msgspec.structs import replace
 
 from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.trace.etcd.events import BECOME_FOLLOWER, PRE_CANDIDATE, EtcdEvent, EtcdMessage, SingleChange
-from raftproof.oracle.actions import Actions, Append, StepViolation
-from raftproof.oracle.log import Log
+from raftproof.oracle.actions import ActionEvaluator, Append, StepViolation
+from raftproof.oracle.log import SpecLog
 from raftproof.oracle.sequence import ActionSequence
-from raftproof.oracle.server import Server
+from raftproof.oracle.server import SpecServer
 
 T = TypeVar("T")
 
@@ -50,7 +50,7 @@ class PendingMessage(NamedTuple):
     def vote(self, sequence: ActionSequence) -> None:
         sequence.vote(self.message.source, self.message.term, self.message.index, self.message.log_term)
 
-    def contents(self, log: Log) -> Append:
+    def contents(self, log: SpecLog) -> Append:
         """Return the entries; for a snapshot, only those that the log does not have."""
         assert self.append is not None
         return self.append.without_known_entries(log) if self.message.type == "MsgSnap" else self.append
@@ -66,7 +66,7 @@ class LostEvents(NamedTuple):
 class Alternative(NamedTuple):
     """A possible state of a server."""
 
-    server: Server
+    server: SpecServer
     pending: PendingMessage | None = None
     lost: tuple[LostEvents, ...] = ()
     """One item for each crash. No message that confirms the state after a lost event may ever arrive."""
@@ -102,19 +102,19 @@ class DiskContent(NamedTuple):
 
     term: int
     vote: str | None
-    log: Log
+    log: SpecLog
 
 
-INITIAL = Alternative(Server())
+INITIAL = Alternative(SpecServer())
 
 
 class EtcdServer(msgspec.Struct):
     """Everything that is known about a server."""
 
     name: str
-    actions: Actions
+    actions: ActionEvaluator
     alternatives: list[Alternative] = msgspec.field(default_factory=lambda: [INITIAL])
-    last_certain: Server = Server()
+    last_certain: SpecServer = SpecServer()
     """The latest state without an alternative. The safety properties were checked for it."""
     phase: StartPhase = StartPhase.NEW
     is_pre_candidate: bool = False
@@ -281,7 +281,7 @@ def distinct(values: Iterable[T]) -> tuple[T, ...]:
     return tuple(found)
 
 
-def durable(server: Server) -> DiskContent:
+def durable(server: SpecServer) -> DiskContent:
     return DiskContent(server.current_term, server.voted_for, server.log)
 
 

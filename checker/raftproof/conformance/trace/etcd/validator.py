@@ -45,10 +45,10 @@ from raftproof.conformance.trace.properties import SafetyProperties
 from raftproof.judgement import Deviation, Violation
 from raftproof.lines import Lines
 from raftproof.model import Network
-from raftproof.oracle.actions import Actions, Append, StepViolation
-from raftproof.oracle.log import Log, LogEntry
+from raftproof.oracle.actions import ActionEvaluator, Append, StepViolation
+from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.sequence import ActionSequence
-from raftproof.oracle.server import AppliedConfiguration, Server
+from raftproof.oracle.server import AppliedConfiguration, SpecServer
 from raftproof.oracle.steps import TraceConfiguration
 
 STORAGE = "a vote or an acknowledgement is fsynced before anybody receives it"
@@ -91,7 +91,7 @@ class EtcdTraceValidator:
     def __init__(self, network: Network = Network.DUPLICATING) -> None:
         self._network = NETWORKS[network]()
         self.assumptions = (self._network.meaning, STORAGE, COMPLETE)
-        self._actions = Actions(leads_to)
+        self._actions = ActionEvaluator(leads_to)
         self._properties = SafetyProperties()
         self._nodes: dict[str, EtcdServer] = {}
         self._configurations = Configurations()
@@ -100,10 +100,10 @@ class EtcdTraceValidator:
         self.checked = 0
         self.differences: dict[str, Deviation] = {}  # always empty: a difference is a rejection
 
-    def log_of(self, server: str) -> Log:
+    def log_of(self, server: str) -> SpecLog:
         """Return the log of a server; the first one, if the trace allows several."""
         alternatives = self._nodes[server].alternatives if server in self._nodes else []
-        return alternatives[0].server.log if alternatives else Log()
+        return alternatives[0].server.log if alternatives else SpecLog()
 
     def line(self, lines: Lines, text: str) -> Violation | None:
         """Judge the event in a line. Raises FormatError if it is invalid, InconclusiveError if it cannot be judged."""
@@ -184,10 +184,10 @@ class EtcdTraceValidator:
             raise StepViolation("Restart", f"its log ends at {event.log}; the log on its disk may end at {known}")
         node.alternatives = on_disk
         self._properties.lose_unsynced(node.name)
-        has_run = any(one.server != Server() for one in on_disk)
+        has_run = any(one.server != SpecServer() for one in on_disk)
         node.phase = StartPhase.RESTARTING if has_run else StartPhase.NEW
         node.restarts = node.restarts + 1
-        node.last_certain = Server()
+        node.last_certain = SpecServer()
         node.is_pre_candidate = False
         node.restored = None
         node.proposed = 0
@@ -305,7 +305,7 @@ class EtcdTraceValidator:
         node.changes = ()
         return found
 
-    def _orders(self, node: EtcdServer, server: Server, grown: int) -> list[list[LogEntry]]:
+    def _orders(self, node: EtcdServer, server: SpecServer, grown: int) -> list[list[LogEntry]]:
         """Return the possible orders of the proposed entries in the log."""
         term = server.current_term
         changes = [LogEntry(term, change) for change in node.changes]

@@ -10,7 +10,13 @@ from raftproof.errors import FormatError
 from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
 from raftproof.history.models.base import SEQUENTIAL, Anomaly, Model, SingleValueModel, State, StepCounter, require
 from raftproof.history.models.transactions.dependencies import DependencyGraph
-from raftproof.history.models.transactions.versions import INITIAL, READ_COMMITTED, READ_UNCOMMITTED, Read, Versions
+from raftproof.history.models.transactions.versions import (
+    INITIAL,
+    READ_COMMITTED,
+    READ_UNCOMMITTED,
+    VersionRead,
+    Versions,
+)
 from raftproof.history.values import Name, distinct, distinct_items, same, short_text
 
 ISOLATION_LEVELS = (
@@ -107,7 +113,7 @@ class KeyAnomaly(NamedTuple):
     transactions: tuple[int, ...]
 
 
-def impossible_reads(reads: Sequence[Read], versions: Versions) -> Iterator[KeyAnomaly]:
+def impossible_reads(reads: Sequence[VersionRead], versions: Versions) -> Iterator[KeyAnomaly]:
     """Yield the anomalies of reads that no failure explains: even an aborted value is written once, at one time."""
     if not reads:
         return
@@ -212,7 +218,7 @@ class ReadWriteRegister(MultiRegister):
         """Record a read; return whether it has its transaction's writes, and what that has read before."""
         if own := versions.writes.get(reader):
             return same(value, own[-1])
-        return versions.add_read(Read(reader, () if same(value, self.first) else (value,)), may_differ)
+        return versions.add_read(VersionRead(reader, () if same(value, self.first) else (value,)), may_differ)
 
     def _find_writers(self, versions: Versions, level: str) -> Iterator[KeyAnomaly]:
         """Record who reads each version. Yield the anomalies of reads whose values are no committed version."""
@@ -257,7 +263,7 @@ class ListAppend(ReadWriteRegister):
         own = tuple(versions.writes.get(reader, ()))
         before_own = items[: len(items) - len(own)]
         has_own = not own or same(before_own + own, items)
-        return has_own and versions.add_read(Read(reader, before_own, own if may_differ else ()), may_differ)
+        return has_own and versions.add_read(VersionRead(reader, before_own, own if may_differ else ()), may_differ)
 
     def _find_writers(self, versions: Versions, level: str) -> Iterator[KeyAnomaly]:
         """Also record the order of the versions: the longest read shows it, and all others must be its prefixes."""

@@ -17,7 +17,7 @@ READ_COMMITTED = "read-committed"
 READ_UNCOMMITTED = "read-uncommitted"
 
 
-class Read(NamedTuple):
+class VersionRead(NamedTuple):
     """The written values that a read shows: a list, or at most one. Its transaction's `own` appends follow them."""
 
     reader: int
@@ -39,11 +39,11 @@ class Versions:
 
     key: Hashable
     writes: dict[int, list[Any]] = field(default_factory=dict)
-    reads: list[Read] = field(default_factory=list)
+    reads: list[VersionRead] = field(default_factory=list)
     ordered: list[int] = field(default_factory=lambda: [INITIAL])
     readers: dict[int, list[int]] = field(default_factory=lambda: defaultdict(list))
 
-    def add_read(self, read: Read, may_differ: bool) -> bool:
+    def add_read(self, read: VersionRead, may_differ: bool) -> bool:
         """Return False if its transaction has read something else before, unless that `may_differ`."""
         if not may_differ and self.reads and self.reads[-1].reader == read.reader:
             return same(self.reads[-1].elements, read.elements)

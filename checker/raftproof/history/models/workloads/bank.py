@@ -14,7 +14,7 @@ from raftproof.history.models.workloads.common import (
     answered,
 )
 from raftproof.history.refusals import Refusal
-from raftproof.history.values import Items, name_of
+from raftproof.history.values import MappingItems, name_of
 
 
 class BankState(NamedTuple):
@@ -89,11 +89,11 @@ class Bank(Workload):
 
     def check(self, operation: Operation, result: Any) -> None:
         if operation.function == "read":
-            require(isinstance(result, Items | tuple), "a map or a list of balances", result)
-            is_unique = not isinstance(result, Items) or len(balances(result)) == len(result.pairs)
+            require(isinstance(result, MappingItems | tuple), "a map or a list of balances", result)
+            is_unique = not isinstance(result, MappingItems) or len(balances(result)) == len(result.pairs)
             require(is_unique, "one balance for each account", result)
         else:
-            fields = balances(operation.value) if isinstance(operation.value, Items) else {}
+            fields = balances(operation.value) if isinstance(operation.value, MappingItems) else {}
             is_valid = {"from", "to"} <= fields.keys() and type(fields.get("amount")) is int
             require(is_valid, "a transfer such as {:from 0, :to 1, :amount 5}", operation.value)
             is_valid = result is None or result is True or result is Refusal.INSUFFICIENT_FUNDS
@@ -152,7 +152,9 @@ def account_name(account: Any) -> str:
 
 
 def balances(value: Any) -> dict[str, Any]:
-    return {account_name(key): item for key, item in (value.pairs if isinstance(value, Items) else enumerate(value))}
+    return {
+        account_name(key): item for key, item in (value.pairs if isinstance(value, MappingItems) else enumerate(value))
+    }
 
 
 def nonzero(accounts: Mapping[str, int]) -> frozenset[tuple[str, int]]:

@@ -7,7 +7,7 @@ from typing import Any
 from raftproof.prove.safety.executions import ActionStep, SpecExecution
 from raftproof.prove.safety.obligations import is_affected
 from raftspec.logic import Apply, Expression, Function, Proposition, functions_in, parts
-from raftspec.logic.evaluator import Evaluator, State, Value
+from raftspec.logic.evaluator import FormulaEvaluator, State, Value
 from raftspec.raft import (
     CONFIGURATION,
     ENTRY,
@@ -57,7 +57,7 @@ def broken(run: SpecExecution, propositions: Iterable[Proposition]) -> list[str]
 class Cluster(SpecExecution):
     """A run with typical sequences of actions. Servers are numbers."""
 
-    def __init__(self, evaluator: Evaluator, initial: State) -> None:
+    def __init__(self, evaluator: FormulaEvaluator, initial: State) -> None:
         super().__init__(evaluator, initial)
         self.messages = 0
         self.configurations: Sequence[Any] = evaluator.universe.domain(CONFIGURATION)

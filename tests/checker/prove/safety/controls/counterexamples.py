@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 
 from raftproof.prove.safety.executions import GuardError, SpecExecution
 from raftspec.logic import Proposition, Specification, SpecificationError
-from raftspec.logic.evaluator import Evaluator
+from raftspec.logic.evaluator import FormulaEvaluator
 from raftspec.proof import RAFT
 from raftspec.universe import VoterSets, cluster
 from tests.checker.prove.safety.controls.changing import Mutant
@@ -12,7 +12,9 @@ from tests.checker.prove.safety.controls.cluster import Cluster, broken, broken_
 from tests.checker.prove.safety.controls.scripts import SCRIPTS, Script
 
 
-def in_universe(specification: Specification, script: Script, configurations: Sequence[VoterSets] = ()) -> Evaluator:
+def in_universe(
+    specification: Specification, script: Script, configurations: Sequence[VoterSets] = ()
+) -> FormulaEvaluator:
     """Return a specification in the universe of a script, by default with the script's configurations."""
     universe = cluster(
         script.servers,
@@ -24,10 +26,10 @@ def in_universe(specification: Specification, script: Script, configurations: Se
         when_appended=script.when_appended,
         reads=1,
     )
-    return Evaluator(specification, universe)
+    return FormulaEvaluator(specification, universe)
 
 
-def performed(script: Script, evaluator: Evaluator) -> Cluster:
+def performed(script: Script, evaluator: FormulaEvaluator) -> Cluster:
     """Run a script. Raises GuardError if the specification disables one of its actions."""
     run = Cluster(evaluator, {**evaluator.initial(), **script.initial})
     script.moves(run)

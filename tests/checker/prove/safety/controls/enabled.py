@@ -19,7 +19,7 @@ from raftspec.logic import (
     Variable,
     free_variables,
 )
-from raftspec.logic.evaluator import EMPTY, Bindings, Compiled, Evaluator, Scope, State, Value
+from raftspec.logic.evaluator import EMPTY, Bindings, Compiled, FormulaEvaluator, Scope, State, Value
 
 Stage = Callable[[State, Bindings], Iterator[Bindings]]
 """Extends partial parameter bindings in every possible way."""
@@ -32,7 +32,7 @@ class Enabled:
     Unsent messages are interchangeable, so only the first one is offered for sending.
     """
 
-    evaluator: Evaluator
+    evaluator: FormulaEvaluator
     _plans: dict[str, tuple[Stage, ...]] = field(default_factory=dict)
 
     def steps(self, action: Action, state: State) -> Iterator[ActionStep]:
@@ -57,7 +57,7 @@ def extended(stages: Sequence[Stage], state: State, bindings: Bindings) -> Itera
 class Planning:
     """Orders the guards of an action into stages."""
 
-    def __init__(self, evaluator: Evaluator, action: Action) -> None:
+    def __init__(self, evaluator: FormulaEvaluator, action: Action) -> None:
         self.evaluator = evaluator
         self.unknown = list(action.parameters)
         self.conjuncts = [part for guard in action.guard.values() for part in conjuncts_of(guard)]
@@ -149,7 +149,7 @@ def checked(condition: Compiled) -> Stage:
     return lambda state, bindings: iter((bindings,) if condition(Scope(state, EMPTY, bindings)) else ())
 
 
-def equated(variable: Variable, evaluator: Evaluator, value_of: Compiled) -> Stage:
+def equated(variable: Variable, evaluator: FormulaEvaluator, value_of: Compiled) -> Stage:
     """Return a stage that binds a parameter to the value of an expression, if in its domain."""
     name = variable.name
     domain = evaluator.universe.domain(variable.sort)
@@ -162,7 +162,7 @@ def equated(variable: Variable, evaluator: Evaluator, value_of: Compiled) -> Sta
     return stage
 
 
-def joined(relation: Apply, names: set[str], evaluator: Evaluator) -> Stage:
+def joined(relation: Apply, names: set[str], evaluator: FormulaEvaluator) -> Stage:
     """Return a stage that binds parameters to the tuples in a relation."""
     function = relation.function
     if function.result != BOOLEAN:

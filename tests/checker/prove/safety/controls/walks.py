@@ -10,7 +10,7 @@ from random import Random
 
 from raftproof.prove.safety.executions import ActionStep, SpecExecution
 from raftspec.logic import Action, Expression, Specification, SpecificationError, all_of, for_all
-from raftspec.logic.evaluator import Evaluator, State
+from raftspec.logic.evaluator import FormulaEvaluator, State
 from raftspec.raft import commit, commit_index, current_term, last, last_index, match_index, n, p, prev, t
 from tests.checker.prove.safety.controls.enabled import Enabled
 
@@ -62,14 +62,14 @@ class Walker:
     Steps that change nothing or leave the universe are skipped.
     """
 
-    evaluator: Evaluator
+    evaluator: FormulaEvaluator
     guided: float = 0.0
     _any: Enabled = field(init=False)
     _sensible: Enabled = field(init=False)
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "_any", Enabled(self.evaluator))
-        guide = Evaluator(sensible(self.evaluator.specification), self.evaluator.universe)
+        guide = FormulaEvaluator(sensible(self.evaluator.specification), self.evaluator.universe)
         object.__setattr__(self, "_sensible", Enabled(guide))
 
     def walk(self, random: Random, length: int, initial: State | None = None) -> Iterator[SpecExecution]:
