@@ -26,7 +26,7 @@ EPILOG = """\
 examples:
   python -m adapters etcd_raft
   python -m adapters etcd_raft --servers 5 --steps 2000 -- -pre-vote
-  python -m adapters etcd_raft --check --terms 2 --entries 1 --crashes 1
+  python -m adapters etcd_raft --check --terms 2 --writes 1 --crashes 1
   python -m adapters etcd_raft --fault forget-vote
   python -m adapters liferaft --script figure-8
   python -m adapters templates/go --check-adapter

@@ -79,18 +79,16 @@ def core(name: str, bounds: Bounds, ways: tuple[Way, ...] = ALL, is_long: bool =
 
 
 MODELS = [
-    core("2 servers, 2 terms, 1 entry", Bounds(servers=2, terms=2, entries=1)),
-    core("3 servers, 1 term, 1 entry", Bounds(servers=3, terms=1, entries=1)),
-    core("2 servers, 3 terms, 1 entry", Bounds(servers=2, terms=3, entries=1)),
-    core("3 servers, 2 terms", Bounds(servers=3, terms=2, entries=0), is_long=True),
+    core("2 servers, 2 terms, 1 write", Bounds(servers=2, terms=2, writes=1)),
+    core("3 servers, 1 term, 1 write", Bounds(servers=3, terms=1, writes=1)),
+    core("2 servers, 3 terms, 1 write", Bounds(servers=2, terms=3, writes=1)),
+    core("3 servers, 2 terms", Bounds(servers=3, terms=2, writes=0), is_long=True),
+    core("3 servers, 2 terms, 1 crash", Bounds(servers=3, terms=2, writes=0, crashes=1), (ONE, TWO, SUBSUMPTION), True),
+    core("3 servers, 2 terms, 1 write", Bounds(servers=3, terms=2, writes=1), (SUBSUMPTION,)),
     core(
-        "3 servers, 2 terms, 1 crash", Bounds(servers=3, terms=2, entries=0, crashes=1), (ONE, TWO, SUBSUMPTION), True
+        "3 servers, 2 terms, 2 writes, 1 crash", Bounds(servers=3, terms=2, writes=2, crashes=1), (SUBSUMPTION,), True
     ),
-    core("3 servers, 2 terms, 1 entry", Bounds(servers=3, terms=2, entries=1), (SUBSUMPTION,)),
-    core(
-        "3 servers, 2 terms, 2 entries, 1 crash", Bounds(servers=3, terms=2, entries=2, crashes=1), (SUBSUMPTION,), True
-    ),
-    core("5 servers, 1 term, 1 entry", Bounds(servers=5, terms=1, entries=1), (SUBSUMPTION,)),
+    core("5 servers, 1 term, 1 write", Bounds(servers=5, terms=1, writes=1), (SUBSUMPTION,)),
     Model("MonoRaft: 3 servers, 2 terms, log of 2", lambda: (monoraft(3, 2, 2), []), (REFERENCE, ONE, TWO), True),
     Model(
         "MonoRaft: 3 servers, 2 terms, log of 2, restarts",

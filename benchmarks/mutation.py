@@ -250,7 +250,7 @@ def run(waiting: list[Mutation], options: argparse.Namespace) -> Iterator[dict[s
     """Yield a row for each mutant. Each gets a copy of this process."""
     gc.disable()
     with patch.dict("os.environ", RAFTPROOF_KERNELS="compiled"):
-        check(raft_system(Bounds(entries=0)), [], workers=1)  # loads the machine code for all workers
+        check(raft_system(Bounds(writes=0)), [], workers=1)  # loads the machine code for all workers
         for part in SUITE:
             record_calls(part)
         gc.freeze()

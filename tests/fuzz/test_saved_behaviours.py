@@ -9,7 +9,7 @@ from tests.support.fuzzing import fuzz
 
 
 def test_saved_behaviours(tmp_path: Path) -> None:
-    bounds = ["--terms", "1", "--entries", "0", "--property", "Election Safety"]
+    bounds = ["--terms", "1", "--writes", "0", "--property", "Election Safety"]
     assert main(["check", "--mutant", "half-rounded-down", *bounds, "--save", str(tmp_path)]) == 1
     file = tmp_path / "damaged.json"
 

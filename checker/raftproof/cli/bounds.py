@@ -23,7 +23,7 @@ BOUND_OPTIONS = {
     "servers": CLUSTER.option("N", "Number of servers."),
     "spares": CLUSTER.option("N", "Additional servers that can join."),
     "terms": CLUSTER.option("N", "Terms for which elections may start."),
-    "entries": EVENTS.option("N", "Client entries, appended by all leaders together."),
+    "writes": EVENTS.option("N", "Writes of clients, appended by all leaders together."),
     "crashes": EVENTS.option("N", "Crashes, each followed by a restart."),
     "reads": EVENTS.option("N", "Linearizable reads."),
     "heartbeats": EVENTS.option("N", "Heartbeat timeouts of leaders."),

@@ -31,7 +31,7 @@ class Bounds:
     Args:
         servers: Cluster size.
         terms: The greatest term in which a server may start an election.
-        entries: Client entries appended by all leaders together, without no-ops.
+        writes: Writes of clients that all leaders together append. Each is one entry; no-ops do not count.
         crashes: Crashes of servers, each followed by a restart from disk.
         reads: Linearizable reads that leaders start.
         compactions: Log compactions after a snapshot of the state machine.
@@ -63,12 +63,12 @@ class Bounds:
 
     Examples:
         >>> Bounds(servers=5, crashes=1).as_options()
-        '--servers 5 --terms 2 --entries 1 --crashes 1'
+        '--servers 5 --terms 2 --writes 1 --crashes 1'
     """
 
     servers: int = 3
     terms: int = 2
-    entries: int = 1
+    writes: int = 1
     crashes: int = 0
     reads: int = 0
     heartbeats: int = 0
@@ -133,7 +133,7 @@ class Bounds:
         parts = [
             counted(self.servers, "server"),
             counted(self.terms, "term"),
-            counted(self.entries, "client entry", "client entries"),
+            counted(self.writes, "write"),
             counted(self.crashes, "crash", "crashes"),
             "crashes also within steps" if self.crash_points else "",
             "restarts also with a saved commit index" if self.saved_commits else "",
@@ -164,7 +164,7 @@ class Bounds:
         numbers = [
             (self.all_servers, "server", "servers"),
             (self.terms, "term", "terms"),
-            (self.entries, "write", "writes"),
+            (self.writes, "write", "writes"),
             (self.reads, "read", "reads"),
             (self.crashes, "crash", "crashes"),
             (self.compactions, "snapshot", "snapshots"),
@@ -175,11 +175,11 @@ class Bounds:
         return ", ".join(counted(number, one, many) for number, one, many in numbers if number) + star
 
     def in_short(self) -> str:
-        """Return servers/terms/entries/crashes/reads.
+        """Return servers/terms/writes/crashes/reads.
 
         A plus means that more can happen (heartbeats, compactions, ...), a star that elections or links are restricted.
         """
-        figures = (self.servers, self.terms, self.entries, self.crashes, self.reads)
+        figures = (self.servers, self.terms, self.writes, self.crashes, self.reads)
         has_more = self.heartbeats or self.compactions or self.transfers or self.quorum_timeouts or self.changes
         plus = "+" if has_more else ""
         star = "*" if self.candidates or self.cut else ""
@@ -190,7 +190,7 @@ class Bounds:
         words = []
         for name, default in vars(Bounds()).items():
             value = getattr(self, name)
-            if value != default or name in ("servers", "terms", "entries", "crashes"):
+            if value != default or name in ("servers", "terms", "writes", "crashes"):
                 words.append(option_text(name.replace("_", "-"), value))
         return " ".join(words)
 
@@ -214,13 +214,13 @@ class Bounds:
             raise UsageError(f"invalid bounds of a Raft model: {error}") from error
 
 
-OLD_NAMES = {"torn_steps": "crash_points"}
+OLD_NAMES = {"entries": "writes", "torn_steps": "crash_points"}
 """The names of bounds in older files."""
 
 ALWAYS_SAVED = {
     "servers",
     "terms",
-    "entries",
+    "writes",
     "crashes",
     "reads",
     "heartbeats",
@@ -240,7 +240,7 @@ ALWAYS_SAVED = {
 MAX_COUNT = 9_999
 
 RANGES = {
-    "entries": (0, MAX_COUNT),
+    "writes": (0, MAX_COUNT),
     "crashes": (0, MAX_COUNT),
     "reads": (0, MAX_COUNT),
     "heartbeats": (0, MAX_COUNT),

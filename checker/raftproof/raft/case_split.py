@@ -1,4 +1,4 @@
-"""The case split of Raft: a case fixes the terms of the client entries, then of the crashes, then of the changes.
+"""The case split of Raft: a case fixes the terms of the writes, then of the crashes, then of the changes.
 
 No case names a server, so symmetry is kept. An event that never happens fits every case.
 """
@@ -21,7 +21,7 @@ from raftproof.raft.properties import on_request, raft_properties
 from raftproof.raft.rules import code_of, variant_named
 from raftproof.raft.system import LIMITED_BY, ActionLabel, BoundsConstraint, HistoryVariables, raft_system
 
-KINDS = ("requests", "crashes", "changes")
+KINDS = ("writes", "crashes", "changes")
 """The events by whose terms a check is divided, in this order."""
 
 MAX_PARTS = 27

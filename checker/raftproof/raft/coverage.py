@@ -39,7 +39,7 @@ OPTIONS = {
     r"snapshot|compact|restored|installed": "--compactions 1 --heartbeats 1",
     r"readindex|read\.origin|read_index_response": "--reads 1 --forwarding",
     r"(\b|_)read": "--reads 1",
-    r"forwarded|to_leader|client_request": "--entries 1 --forwarding",
+    r"forwarded|to_leader|client_request": "--writes 1 --forwarding",
     r"configuration|change|committed_in_term": "--changes 2 --spares 1 --learners",
     r"heartbeat": "--heartbeats 1",
     r"reject|conflict|log_matches": "--terms 3",

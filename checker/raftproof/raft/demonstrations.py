@@ -61,7 +61,7 @@ class ClusterSetup(NamedTuple):
         links = {frozenset((star[0], other)) for star in stars for other in star}
         pairs = combinations(range(self.servers + self.spares), 2)
         cut = tuple(pair for pair in pairs if frozenset(pair) not in links)
-        return Bounds(**self._asdict(), entries=0, cut=cut, **more)
+        return Bounds(**self._asdict(), writes=0, cut=cut, **more)
 
 
 def demonstration_of_rule(result: RuleResult) -> Demonstration | None:

@@ -39,11 +39,11 @@ Answer = Literal["yes", "some", "no"]
 INTERRUPTED = "interrupted"
 
 RUNS = {
-    1: Bounds(servers=1, terms=2, entries=2),
-    2: Bounds(servers=2, terms=3, entries=1),
-    3: Bounds(servers=3, terms=2, entries=1),
-    4: Bounds(servers=4, terms=1, entries=1),
-    5: Bounds(servers=5, terms=1, entries=0),
+    1: Bounds(servers=1, terms=2, writes=2),
+    2: Bounds(servers=2, terms=3, writes=1),
+    3: Bounds(servers=3, terms=2, writes=1),
+    4: Bounds(servers=4, terms=1, writes=1),
+    5: Bounds(servers=5, terms=1, writes=0),
 }
 """Bounds of the run before the failure, by cluster size; they take under a minute in all."""
 
@@ -51,7 +51,7 @@ RUNS = {
 def runs_with_changes(changes: int) -> dict[int, Bounds]:
     """Return the bounds of the run before the failure, if the members change in it."""
     sizes = range(1, 4)
-    return {n: Bounds(servers=n, terms=1, entries=0, changes=changes, spares=1, learners=True) for n in sizes}
+    return {n: Bounds(servers=n, terms=1, writes=0, changes=changes, spares=1, learners=True) for n in sizes}
 
 
 class Reached(NamedTuple):

@@ -148,7 +148,7 @@ class RaftProcess:
 
     def _requests_of_clients(self, has_leader: bool) -> Iterator[tuple[core.Input, bool]]:
         most = None if has_leader else MAX_REFUSED
-        for number in range(1, self.bounds.entries + 1)[:most]:
+        for number in range(1, self.bounds.writes + 1)[:most]:
             yield core.ClientRequest(command(number)), has_leader
         for number in range(1, self.bounds.reads + 1)[:most]:
             yield core.ReadRequest(number), has_leader

@@ -29,7 +29,7 @@ RATES: Mapping[Value, float] = {
 
 SHARES = {
     "terms": 20,
-    "entries": 20,
+    "writes": 20,
     "crashes": 40,
     "reads": 40,
     "heartbeats": 10,
@@ -54,7 +54,7 @@ def figures(state: GlobalState) -> dict[str, int]:
     return {
         "terms": max(node.server.current_term for node in nodes),
         "elections won": len(history.elected),
-        "client entries appended": history.requests,
+        "writes appended": history.writes,
         "entries committed": len(history.committed),
         "reads answered": sum(read.answered_from is not None for read in history.reads),
         "crashes": history.crashes,

@@ -51,7 +51,7 @@ S0_LEADS = {1: 0}
 S0_THEN_S1 = {1: 0, 2: 1}
 
 PROMOTION = Bounds(
-    entries=0, changes=2, spares=1, learners=True, promotions_only=True, candidates=S0_THEN_S1, cut=((0, 2), (2, 3))
+    writes=0, changes=2, spares=1, learners=True, promotions_only=True, candidates=S0_THEN_S1, cut=((0, 2), (2, 3))
 )
 """s0 promotes the learner s3, and s2 can elect s1 without that entry. No smaller cluster can lose a promotion."""
 
@@ -64,7 +64,7 @@ SUITE = (
     ),
     Exploration(
         "elections",
-        Bounds(entries=0, crashes=1),
+        Bounds(writes=0, crashes=1),
         (
             "A leader is elected",
             "Leaders of two terms",
@@ -73,23 +73,21 @@ SUITE = (
         ),
     ),
     # Only from four servers on, a candidate can have another's vote and still lose.
-    Exploration("four servers", Bounds(servers=4, entries=0, candidates={2: 0}), ("An entry is committed everywhere",)),
-    Exploration("five servers", Bounds(servers=5, terms=1, entries=0, candidates=S0_LEADS), also=(PROGRESS,)),
+    Exploration("four servers", Bounds(servers=4, writes=0, candidates={2: 0}), ("An entry is committed everywhere",)),
+    Exploration("five servers", Bounds(servers=5, terms=1, writes=0, candidates=S0_LEADS), also=(PROGRESS,)),
     Exploration(
         "nine servers",
-        Bounds(servers=9, terms=1, entries=0, candidates=S0_LEADS, cut=((0, 5), (0, 6), (0, 7), (0, 8))),
+        Bounds(servers=9, terms=1, writes=0, candidates=S0_LEADS, cut=((0, 5), (0, 6), (0, 7), (0, 8))),
         also=(PROGRESS,),
     ),
-    Exploration("availability", Bounds(servers=4, terms=1, entries=0, candidates=S0_LEADS), also=(AVAILABILITY,)),
-    Exploration("crash points", Bounds(terms=1, entries=0, crashes=1, crash_points=True)),
-    Exploration("progress", Bounds(entries=0, candidates={2: 1}), also=(PROGRESS,)),
+    Exploration("availability", Bounds(servers=4, terms=1, writes=0, candidates=S0_LEADS), also=(AVAILABILITY,)),
+    Exploration("crash points", Bounds(terms=1, writes=0, crashes=1, crash_points=True)),
+    Exploration("progress", Bounds(writes=0, candidates={2: 1}), also=(PROGRESS,)),
     Exploration(
         "replication",
-        Bounds(
-            terms=1, entries=2, heartbeats=1, quorum_timeouts=1, batch_bytes=3, forwarding=True, candidates=S0_LEADS
-        ),
+        Bounds(terms=1, writes=2, heartbeats=1, quorum_timeouts=1, batch_bytes=3, forwarding=True, candidates=S0_LEADS),
         (
-            "A client entry is committed everywhere",
+            "A write is committed everywhere",
             "Several entries arrive in one message",
             "A forwarded write is appended",
             "A leader sends heartbeats",
@@ -101,7 +99,7 @@ SUITE = (
         ("A conflicting suffix is truncated",),
         also=(PROGRESS,),
     ),
-    Exploration("Figure 8", Bounds(terms=4, entries=0, batch=1, candidates={2: 1, 3: 0, 4: 1}, cut=((0, 1),))),
+    Exploration("Figure 8", Bounds(terms=4, writes=0, batch=1, candidates={2: 1, 3: 0, 4: 1}, cut=((0, 1),))),
     Exploration(
         "snapshots",
         Bounds(terms=1, compactions=2, heartbeats=1, candidates=S0_LEADS),
@@ -113,102 +111,102 @@ SUITE = (
     ),
     Exploration(
         "learners",
-        Bounds(servers=2, terms=1, entries=0, changes=2, spares=1, learners=True, candidates=S0_LEADS),
+        Bounds(servers=2, terms=1, writes=0, changes=2, spares=1, learners=True, candidates=S0_LEADS),
         ("A leader removes itself", "A server is replaced"),
         also=(PROGRESS, AVAILABILITY),
     ),
     Exploration(
         "flow control",
-        Bounds(servers=2, terms=1, entries=3, heartbeats=1, batch=1, candidates=S0_LEADS),
+        Bounds(servers=2, terms=1, writes=3, heartbeats=1, batch=1, candidates=S0_LEADS),
         also=(PROGRESS,),
     ),
-    Exploration("lost snapshots", Bounds(terms=1, entries=0, compactions=1, heartbeats=2, candidates=S0_LEADS)),
+    Exploration("lost snapshots", Bounds(terms=1, writes=0, compactions=1, heartbeats=2, candidates=S0_LEADS)),
     Exploration(
         "joint consensus",
-        Bounds(servers=1, terms=1, entries=0, changes=2, spares=1, joint=True, learners=True, crashes=1),
+        Bounds(servers=1, terms=1, writes=0, changes=2, spares=1, joint=True, learners=True, crashes=1),
         ("Joint consensus ends",),
         also=(PROGRESS, AVAILABILITY),
     ),
     Exploration(
         "joint snapshots and reads",
-        Bounds(servers=2, terms=1, entries=0, changes=1, joint=True, compactions=1, reads=1, candidates=S0_LEADS),
+        Bounds(servers=2, terms=1, writes=0, changes=1, joint=True, compactions=1, reads=1, candidates=S0_LEADS),
     ),
-    Exploration("PreVote", Bounds(entries=0, pre_vote=True, candidates=S0_THEN_S1), also=(PROGRESS, AVAILABILITY)),
-    Exploration("PreVote with four", Bounds(servers=4, entries=0, pre_vote=True, candidates={1: 0, 2: 0})),
+    Exploration("PreVote", Bounds(writes=0, pre_vote=True, candidates=S0_THEN_S1), also=(PROGRESS, AVAILABILITY)),
+    Exploration("PreVote with four", Bounds(servers=4, writes=0, pre_vote=True, candidates={1: 0, 2: 0})),
     Exploration(
         "transfer",
-        Bounds(entries=0, transfers=1, quorum_timeouts=1, pre_vote=True, candidates=S0_THEN_S1),
+        Bounds(writes=0, transfers=1, quorum_timeouts=1, pre_vote=True, candidates=S0_THEN_S1),
         ("An election is started for the leader",),
     ),
-    Exploration("late transfer", Bounds(servers=2, terms=3, entries=0, transfers=2)),
-    Exploration("reads", Bounds(entries=0, reads=2, candidates=S0_THEN_S1)),
-    Exploration("reads of a deposed leader", Bounds(entries=0, reads=1, quorum_timeouts=1, candidates=S0_THEN_S1)),
-    Exploration("reads in two terms", Bounds(servers=2, entries=0, reads=2, quorum_timeouts=1)),
-    Exploration("reads of a removed leader", Bounds(servers=2, entries=0, changes=1, reads=1, forwarding=True)),
+    Exploration("late transfer", Bounds(servers=2, terms=3, writes=0, transfers=2)),
+    Exploration("reads", Bounds(writes=0, reads=2, candidates=S0_THEN_S1)),
+    Exploration("reads of a deposed leader", Bounds(writes=0, reads=1, quorum_timeouts=1, candidates=S0_THEN_S1)),
+    Exploration("reads in two terms", Bounds(servers=2, writes=0, reads=2, quorum_timeouts=1)),
+    Exploration("reads of a removed leader", Bounds(servers=2, writes=0, changes=1, reads=1, forwarding=True)),
     Exploration(
         "reads behind a snapshot", Bounds(terms=1, reads=1, compactions=1, forwarding=True, candidates=S0_LEADS)
     ),
-    Exploration("members from a snapshot", Bounds(servers=2, entries=0, changes=1, crashes=1, compactions=1)),
-    Exploration("members", Bounds(entries=0, changes=2, candidates=S0_THEN_S1)),
+    Exploration("members from a snapshot", Bounds(servers=2, writes=0, changes=1, crashes=1, compactions=1)),
+    Exploration("members", Bounds(writes=0, changes=2, candidates=S0_THEN_S1)),
     Exploration(
         "reads and crashes",
-        Bounds(entries=0, reads=1, crashes=1, forwarding=True, candidates=S0_THEN_S1),
+        Bounds(writes=0, reads=1, crashes=1, forwarding=True, candidates=S0_THEN_S1),
         ("A linearizable read is answered", "A follower answers a linearizable read"),
     ),
     Exploration(
         "snapshots and crashes",
         Bounds(servers=2, crashes=1, crash_points=True, saved_commits=True, compactions=1, candidates=S0_THEN_S1),
     ),
-    Exploration("snapshots and progress", Bounds(entries=0, compactions=1, candidates=S0_THEN_S1), also=(PROGRESS,)),
+    Exploration("snapshots and progress", Bounds(writes=0, compactions=1, candidates=S0_THEN_S1), also=(PROGRESS,)),
     Exploration(
         "members and crashes",
-        Bounds(servers=2, entries=0, changes=1, spares=1, crashes=1, candidates=S0_THEN_S1),
+        Bounds(servers=2, writes=0, changes=1, spares=1, crashes=1, candidates=S0_THEN_S1),
         ("A server joins, and its vote decides an election",),
         also=(PROGRESS,),
     ),
     Exploration(
         "a removal and a restart",
-        Bounds(servers=1, entries=0, changes=2, spares=1, crashes=1),
+        Bounds(servers=1, writes=0, changes=2, spares=1, crashes=1),
         also=(PROGRESS, AVAILABILITY),
     ),
     Exploration(
         "learners and snapshots",
-        Bounds(servers=2, terms=1, entries=0, changes=1, spares=1, learners=True, compactions=1, candidates=S0_LEADS),
+        Bounds(servers=2, terms=1, writes=0, changes=1, spares=1, learners=True, compactions=1, candidates=S0_LEADS),
         also=(PROGRESS,),
     ),
     Exploration(
         "joint elections",
-        Bounds(servers=2, entries=0, changes=1, spares=1, joint=True, candidates=S0_THEN_S1),
+        Bounds(servers=2, writes=0, changes=1, spares=1, joint=True, candidates=S0_THEN_S1),
         also=(PROGRESS,),
     ),
     Exploration(
         "snapshots and pipelining",
-        Bounds(terms=1, entries=2, compactions=1, heartbeats=1, candidates=S0_LEADS),
+        Bounds(terms=1, writes=2, compactions=1, heartbeats=1, candidates=S0_LEADS),
         ("A suffix survives an installed snapshot",),
     ),
     Exploration("three terms", Bounds(terms=3, candidates={1: 0, 2: 1, 3: 2}), also=(PROGRESS,)),
     Exploration(
         "a change is undone",
-        Bounds(terms=3, entries=0, changes=1, spares=1, candidates=S0_LEADS, cut=((0, 1), (1, 3), (2, 3))),
+        Bounds(terms=3, writes=0, changes=1, spares=1, candidates=S0_LEADS, cut=((0, 1), (1, 3), (2, 3))),
     ),
     Exploration("reads and snapshots", Bounds(reads=1, compactions=1, candidates=S0_THEN_S1, cut=((0, 2),))),
     Exploration(
         "members and PreVote",
-        Bounds(servers=2, entries=0, changes=1, spares=1, pre_vote=True, quorum_timeouts=1, candidates=S0_THEN_S1),
+        Bounds(servers=2, writes=0, changes=1, spares=1, pre_vote=True, quorum_timeouts=1, candidates=S0_THEN_S1),
         also=(AVAILABILITY,),
     ),
     Exploration(
         "members and transfer",
-        Bounds(entries=0, changes=1, transfers=1, pre_vote=True, candidates=S0_THEN_S1),
+        Bounds(writes=0, changes=1, transfers=1, pre_vote=True, candidates=S0_THEN_S1),
         also=(PROGRESS,),
     ),
     Exploration(
         "members and reads",
         Bounds(
-            entries=0, changes=1, spares=1, learners=True, reads=1, candidates=S0_THEN_S1, cut=((1, 3), (2, 3), (0, 2))
+            writes=0, changes=1, spares=1, learners=True, reads=1, candidates=S0_THEN_S1, cut=((1, 3), (2, 3), (0, 2))
         ),
     ),
-    Exploration("members and snapshots", Bounds(entries=0, changes=1, compactions=1, candidates=S0_THEN_S1)),
+    Exploration("members and snapshots", Bounds(writes=0, changes=1, compactions=1, candidates=S0_THEN_S1)),
     Exploration("snapshots and elections", Bounds(compactions=1, heartbeats=1, candidates=S0_THEN_S1)),
     Exploration("a promotion is undone", PROMOTION, also=(AVAILABILITY,)),
     Exploration(

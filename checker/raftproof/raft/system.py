@@ -41,7 +41,7 @@ def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftPr
     Examples:
         >>> from raftproof.engine import check
         >>> from raftproof.raft import raft_properties
-        >>> bounds = Bounds(servers=2, terms=1, entries=0)
+        >>> bounds = Bounds(servers=2, terms=1, writes=0)
         >>> check(raft_system(bounds), raft_properties(bounds), mode="reference").verdict
         'holds'
     """
@@ -126,7 +126,7 @@ class ModelRead(core.Value, frozen=True):
 class Counts(core.Value, frozen=True):
     """Numbers of the events that the bounds limit."""
 
-    requests: int = 0
+    writes: int = 0
     forwards: int = 0
     read_rounds: int = 0
     heartbeats: int = 0
@@ -138,8 +138,8 @@ class Counts(core.Value, frozen=True):
 
 
 LIMITED_BY = {name: name for name in Counts.__struct_fields__} | {
-    "requests": "entries",
-    "forwards": "entries",
+    "writes": "writes",
+    "forwards": "writes",
     "read_rounds": "reads",
 }
 """The bound of each count."""
@@ -220,7 +220,7 @@ class BoundsConstraint(LabelledConstraint):
             forbidden=is_forbidden,
             command=command,
             read=read,
-            requests=int(led and (command is not None or is_delivery(input, core.ForwardedRequest))),
+            writes=int(led and (command is not None or is_delivery(input, core.ForwardedRequest))),
             forwards=int(self._counts_forwards and command is not None and not led),
             read_rounds=int(led and (read is not None or is_delivery(input, core.ReadIndexRequest))),
             heartbeats=int(isinstance(input, core.HeartbeatTimeout) and not self._ends_joint(was, step)),
@@ -275,8 +275,8 @@ class BoundsConstraint(LabelledConstraint):
     def update(self, history: HistoryVariables, label: ActionLabel) -> HistoryVariables | Prohibition:
         """Return the history after a step, FORBID if the step is out of bounds."""
         counts = {name: getattr(history, name) + getattr(label, name) for name in LIMITED_BY}
-        # Clients send their requests in the order of their numbers: any other order would only rename them.
-        is_next_write = label.command in (None, command(history.requests + 1))
+        # Clients send their writes in the order of their numbers: any other order would only rename them.
+        is_next_write = label.command in (None, command(history.writes + 1))
         is_next_read = label.read in (None, len(history.reads) + 1)
         is_within = all(counts[name] <= getattr(self.bounds, bound) for name, bound in LIMITED_BY.items())
         if label.forbidden or not (is_next_write and is_next_read and is_within):

@@ -40,7 +40,12 @@ class RaftWalks:
         refuse_unless_valid(self.properties(), seed, self.steps, walks)
 
     def run(
-        self, seed: int, walks: int, tasks: Tasks, progress: Callable[[SearchProgress], None], recorder: Recorder | None
+        self,
+        seed: int,
+        walks: int,
+        tasks: Tasks,
+        progress: Callable[[SearchProgress], None],
+        recorder: WalkRecorder | None,
     ) -> Simulation:
         """Run each walk as a task. They are joined in their order, so the result does not depend on the workers."""
         budget = Budget(SearchLimits(max_seconds=self.max_seconds), progress)

@@ -63,7 +63,7 @@ def assert_holds(result: Result, labels: Labels | None = None) -> None:
     Examples:
         >>> from raftproof import always, check
         >>> from raftproof.raft import Bounds, raft_system
-        >>> system = raft_system(Bounds(servers=1, terms=1, entries=0, crashes=0))
+        >>> system = raft_system(Bounds(servers=1, terms=1, writes=0, crashes=0))
         >>> one_term = always("One term", lambda node: node.server.current_term <= 1)
         >>> assert_holds(check(system, [one_term], mode="reference"))
     """

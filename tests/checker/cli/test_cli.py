@@ -19,9 +19,9 @@ from raftproof.raft import Bounds
 from raftproof.version import __version__
 from tests.support.marks import thorough
 
-SMALL = ["check", "--servers", "2", "--terms", "1", "--entries", "1", "--crashes", "0"]
+SMALL = ["check", "--servers", "2", "--terms", "1", "--writes", "1", "--crashes", "0"]
 BFS = ["check", "--servers", "5", "--terms", "3", "--mode", "bfs"]
-BROKEN = ["check", "--mutant", "half-rounded-down", "--terms", "1", "--entries", "0"]
+BROKEN = ["check", "--mutant", "half-rounded-down", "--terms", "1", "--writes", "0"]
 
 
 def run(arguments: list[str], capsys: pytest.CaptureFixture[str]) -> tuple[int, str, str]:
@@ -84,7 +84,7 @@ def test_holds(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(SMALL, capsys)
     assert code == 0
     assert out.startswith("HOLDS: every behaviour within the bounds was explored")
-    assert "2 servers, 1 term, 1 client entry, 0 crashes, 0 reads, 0 heartbeats" in out
+    assert "2 servers, 1 term, 1 write, 0 crashes, 0 reads, 0 heartbeats" in out
     assert "✓ Leader Completeness" in out
 
 
@@ -104,14 +104,14 @@ def test_inconclusive(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_vacuous(capsys: pytest.CaptureFixture[str]) -> None:
-    code, out, _ = run(["check", "--terms", "1", "--entries", "0", "--cut", "0-1,0-2,1-2"], capsys)
+    code, out, _ = run(["check", "--terms", "1", "--writes", "0", "--cut", "0-1,0-2,1-2"], capsys)
     assert code == 4
     assert out.startswith("VACUOUS")
     assert "✗ A leader is elected: missing" in out
 
 
 def test_one_property_alone_does_not_hold_vacuously(capsys: pytest.CaptureFixture[str]) -> None:
-    cut = ["--terms", "1", "--entries", "0", "--cut", "0-1,0-2,1-2", "--property", "Leader Completeness"]
+    cut = ["--terms", "1", "--writes", "0", "--cut", "0-1,0-2,1-2", "--property", "Leader Completeness"]
     assert run(["check", *cut], capsys)[0] == 4
 
 
@@ -439,7 +439,7 @@ sys.exit(main())
 @pytest.mark.parametrize(
     ("arguments", "figure"),
     [
-        (["check", "--servers", "5", "--terms", "3", "--entries", "3"], r"explored  ([\d,]+) states"),
+        (["check", "--servers", "5", "--terms", "3", "--writes", "3"], r"explored  ([\d,]+) states"),
         thorough(["simulate", "--servers", "7", "--walks", "100000"], r" ([\d,]+) steps in all"),
     ],
     ids=["check", "simulate"],
@@ -596,7 +596,7 @@ def test_a_closed_pipe_is_no_traceback() -> None:
 
 
 NUMBERS = {
-    "servers": 1, "terms": 2, "entries": 3, "crashes": 4, "reads": 5, "heartbeats": 6, "compactions": 7, "transfers": 8,
+    "servers": 1, "terms": 2, "writes": 3, "crashes": 4, "reads": 5, "heartbeats": 6, "compactions": 7, "transfers": 8,
     "quorum_timeouts": 9,
 }  # fmt: skip
 

@@ -16,7 +16,7 @@ from tests.conftest import ROOT
 from tests.support.marks import thorough
 
 PROGRAM = [sys.executable, "-m", "raftproof"]
-CHECK = ["check", "--servers=2", "--entries=1", "--crashes=1"]
+CHECK = ["check", "--servers=2", "--writes=1", "--crashes=1"]
 NEEDS_RAY = pytest.mark.skipif(not find_spec("ray"), reason="the extra distributed is not installed")
 
 DYING = """
@@ -77,7 +77,7 @@ def test_a_check_that_is_killed_five_times_ends_with_the_same_result(tmp_path: P
 
 
 COMMANDS = {
-    "counterexample": "check --mutant=never-persist-vote --terms=1 --entries=0 --crashes=1",
+    "counterexample": "check --mutant=never-persist-vote --terms=1 --writes=0 --crashes=1",
     "simulate": "simulate --seed=1 --steps=200 --walks=6",
     "simulate a mutant": "simulate --seed=1 --steps=200 --walks=60 --mutant=truncate-always",
     "torture": "torture --simulated --seed=1 --runs=3",

@@ -191,7 +191,7 @@ def test_the_printed_command_shows_the_harm(
 
 
 def test_safe_rules_hold_in_the_core(capsys: pytest.CaptureFixture[str]) -> None:
-    bounds = ["--terms", "1", "--entries", "0", "--crashes", "0"]
+    bounds = ["--terms", "1", "--writes", "0", "--crashes", "0"]
     assert main(["check", *bounds, "--election-rule", "n", "--commit-rule", "any(s0, s1)"]) == 0
     assert "Refines the Specification" not in capsys.readouterr().out
 

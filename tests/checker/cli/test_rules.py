@@ -26,7 +26,7 @@ class Exits(Raft):
     def quorum(self, voters):
         raise SystemExit(0)
 """
-SMALL = "--terms 1 --entries 0 --crashes 0"
+SMALL = "--terms 1 --writes 0 --crashes 0"
 
 
 @pytest.fixture(autouse=True)

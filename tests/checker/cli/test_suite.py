@@ -61,7 +61,7 @@ class NeedsThree(Raft):
         assert servers >= 3
         super().__init__(servers, *arguments, **options)
 """
-SMALL = "--servers 2 --terms 1 --entries 0 --crashes 0"
+SMALL = "--servers 2 --terms 1 --writes 0 --crashes 0"
 
 
 @pytest.fixture(autouse=True)

@@ -101,11 +101,11 @@ def check_of(bounds: Bounds, variant: str | None = None, mode: Any = "subsumptio
 
 
 BOUNDS = {
-    "crashes": Bounds(servers=2, entries=1, crashes=1),
-    "forwarding": Bounds(servers=2, entries=2, forwarding=True),
-    "torn": Bounds(servers=2, entries=0, crashes=2, crash_points=True),
-    "changes": Bounds(servers=1, entries=0, crashes=1, changes=2, spares=1),
-    "three": Bounds(servers=3, entries=1),
+    "crashes": Bounds(servers=2, writes=1, crashes=1),
+    "forwarding": Bounds(servers=2, writes=2, forwarding=True),
+    "torn": Bounds(servers=2, writes=0, crashes=2, crash_points=True),
+    "changes": Bounds(servers=1, writes=0, crashes=1, changes=2, spares=1),
+    "three": Bounds(servers=3, writes=1),
 }
 
 
@@ -135,7 +135,7 @@ def test_a_counterexample_of_raft_is_as_short(name: str, mode: str) -> None:
     assert summary(CaseSplit(problem, too_large(()), MEMORY).run()) == summary(problem.check(()))
 
 
-SMALL = check_of(Bounds(servers=1, entries=1, crashes=1))
+SMALL = check_of(Bounds(servers=1, writes=1, crashes=1))
 
 
 @pytest.mark.parametrize("limit", ["max_states=1", "max_memory", "lost"])

@@ -120,7 +120,7 @@ def test_raft_may_raise_on_a_link_that_is_cut(mode: Any) -> None:
             return super().handle_message(state, input)
 
     def verdict(cut: tuple[int, int]) -> str:
-        bounds = Bounds(terms=1, entries=0, cut=(cut,), candidates={1: 0})
+        bounds = Bounds(terms=1, writes=0, cut=(cut,), candidates={1: 0})
         return check(raft_system(bounds, Guarded), [], mode=mode).verdict
 
     assert (verdict((0, 2)), verdict((0, 1))) == ("holds", "violated")

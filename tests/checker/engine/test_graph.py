@@ -435,7 +435,7 @@ def test_messages_in_flight_in_words(network: Network, contents: set[Any], texts
 
 
 def test_different_servers_have_different_texts() -> None:
-    bounds = Bounds(servers=2, terms=1, entries=1, crashes=1, crash_points=True, reads=1, network=Network.FIFO)
+    bounds = Bounds(servers=2, terms=1, writes=1, crashes=1, crash_points=True, reads=1, network=Network.FIFO)
     states = state_graph(raft_system(bounds), max_states=50_000).nodes(data="state")
     servers: set[Any] = {local for _, state in states for local in state.processes}
     servers |= {ModelNode(local.server, DurableState(7)) for local in servers if local.crash_after is None}

@@ -22,7 +22,7 @@ def verdict_of(bounds: Bounds, variant: type[Raft] = Raft) -> str:
 
 
 def test_removed_servers_with_stale_logs_are_not_blamed() -> None:
-    assert verdict_of(Bounds(servers=3, terms=1, entries=0, changes=2, candidates={1: 0})) == "holds"
+    assert verdict_of(Bounds(servers=3, terms=1, writes=0, changes=2, candidates={1: 0})) == "holds"
 
 
 def test_a_state_in_which_nobody_campaigns_is_a_violation() -> None:
@@ -30,7 +30,7 @@ def test_a_state_in_which_nobody_campaigns_is_a_violation() -> None:
         def may_campaign(self, state: core.ServerState) -> bool:
             return False
 
-    assert verdict_of(Bounds(servers=1, terms=1, entries=0), NobodyCampaigns) == "violated"
+    assert verdict_of(Bounds(servers=1, terms=1, writes=0), NobodyCampaigns) == "violated"
 
 
 NO_OP = core.Entry(1)
@@ -63,7 +63,7 @@ def test_a_live_quorum(logs: dict[int, core.Entries], committed: core.Entries, e
 
 @pytest.mark.parametrize("variant", [Raft, AllElect])
 def test_the_calm_search_agrees_with_the_complete_one(variant: type[Raft]) -> None:
-    bounds = Bounds(servers=3, terms=1, entries=0)
+    bounds = Bounds(servers=3, terms=1, writes=0)
     calm = CalmContinuations(bounds, variant)
     complete = Continuations(bounds, variant, lambda: None)
     for situation in situations(bounds, variant):

@@ -20,7 +20,7 @@ from raftproof.raft.properties.reachability import REACHABILITY
 from raftproof.raft.system import permute_raft
 from tests.conftest import cases
 
-ALL_THREE = Bounds(servers=2, terms=2, entries=0, compactions=1, transfers=1, quorum_timeouts=1)
+ALL_THREE = Bounds(servers=2, terms=2, writes=0, compactions=1, transfers=1, quorum_timeouts=1)
 
 COUNTS: list[tuple[Bounds, int, int, int, int, int]] = [
     # bounds; states and transitions in reference mode; vectors of servers and history in every mode;
@@ -29,22 +29,22 @@ COUNTS: list[tuple[Bounds, int, int, int, int, int]] = [
     (Bounds(servers=2, terms=1), 36, 42, 28, 15, 28),
     (Bounds(servers=2, terms=2), 1_228, 3_044, 189, 132, 191),
     (Bounds(servers=2, terms=2, crashes=1), 6_158, 18_582, 920, 483, 960),
-    (Bounds(servers=2, terms=2, entries=0, reads=1), 2_604, 7_294, 303, 205, 305),
-    (Bounds(servers=2, terms=1, entries=2, forwarding=True), 2_516, 5_170, 106, 62, 122),
-    (Bounds(servers=2, terms=2, entries=0, heartbeats=1), 1_318, 3_396, 167, 128, 253),
+    (Bounds(servers=2, terms=2, writes=0, reads=1), 2_604, 7_294, 303, 205, 305),
+    (Bounds(servers=2, terms=1, writes=2, forwarding=True), 2_516, 5_170, 106, 62, 122),
+    (Bounds(servers=2, terms=2, writes=0, heartbeats=1), 1_318, 3_396, 167, 128, 253),
     (Bounds(servers=3, terms=1), 6_158, 15_294, 1_298, 234, 1_298),
     (Bounds(servers=1, terms=2, crashes=1, compactions=2), 36, 46, 36, 36, 36),
     (Bounds(servers=2, terms=1, compactions=1), 86, 130, 58, 30, 58),
-    (Bounds(servers=2, terms=2, entries=0, crashes=1, compactions=1), 2_850, 8_364, 614, 322, 638),
-    (Bounds(servers=2, terms=2, entries=0, transfers=1), 1_458, 3_728, 167, 170, 169),
-    (Bounds(servers=2, terms=2, entries=0, quorum_timeouts=1), 872, 1_952, 203, 132, 205),
+    (Bounds(servers=2, terms=2, writes=0, crashes=1, compactions=1), 2_850, 8_364, 614, 322, 638),
+    (Bounds(servers=2, terms=2, writes=0, transfers=1), 1_458, 3_728, 167, 170, 169),
+    (Bounds(servers=2, terms=2, writes=0, quorum_timeouts=1), 872, 1_952, 203, 132, 205),
     (ALL_THREE, 11_916, 38_664, 979, 494, 985),
-    (Bounds(servers=3, terms=1, entries=0, compactions=1, heartbeats=1), 16_913, 50_088, 2_648, 464, 2_723),
-    (Bounds(servers=3, terms=1, entries=0, compactions=1, transfers=1), 12_143, 30_936, 2_513, 449, 2_648),
-    (Bounds(servers=3, terms=1, entries=0, transfers=1, quorum_timeouts=1), 6_323, 16_224, 1_463, 274, 1_586),
-    (Bounds(servers=2, terms=1, entries=0, pre_vote=True), 524, 2_896, 84, 45, 84),
-    (Bounds(servers=2, terms=1, entries=0, changes=1, spares=1), 168, 368, 112, 61, 120),
-    (Bounds(servers=2, terms=2, entries=0, changes=1), 746, 1_762, 159, 117, 231),
+    (Bounds(servers=3, terms=1, writes=0, compactions=1, heartbeats=1), 16_913, 50_088, 2_648, 464, 2_723),
+    (Bounds(servers=3, terms=1, writes=0, compactions=1, transfers=1), 12_143, 30_936, 2_513, 449, 2_648),
+    (Bounds(servers=3, terms=1, writes=0, transfers=1, quorum_timeouts=1), 6_323, 16_224, 1_463, 274, 1_586),
+    (Bounds(servers=2, terms=1, writes=0, pre_vote=True), 524, 2_896, 84, 45, 84),
+    (Bounds(servers=2, terms=1, writes=0, changes=1, spares=1), 168, 368, 112, 61, 120),
+    (Bounds(servers=2, terms=2, writes=0, changes=1), 746, 1_762, 159, 117, 231),
 ]
 """A change of these numbers is a change of the implementation's behaviour: look at it before you write it here."""
 
@@ -70,24 +70,24 @@ def test_pinned_counts(row: tuple[Bounds, int, int, int, int, int]) -> None:
 
 
 def test_leadership_is_not_transferred_to_learners() -> None:
-    bounds = Bounds(servers=1, spares=1, terms=1, entries=0, changes=1, learners=True, transfers=1)
+    bounds = Bounds(servers=1, spares=1, terms=1, writes=0, changes=1, learners=True, transfers=1)
     assert check(raft_system(bounds), safety(bounds)).verdict == "holds"
 
 
 @pytest.mark.parametrize(
     "bounds",
     [
-        longer_if(True, Bounds(servers=3, terms=2, entries=0, crashes=1)),
-        longer_if(True, Bounds(servers=3, terms=1, entries=1, reads=1)),
-        Bounds(servers=2, terms=2, entries=1, crashes=1, crash_points=True),
-        longer_if(True, Bounds(servers=4, terms=1, entries=0)),
-        longer_if(True, Bounds(servers=2, terms=2, entries=1, reads=1, forwarding=True)),
-        Bounds(servers=3, terms=1, entries=0, heartbeats=1),
-        longer_if(True, Bounds(servers=3, terms=2, entries=0, compactions=1, transfers=1, quorum_timeouts=1)),
-        longer_if(True, Bounds(servers=3, terms=1, entries=1, crashes=1, compactions=1)),
-        longer_if(True, Bounds(servers=2, terms=2, entries=1, crashes=1, compactions=1, crash_points=True)),
-        longer_if(True, Bounds(servers=2, terms=2, entries=1, reads=1, compactions=1, transfers=1, forwarding=True)),
-        Bounds(servers=2, terms=1, entries=1, reads=1, compactions=1, transfers=1, forwarding=True),
+        longer_if(True, Bounds(servers=3, terms=2, writes=0, crashes=1)),
+        longer_if(True, Bounds(servers=3, terms=1, writes=1, reads=1)),
+        Bounds(servers=2, terms=2, writes=1, crashes=1, crash_points=True),
+        longer_if(True, Bounds(servers=4, terms=1, writes=0)),
+        longer_if(True, Bounds(servers=2, terms=2, writes=1, reads=1, forwarding=True)),
+        Bounds(servers=3, terms=1, writes=0, heartbeats=1),
+        longer_if(True, Bounds(servers=3, terms=2, writes=0, compactions=1, transfers=1, quorum_timeouts=1)),
+        longer_if(True, Bounds(servers=3, terms=1, writes=1, crashes=1, compactions=1)),
+        longer_if(True, Bounds(servers=2, terms=2, writes=1, crashes=1, compactions=1, crash_points=True)),
+        longer_if(True, Bounds(servers=2, terms=2, writes=1, reads=1, compactions=1, transfers=1, forwarding=True)),
+        Bounds(servers=2, terms=1, writes=1, reads=1, compactions=1, transfers=1, forwarding=True),
     ],
     ids=lambda bounds: bounds.in_words()[:60],
 )
@@ -101,35 +101,35 @@ def test_every_property_holds_and_every_situation_is_reached(bounds: Bounds) -> 
 @pytest.mark.parametrize("network", [Network.UNORDERED, Network.FIFO])
 @pytest.mark.parametrize("lossy", [True, False])
 def test_other_networks(network: Network, lossy: bool) -> None:
-    bounds = Bounds(servers=2, terms=2, entries=1, network=network, lossy=lossy)
+    bounds = Bounds(servers=2, terms=2, writes=1, network=network, lossy=lossy)
     assert_holds(check(raft_system(bounds), raft_properties(bounds), mode="bfs"))
     bounds = replace(ALL_THREE, network=network, lossy=lossy)
     assert_holds(check(raft_system(bounds), raft_properties(bounds), mode="bfs"))
-    bounds = Bounds(servers=2, terms=1, entries=1, forwarding=True, network=network, lossy=lossy)
+    bounds = Bounds(servers=2, terms=1, writes=1, forwarding=True, network=network, lossy=lossy)
     assert_holds(check(raft_system(bounds), raft_properties(bounds), mode="bfs"))
 
 
 SITUATION_BOUNDS = [
-    Bounds(servers=servers, terms=terms, entries=entries, crashes=crashes, reads=reads)
+    Bounds(servers=servers, terms=terms, writes=writes, crashes=crashes, reads=reads)
     for servers in (1, 2)
     for terms in (1, 2)
-    for entries in (0, 1)
+    for writes in (0, 1)
     for crashes in (0, 1)
     for reads in (0, 1)
     if (servers, crashes + reads) != (2, 2)
 ] + [
-    Bounds(servers=3, terms=2, entries=0),
+    Bounds(servers=3, terms=2, writes=0),
     Bounds(servers=1, terms=1, compactions=1, transfers=1, quorum_timeouts=1),
     Bounds(servers=2, terms=2, compactions=1, transfers=1, quorum_timeouts=1),
-    Bounds(servers=2, terms=1, entries=0, transfers=1, compactions=1, network=Network.UNORDERED),
-    Bounds(servers=3, terms=1, entries=0, compactions=1),
-    Bounds(servers=3, terms=1, entries=0, compactions=1, transfers=1),
-    Bounds(servers=3, terms=1, entries=1, compactions=1, network=Network.FIFO, lossy=False),
-    Bounds(servers=3, terms=1, entries=1, compactions=1),
-    Bounds(servers=3, terms=1, entries=2, compactions=1, heartbeats=1, candidates={1: 0}),
-    Bounds(servers=2, terms=1, entries=2),
-    Bounds(servers=3, terms=2, entries=0, compactions=1),
-    Bounds(servers=2, terms=1, entries=1, reads=1, heartbeats=1, forwarding=True),
+    Bounds(servers=2, terms=1, writes=0, transfers=1, compactions=1, network=Network.UNORDERED),
+    Bounds(servers=3, terms=1, writes=0, compactions=1),
+    Bounds(servers=3, terms=1, writes=0, compactions=1, transfers=1),
+    Bounds(servers=3, terms=1, writes=1, compactions=1, network=Network.FIFO, lossy=False),
+    Bounds(servers=3, terms=1, writes=1, compactions=1),
+    Bounds(servers=3, terms=1, writes=2, compactions=1, heartbeats=1, candidates={1: 0}),
+    Bounds(servers=2, terms=1, writes=2),
+    Bounds(servers=3, terms=2, writes=0, compactions=1),
+    Bounds(servers=2, terms=1, writes=1, reads=1, heartbeats=1, forwarding=True),
 ]
 
 
@@ -149,15 +149,15 @@ def test_situations_are_reached_where_they_are_expected(bounds: Bounds) -> None:
 
 
 def test_messages_are_delivered_only_where_the_links_are_not_cut() -> None:
-    bounds = Bounds(servers=3, terms=1, entries=0, cut=((0, 1), (2, 0)))
+    bounds = Bounds(servers=3, terms=1, writes=0, cut=((0, 1), (2, 0)))
     never = [p for p in raft_properties(bounds) if p.name == "A leader is elected"]
     assert check(raft_system(bounds), never).verdict == "holds"  # s1 and s2 still can
-    bounds = Bounds(servers=3, terms=1, entries=0, cut=((0, 1), (2, 0), (1, 2)))
+    bounds = Bounds(servers=3, terms=1, writes=0, cut=((0, 1), (2, 0), (1, 2)))
     assert check(raft_system(bounds), never).verdict == "vacuous"
 
 
 def test_only_candidates_start_elections() -> None:
-    bounds = Bounds(servers=3, terms=2, entries=0, candidates={1: 2, 2: 0})
+    bounds = Bounds(servers=3, terms=2, writes=0, candidates={1: 2, 2: 0})
     semantics = Semantics(raft_system(bounds))
     [first] = list(semantics.successors(semantics.initial()))
     assert first.event.pid == 2
@@ -169,7 +169,7 @@ def test_only_candidates_start_elections() -> None:
         ({"servers": 0}, "invalid servers 0: expected an integer from 1 to 9"),
         ({"servers": 10}, "invalid servers 10: expected an integer from 1 to 9"),
         ({"terms": 0}, "invalid terms 0: expected an integer from 1"),
-        ({"entries": -1}, "invalid entries -1: expected an integer from 0"),
+        ({"writes": -1}, "invalid writes -1: expected an integer from 0"),
         ({"batch": 0}, "invalid batch 0: expected an integer from 1"),
         ({"candidates": {1: 3}}, "invalid server 3 in candidates or cut: expected 0 to 2"),
         ({"crash_points": True}, "invalid crashes 0: expected at least 1 with crash points"),
@@ -192,6 +192,7 @@ def test_bounds_survive_json() -> None:
     before_changes = {name: bound for name, bound in bounds.to_dict().items() if name in ALWAYS_SAVED}
     assert Bounds.from_dict(before_changes) == bounds
     before_changes["torn_steps"] = before_changes.pop("crash_points")
+    before_changes["entries"] = before_changes.pop("writes")
     assert Bounds.from_dict(before_changes) == bounds
     for broken in ({}, {**bounds.to_dict(), "network": "tcp"}, {**bounds.to_dict(), "colour": "red"}):
         with pytest.raises(UsageError, match="invalid bounds of a Raft model"):
@@ -215,7 +216,7 @@ def walk(bounds: Bounds, choices: list[int], visit: Callable[[Any, Any], None]) 
 
 
 FIVE = Bounds(
-    servers=5, terms=9, entries=9, crashes=9, reads=5, heartbeats=9, compactions=9, transfers=9, quorum_timeouts=9,
+    servers=5, terms=9, writes=9, crashes=9, reads=5, heartbeats=9, compactions=9, transfers=9, quorum_timeouts=9,
     forwarding=True,
 )  # fmt: skip
 
@@ -256,7 +257,7 @@ def test_the_model_treats_all_servers_alike(choices: list[int], p: tuple[int, ..
 
 def test_a_refused_vote_in_the_same_term_would_tell_the_candidate_nothing() -> None:
     """The core does not send it. If it came all the same, no server would do anything with it."""
-    bounds = Bounds(servers=3, terms=2, entries=0)
+    bounds = Bounds(servers=3, terms=2, writes=0)
     system = raft_system(bounds)
 
     def visit(before: Any, successor: Any) -> None:

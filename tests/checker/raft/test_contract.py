@@ -97,7 +97,7 @@ class NeverTransfers(Raft):
         return False
 
 
-TWO = Bounds(servers=2, terms=1, entries=0)
+TWO = Bounds(servers=2, terms=1, writes=0)
 ONE_THEN_OTHER = {1: 0, 2: 1}
 TIMER = "Election Timer Follows the Leader"
 
@@ -109,20 +109,20 @@ TIMER = "Election Timer Follows the Leader"
         (
             AnswersBeforeApplying,
             "Linearizable Reads",
-            Bounds(terms=1, entries=0, reads=1, forwarding=True),
+            Bounds(terms=1, writes=0, reads=1, forwarding=True),
         ),
-        (SnapshotHasCurrentTerm, "Snapshots Match Their Entries", Bounds(servers=2, entries=0, compactions=1)),
+        (SnapshotHasCurrentTerm, "Snapshots Match Their Entries", Bounds(servers=2, writes=0, compactions=1)),
         (VoteKeepsTimer, TIMER, TWO),
         (ElectionKeepsTimer, TIMER, TWO),
         (RefusalResetsTimer, TIMER, TWO),
         (ForgetsItsLeader, TIMER, TWO),
-        (NeverSticky, "No Disruptive Election", Bounds(servers=2, terms=1, entries=0, pre_vote=True)),
-        (SkipsPreVote, "No Disruptive Election", Bounds(servers=2, terms=1, entries=0, pre_vote=True)),
-        (FollowerSendsHeartbeats, "Refines the Specification", Bounds(servers=2, terms=1, entries=0, heartbeats=1)),
+        (NeverSticky, "No Disruptive Election", Bounds(servers=2, terms=1, writes=0, pre_vote=True)),
+        (SkipsPreVote, "No Disruptive Election", Bounds(servers=2, terms=1, writes=0, pre_vote=True)),
+        (FollowerSendsHeartbeats, "Refines the Specification", Bounds(servers=2, terms=1, writes=0, heartbeats=1)),
         (CandidateAppends, "Refines the Specification", Bounds(servers=2, terms=1)),
         (DropsCommand, "Does as Requested", Bounds(servers=2, terms=1)),
         (NeverUpdatesMembers, "Progress", TWO),
-        (IgnoresOldSnapshot, "Progress", Bounds(entries=0, compactions=1, candidates=ONE_THEN_OTHER)),
+        (IgnoresOldSnapshot, "Progress", Bounds(writes=0, compactions=1, candidates=ONE_THEN_OTHER)),
         (NeverTransfers, "Progress", TWO),
     ],
     ids=lambda value: getattr(value, "__name__", ""),

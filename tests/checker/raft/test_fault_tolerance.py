@@ -61,9 +61,9 @@ RIGHT = {
 """2k+1 servers survive k failures, 2k survive k-1: written down by hand."""
 
 SMALL = {
-    1: Bounds(servers=1, terms=1, entries=1),
-    2: Bounds(servers=2, terms=3, entries=0),
-    3: Bounds(servers=3, terms=1, entries=0),
+    1: Bounds(servers=1, terms=1, writes=1),
+    2: Bounds(servers=2, terms=3, writes=0),
+    3: Bounds(servers=3, terms=1, writes=0),
 }
 
 
@@ -152,7 +152,7 @@ def test_any_majority_continues_after_membership_changes(variant: type[Raft], an
 
 
 def test_a_leader_that_commits_nothing_is_found() -> None:
-    table = explore_failures(2, CommitScanStops, runs={n: Bounds(servers=n, terms=2, entries=0) for n in (1, 2)})
+    table = explore_failures(2, CommitScanStops, runs={n: Bounds(servers=n, terms=2, writes=0) for n in (1, 2)})
     assert answers(table) == {1: ["yes", "no"], 2: ["some", "no", "no"]}
 
 
@@ -160,7 +160,7 @@ def test_a_leader_that_commits_nothing_is_found() -> None:
     ("variant", "answer"), [thorough(Raft, "yes"), (PreVoteKeepsTerm, "some"), thorough(StaysWithDeadLeader, "some")]
 )
 def test_pre_vote_does_not_make_servers_refuse_each_other_for_ever(variant: type[Raft], answer: str) -> None:
-    table = explore_failures(3, variant, runs={**SMALL, 3: Bounds(terms=2, entries=0)}, pre_vote=True)
+    table = explore_failures(3, variant, runs={**SMALL, 3: Bounds(terms=2, writes=0)}, pre_vote=True)
     assert answers(table)[3] == ["yes", answer, "no", "no"]
 
 
@@ -206,7 +206,7 @@ def replay(situation: Situation, found: Counterexample, variant: type[Raft]) -> 
 
 
 def test_every_yes_is_a_behaviour_of_the_core() -> None:
-    bounds = Bounds(servers=3, terms=1, entries=1)
+    bounds = Bounds(servers=3, terms=1, writes=1)
     continuations = Continuations(bounds, Raft, lambda: None)
     possible = 0
     for situation in situations(bounds):

@@ -221,10 +221,10 @@ class PersistVoteMuchLater(Raft):
     ],
 )
 def test_a_step_has_a_crash_point_wherever_it_matters(variant: type[Raft], servers: int, name: str) -> None:
-    bounds = Bounds(servers=servers, terms=1, entries=0, crashes=1, crash_points=True)
+    bounds = Bounds(servers=servers, terms=1, writes=0, crashes=1, crash_points=True)
     chosen = [checked for checked in safety(bounds) if checked.name == name]
     assert check(raft_system(bounds, variant), chosen).verdict == "violated"
-    whole = Bounds(servers=servers, terms=1, entries=0, crashes=1)
+    whole = Bounds(servers=servers, terms=1, writes=0, crashes=1)
     assert check(raft_system(whole, variant), chosen).verdict == "holds"
 
 

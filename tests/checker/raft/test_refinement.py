@@ -277,53 +277,53 @@ def forgets_its_vote(before: ModelNode, input: Any, step: Step) -> Step:
 
 BROKEN: dict[str, tuple[type[Raft] | Change, Bounds, str, str]] = {
     "acknowledges its own last index": (
-        AcknowledgesItsOwnLog, Bounds(terms=1, entries=1), "AcknowledgeCommitted",
+        AcknowledgesItsOwnLog, Bounds(terms=1, writes=1), "AcknowledgeCommitted",
         'AcknowledgeCommitted is violated: the guard "it knows as much to be committed" is false',
     ),
     "appends entries twice": (
-        AppendsTwice, Bounds(terms=1, entries=0), "HandleAppendEntries",
+        AppendsTwice, Bounds(terms=1, writes=0), "HandleAppendEntries",
         "HandleAppendEntries is violated: after UpdateTerm, HandleAppendEntries the last index is 1, but 2 is "
         "reported",
     ),
     "keeps what conflicts": (
-        KeepsConflicts, Bounds(terms=2, entries=0), "HandleAppendEntries",
+        KeepsConflicts, Bounds(terms=2, writes=0), "HandleAppendEntries",
         "HandleAppendEntries is violated: after UpdateTerm, HandleAppendEntries the log is [1-1: term 2], but "
         "[1-1: term 1] is reported",
     ),
     "votes for everybody": (
-        VotesForAll, Bounds(terms=1, entries=0), "HandleRequestVote",
+        VotesForAll, Bounds(terms=1, writes=0), "HandleRequestVote",
         'HandleRequestVote is violated: the guard "the server has not voted for another" is false',
     ),
     "commits alone": (
-        CommitsAlone, Bounds(terms=1, entries=0), "AdvanceCommitIndex",
+        CommitsAlone, Bounds(terms=1, writes=0), "AdvanceCommitIndex",
         'AdvanceCommitIndex is violated: the guard "a quorum of its configuration agrees" is false',
     ),
     "appends an entry of the next term": (
-        AppendsForTheNextTerm, Bounds(terms=1, entries=0), "ClientRequest",
+        AppendsForTheNextTerm, Bounds(terms=1, writes=0), "ClientRequest",
         'ClientRequest is violated: the guard "the entry is of its term" is false',
     ),
     "remembers what was committed": (
-        RemembersCommits, Bounds(terms=1, entries=0, crashes=1), "Restart",
+        RemembersCommits, Bounds(terms=1, writes=0, crashes=1), "Restart",
         'Restart is violated: the guard "the new commit index is at most the old one" is false',
     ),
     "votes without recording it": (
-        votes_without_recording, Bounds(terms=1, entries=0), "HandleRequestVote",
+        votes_without_recording, Bounds(terms=1, writes=0), "HandleRequestVote",
         "HandleRequestVote is violated: after UpdateTerm, HandleRequestVote the vote is s0, but none is reported",
     ),
     "sends a commit index beyond its own": (
-        commits_too_much, Bounds(terms=1, entries=0), "AppendEntries",
+        commits_too_much, Bounds(terms=1, writes=0), "AppendEntries",
         'AppendEntries is violated: the guard "the index is at most its commit index" is false',
     ),
     "sends entries that it has not": (
-        sends_what_it_lacks, Bounds(terms=1, entries=0), "AppendEntries",
+        sends_what_it_lacks, Bounds(terms=1, writes=0), "AppendEntries",
         'AppendEntries is violated: the guard "the entries are a part of its log" is false',
     ),
     "leads without resetting match_index": (
-        leads_without_resetting, Bounds(terms=1, entries=0), "HandleAcknowledgement",
+        leads_without_resetting, Bounds(terms=1, writes=0), "HandleAcknowledgement",
         "HandleAcknowledgement is violated: match index 1 of s1, which has acknowledged 0",
     ),
     "forgets its vote for itself": (
-        forgets_its_vote, Bounds(terms=2, entries=0), "UpdateTerm",
+        forgets_its_vote, Bounds(terms=2, writes=0), "UpdateTerm",
         'UpdateTerm is violated: the guard "some server has started an election in it" is false',
     ),
 }  # fmt: skip
@@ -351,13 +351,13 @@ def test_more_bugs_are_refused(name: str) -> None:
 @pytest.mark.parametrize(
     "bounds",
     [
-        Bounds(servers=1, terms=2, entries=1, crashes=1, crash_points=True, network=Network.UNORDERED),
-        Bounds(servers=2, terms=2, entries=1, crashes=1),
-        Bounds(servers=2, terms=1, entries=1, crashes=1, crash_points=True, network=Network.FIFO, lossy=False),
-        Bounds(servers=2, terms=2, entries=0, crashes=1, crash_points=True, network=Network.UNORDERED, lossy=False),
+        Bounds(servers=1, terms=2, writes=1, crashes=1, crash_points=True, network=Network.UNORDERED),
+        Bounds(servers=2, terms=2, writes=1, crashes=1),
+        Bounds(servers=2, terms=1, writes=1, crashes=1, crash_points=True, network=Network.FIFO, lossy=False),
+        Bounds(servers=2, terms=2, writes=0, crashes=1, crash_points=True, network=Network.UNORDERED, lossy=False),
         Bounds(
             terms=1,
-            entries=0,
+            writes=0,
             heartbeats=1,
             compactions=1,
             crashes=1,
@@ -366,11 +366,11 @@ def test_more_bugs_are_refused(name: str) -> None:
             network=Network.UNORDERED,
             lossy=False,
         ),
-        Bounds(servers=2, terms=2, entries=1, reads=1, forwarding=True, network=Network.FIFO),
-        Bounds(servers=2, terms=1, entries=2, forwarding=True, batch=1),
-        Bounds(servers=2, terms=2, entries=0, heartbeats=1, reads=1),
-        Bounds(servers=3, terms=1, entries=1, batch=1),
-        Bounds(servers=4, terms=1, entries=0),
+        Bounds(servers=2, terms=2, writes=1, reads=1, forwarding=True, network=Network.FIFO),
+        Bounds(servers=2, terms=1, writes=2, forwarding=True, batch=1),
+        Bounds(servers=2, terms=2, writes=0, heartbeats=1, reads=1),
+        Bounds(servers=3, terms=1, writes=1, batch=1),
+        Bounds(servers=4, terms=1, writes=0),
     ],
     ids=lambda bounds: bounds.in_words()[:90],
 )
@@ -387,7 +387,7 @@ def test_crash_points_are_among_them() -> None:
             crashed.append(step)
         return refinement(3).holds(before, input, step)
 
-    bounds = Bounds(terms=1, entries=0, crashes=1, crash_points=True, network=Network.FIFO, lossy=False)
+    bounds = Bounds(terms=1, writes=0, crashes=1, crash_points=True, network=Network.FIFO, lossy=False)
     checked = Property(NAME, safety()[-1].kind, "step", judged)
     assert check(raft_system(bounds), [checked], mode="bfs", max_states=20_000).counterexample is None
     assert sum(bool(step.sends) for step in crashed) > 5
@@ -498,5 +498,5 @@ class StepsDownAtOnce(Raft):
 
 @pytest.mark.parametrize("servers", [1, 2])
 def test_a_leadership_within_one_step_refines_the_specification(servers: int) -> None:
-    system = raft_system(Bounds(servers=servers, entries=0), StepsDownAtOnce)
+    system = raft_system(Bounds(servers=servers, writes=0), StepsDownAtOnce)
     assert check(system, [refines(servers)], mode="reference").verdict == "holds"

@@ -94,7 +94,7 @@ def test_walks_meet_every_reachability_property_and_many_terms() -> None:
     )
     reached = {checked.name: checked.walks for checked in found.properties if checked.kind.value == "sometimes"}
     assert min(walks for name, walks in reached.items() if name != SELDOM) >= 3, reached
-    assert reached["A client entry is committed everywhere"] >= 20
+    assert reached["A write is committed everywhere"] >= 20
     assert found.figures["elections won"].total > 150
     assert found.figures["elections won"].greatest >= 10
     assert found.figures["terms"].greatest > 20
@@ -102,7 +102,7 @@ def test_walks_meet_every_reachability_property_and_many_terms() -> None:
 
 def test_walks_stay_within_the_bounds() -> None:
     """All that walks of a small cluster count is within what the exploration of it finds."""
-    bounds = Bounds(servers=2, terms=2, entries=1, crashes=1)
+    bounds = Bounds(servers=2, terms=2, writes=1, crashes=1)
     assert check(raft_system(bounds), raft_properties(bounds)).verdict == "holds"
     found = simulate(
         raft_system(bounds), raft_properties(bounds), seed=1, steps=300, walks=60, rates=RATES, measure=figures
@@ -111,7 +111,7 @@ def test_walks_stay_within_the_bounds() -> None:
     assert {name: figure.greatest for name, figure in found.figures.items()} == {
         "terms": 2,
         "elections won": 2,
-        "client entries appended": 1,
+        "writes appended": 1,
         "entries committed": 3,
         "reads answered": 0,
         "crashes": 1,
@@ -141,7 +141,7 @@ def test_the_reports_name_unreached_situations(capsys: pytest.CaptureFixture[str
 
 
 def test_a_generic_report_needs_no_raft() -> None:
-    bounds = Bounds(servers=3, terms=1, entries=0)
+    bounds = Bounds(servers=3, terms=1, writes=0)
     system = raft_system(bounds, MUTANTS["half-rounded-down"].variant)
     found = simulate(system, raft_properties(bounds), seed=1, bounds=bounds.to_dict())
     document: dict[str, Any] = result_document(found, PlainLabels())

@@ -155,7 +155,7 @@ def test_a_long_search_can_be_stopped(page: Page) -> None:
 
 
 def test_figure_8_by_clicks_and_as_a_report(page: Page, tmp_path: Path) -> None:
-    options = "--mutant commit-old-terms --terms 4 --entries 0 --crashes 0 --batch 1"
+    options = "--mutant commit-old-terms --terms 4 --writes 0 --crashes 0 --batch 1"
     report = tmp_path / "report.html"
     with served(options) as mutant:
         page.goto(mutant)
@@ -186,7 +186,7 @@ def test_a_saved_counterexample_opens_and_can_be_left(page: Page, tmp_path: Path
 
 
 def test_five_servers_with_thirty_messages_fit(page: Page) -> None:
-    with served("--servers 5 --terms 3 --entries 2") as large:
+    with served("--servers 5 --terms 3 --writes 2") as large:
         page.goto(large)
         click(page, *ELECTION[:2], "s2 votes", "s0 gets a vote", "s0 becomes leader", "write w1", "write w2")
         click(page, "s3 starts", "s4 starts", "s4 starts", "s1 starts", "s2 starts", "s3 starts")

@@ -48,7 +48,7 @@ def test_an_address_is_the_behaviour_and_a_search_continues_it(system: System, s
 
 @pytest.mark.parametrize("mutant", thorough_except([None, *MUTANTS], None, "snapshot-one-too-late"))
 def test_every_kind_of_step_has_a_page(mutant: str | None) -> None:
-    counts = dict.fromkeys(["entries", "crashes", "reads", "heartbeats", "compactions", "transfers", "changes"], 2)
+    counts = dict.fromkeys(["writes", "crashes", "reads", "heartbeats", "compactions", "transfers", "changes"], 2)
     for seed in range(4):
         bounds = Bounds(**counts, terms=4, spares=1, forwarding=True, crash_points=seed == 1, pre_vote=seed == 2)
         explorer = RaftExplorer(bounds, mutant)

@@ -17,12 +17,12 @@ from raftproof.raft import Bounds
 from raftproof.raft.suite import SUITE
 from tests.system.adapters.support import ETCD_FAULTS
 
-ELECTIONS = Bounds(terms=1, entries=0, crashes=1)
+ELECTIONS = Bounds(terms=1, writes=0, crashes=1)
 FIGURE_8 = next(each.bounds for each in SUITE if each.name == "Figure 8")
 WITH_A_FAULT = dict.fromkeys(ETCD_FAULTS, ELECTIONS) | {
     "old-term-commit": FIGURE_8,
 }
-REMOVED_LEADER = Bounds(servers=2, entries=0, changes=1, reads=1, candidates={1: 0, 2: 1})
+REMOVED_LEADER = Bounds(servers=2, writes=0, changes=1, reads=1, candidates={1: 0, 2: 1})
 
 
 def explored(program: Path, bounds: Bounds, *options: str) -> LibraryResult:
@@ -30,7 +30,7 @@ def explored(program: Path, bounds: Bounds, *options: str) -> LibraryResult:
 
 
 def test_two_terms_and_an_entry(etcd_raft: Path) -> None:
-    result = explored(etcd_raft, Bounds(terms=2, entries=1))
+    result = explored(etcd_raft, Bounds(terms=2, writes=1))
     assert (result.verdict, result.states, result.symmetry, result.differences) == ("holds", 2163, True, ())
 
 

@@ -20,7 +20,7 @@ def explored(name: str, bounds: Bounds, *options: str) -> LibraryResult:
 
 @pytest.mark.parametrize("name", ["dragonboat", "microraft", "raft_rs"])
 def test_an_election_and_a_crash(name: str) -> None:
-    result = explored(name, Bounds(terms=1, entries=0, crashes=1))
+    result = explored(name, Bounds(terms=1, writes=0, crashes=1))
     assert result.verdict == "holds", result.doubt
 
 

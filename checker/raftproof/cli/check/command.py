@@ -106,7 +106,7 @@ class GraphOptions(NamedTuple):
     max_states: int
 
 
-@with_bounds({"entries": 2, "crashes": 2})
+@with_bounds({"writes": 2, "crashes": 2})
 def check(
     context: typer.Context,
     model: o.ModelArgument = None,
@@ -160,9 +160,9 @@ def check(
       raftproof check --adapter ./adapter
       raftproof check examples/peterson.py
       raftproof check --mutant vote-for-whoever-asks-first --property leader-completeness --save found
-      raftproof check --servers 5 --terms 1 --entries 0 --crashes 0
+      raftproof check --servers 5 --terms 1 --writes 0 --crashes 0
       raftproof check --servers 2 --network fifo
-      raftproof check --entries 0 --crashes 0 --changes 1 --spares 1
+      raftproof check --writes 0 --crashes 0 --changes 1 --spares 1
       raftproof check --servers 2 --terms 1 --mode bfs --graph states.dot
       raftproof check --terms 3 --crashes 1 --max-memory 10G --checkpoint cases
     """

@@ -36,7 +36,7 @@ some  in some situations they can, in others not
 
 A situation: a run of the cluster has reached a vector of local states; then any subset of the
 servers fails permanently, and all messages in flight are lost. All runs with these terms and client
-entries were explored, without crashes, reads and heartbeats, on a network that loses, repeats and
+writes were explored, without crashes, reads and heartbeats, on a network that loses, repeats and
 reorders messages; situations that differ only in the servers' names count once. `different`
 situations differ in the survivors' states; `longest` is the number of events of the longest
 execution; `hopeless` states were visited for the answers no. The table shows possible behaviour; it
@@ -106,13 +106,13 @@ def answers_table(table: FailureTable, max_servers: int) -> str:
 
 
 def figures_table(table: FailureTable) -> str:
-    titles = ("servers", "terms", "entries", "states", "vectors", "situations", "different", "longest", "hopeless")
+    titles = ("servers", "terms", "writes", "states", "vectors", "situations", "different", "longest", "hopeless")
     shown = plain_table(*map(number_column, titles), number_column("took"))
     for row in table.rows:
         numbers = (
             row.bounds.servers,
             row.bounds.terms,
-            row.bounds.entries,
+            row.bounds.writes,
             row.states,
             row.vectors,
             sum(cell.situations for cell in row.cells),

@@ -18,7 +18,7 @@ HARMLESS = "nothing: harmless"
 
 LEGEND = """\
 Refused at: the first action of the specification that the implementation takes, and must not take.
-Bounds: servers/terms/entries/crashes/reads; + also has heartbeats, compactions, transfers, quorum timeouts; * also \
+Bounds: servers/terms/writes/crashes/reads; + also has heartbeats, compactions, transfers, quorum timeouts; * also \
 limits who may be elected or which links work."""
 
 

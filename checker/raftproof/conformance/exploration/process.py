@@ -151,7 +151,7 @@ class LibrarySteps:
         if self._may_campaign(server.id, server.current_term + 1):
             yield event("timeout")
         yield from (event("read", number) for number in range(1, bounds.reads + 1))
-        yield from (event("propose", number) for number in range(1, bounds.entries + 1))
+        yield from (event("propose", number) for number in range(1, bounds.writes + 1))
         if server.role is core.Role.LEADER:
             yield from self._inputs_of_leader(server)
         if bounds.heartbeats:
@@ -372,7 +372,7 @@ def notice_of(
     return ActionLabel(
         command=command(move.event.number) if is_write else None,
         read=move.event.number if do == "read" else None,
-        requests=int((is_write or forwarded == "propose") and appends),
+        writes=int((is_write or forwarded == "propose") and appends),
         forwards=int(do == "propose" and not appends and leaves_a_trace),
         read_rounds=int(is_leader(before) and "read" in (do, forwarded)),
         heartbeats=int(do == "heartbeat" and not ends_joint),

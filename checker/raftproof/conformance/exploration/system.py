@@ -86,7 +86,7 @@ class LibraryObserver(BoundsConstraint):
         label = notice_of(
             self._steps.move_of(before, input), (), [before.state.view], Circumstances(leaves_a_trace=False)
         )
-        label = replace(label, requests=int(label.command is not None))
+        label = replace(label, writes=int(label.command is not None))
         log = before.state.view.node.server.log
         members = log.configuration_at(log.last_index)
         if members is not None and members.outgoing:  # a heartbeat may have ended it, and such a one needs no bound
@@ -181,7 +181,7 @@ NEEDED_EVERYWHERE = (
     "A leader is elected",
     "The last term has a leader",
     "An entry is committed",
-    "A client entry is appended",
+    "A write is appended",
     "A linearizable read is answered",
     "A change is committed",
     "A log is compacted",
@@ -215,8 +215,8 @@ def witnesses(bounds: Bounds) -> Iterator[Property]:
     yield of_history("An entry is committed", entries_committed)
     if bounds.terms >= 3 and bounds.servers > 1:
         yield of_history("The last term has a leader", lambda past: bounds.terms in dict(past.elected))
-    if bounds.entries:
-        yield of_history("A client entry is appended", attrgetter("requests"))
+    if bounds.writes:
+        yield of_history("A write is appended", attrgetter("writes"))
     if bounds.changes and bounds.all_servers > 1:
         yield of_history("A change is committed", lambda past: any(e.configuration for e in entries_committed(past)))
     if bounds.compactions:

@@ -12,7 +12,7 @@ FIGURES = (
     "elections begun",
     "elections won",
     "votes given",
-    "client entries taken",
+    "writes taken",
     "membership changes",
     "entries replicated",
     "entries committed",
@@ -65,7 +65,7 @@ class Activity:
             return
         entries = step.log.entries
         if state.role == "leader" and step.event == "propose":
-            self.figures["client entries taken"] += len(entries)
+            self.figures["writes taken"] += len(entries)
         if state.role == "leader" and any(entry.configuration for entry in entries):
             self.figures["membership changes"] += 1
         if state.role == "follower" and step.event == "receive":

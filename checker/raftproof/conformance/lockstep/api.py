@@ -30,7 +30,7 @@ from raftproof.model import Network
 from raftproof.wording import counted
 
 REQUESTS_NEEDED: Mapping[str, tuple[str, ...]] = {
-    "client entries taken": ("propose",),
+    "writes taken": ("propose",),
     "membership changes": ("change",),
     "restarts": ("crash", "restart"),
     "elections begun": ("timeout",),

@@ -14,7 +14,7 @@ def without(step: core.Step, kind: type) -> core.Step:
 
 
 @mutant(
-    properties.STATE_MACHINE_SAFETY, Bounds(terms=1, entries=0), "the paper's Figure 2, All servers", invisible=OUTPUTS
+    properties.STATE_MACHINE_SAFETY, Bounds(terms=1, writes=0), "the paper's Figure 2, All servers", invisible=OUTPUTS
 )
 class FollowersApplyGarbage(Raft):
     """A follower gives its state machine another command than the committed one."""
@@ -29,7 +29,7 @@ class FollowersApplyGarbage(Raft):
 
 @mutant(
     properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER,
-    Bounds(terms=1, entries=1, compactions=1),
+    Bounds(terms=1, writes=1, compactions=1),
     "atomix #417",
     invisible=OUTPUTS,
 )
@@ -42,7 +42,7 @@ class SnapshotNotRestored(Raft):
 
 @mutant(
     properties.ELECTION_TIMER_FOLLOWS_THE_LEADER,
-    Bounds(terms=1, entries=0),
+    Bounds(terms=1, writes=0),
     "the paper's Figure 2, Followers",
     invisible=OUTPUTS,
 )
@@ -53,7 +53,7 @@ class NeverResetTimer(Raft):
         return without(super().step(state, input), core.ResetElectionTimer)
 
 
-@mutant(properties.ELECTION_TIMER_FOLLOWS_THE_LEADER, Bounds(terms=2, entries=0), "redpanda #30817", invisible=OUTPUTS)
+@mutant(properties.ELECTION_TIMER_FOLLOWS_THE_LEADER, Bounds(terms=2, writes=0), "redpanda #30817", invisible=OUTPUTS)
 class RejectionKeepsTimer(Raft):
     """A follower that rejects its leader's entries does not restart its timer."""
 
@@ -63,7 +63,7 @@ class RejectionKeepsTimer(Raft):
         return step if matches else without(step, core.ResetElectionTimer)
 
 
-@mutant(properties.NO_DISRUPTIVE_ELECTION, Bounds(terms=2, entries=0), "openraft #1839", "Timeout")
+@mutant(properties.NO_DISRUPTIVE_ELECTION, Bounds(terms=2, writes=0), "openraft #1839", "Timeout")
 class CampaigningLeaderSendsHeartbeats(Raft):
     """A leader starts an election, and goes on with the heartbeats of its old term."""
 
@@ -74,7 +74,7 @@ class CampaigningLeaderSendsHeartbeats(Raft):
         return core.Step(after, (*outputs, *self.broadcast(state)))
 
 
-@mutant(properties.DOES_AS_REQUESTED, Bounds(terms=1, entries=0, quorum_timeouts=1), "thesis 6.2", invisible=OUTPUTS)
+@mutant(properties.DOES_AS_REQUESTED, Bounds(terms=1, writes=0, quorum_timeouts=1), "thesis 6.2", invisible=OUTPUTS)
 class IsolatedLeaderStays(Raft):
     """A leader that hears from no quorum does not step down."""
 
@@ -84,7 +84,7 @@ class IsolatedLeaderStays(Raft):
 
 @mutant(
     properties.ONLY_CURRENT_ANSWERS_CONFIRM_READS,
-    Bounds(servers=2, terms=2, entries=0, reads=2, quorum_timeouts=1),
+    Bounds(servers=2, terms=2, writes=0, reads=2, quorum_timeouts=1),
     "thesis 6.4",
     "AcknowledgeReads",
 )
@@ -100,7 +100,7 @@ class OldTermConfirmsRead(Raft):
         return super().handle_append_entries_response(state, follower, response)
 
 
-@mutant(properties.MESSAGES_KEEP_THEIR_LIMITS, Bounds(terms=1, entries=2, batch=1), "thesis 10.2.2", invisible=OUTPUTS)
+@mutant(properties.MESSAGES_KEEP_THEIR_LIMITS, Bounds(terms=1, writes=2, batch=1), "thesis 10.2.2", invisible=OUTPUTS)
 class UnlimitedBatch(Raft):
     """A leader sends all missing entries in one message, however many there are."""
 

@@ -8,12 +8,12 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.mutants.catalogue import NEXT_INDEX, ONLY_PROGRESS, mutant
 from raftspec import properties
 
-SNAPSHOT = Bounds(terms=1, entries=0, compactions=1, heartbeats=2, candidates={1: 0})
+SNAPSHOT = Bounds(terms=1, writes=0, compactions=1, heartbeats=2, candidates={1: 0})
 
 
 @mutant(
     properties.FLOW_IS_CONTROLLED,
-    Bounds(servers=2, terms=1, entries=1),
+    Bounds(servers=2, terms=1, writes=1),
     "this implementation: a follower behind a narrow link never caught up",
     invisible=NEXT_INDEX,
 )
@@ -26,7 +26,7 @@ class RepeatUnacknowledged(Raft):
 
 @mutant(
     properties.FLOW_IS_CONTROLLED,
-    Bounds(servers=2, terms=1, entries=3, batch=1),
+    Bounds(servers=2, terms=1, writes=3, batch=1),
     "etcd PR #14633",
     invisible=NEXT_INDEX,
 )
@@ -53,7 +53,7 @@ class LostSnapshotIsNeverRepeated(Raft):
         return state
 
 
-@mutant(properties.PROGRESS, Bounds(servers=2, terms=1, entries=0), "etcd raft PR #52", invisible=ONLY_PROGRESS)
+@mutant(properties.PROGRESS, Bounds(servers=2, terms=1, writes=0), "etcd raft PR #52", invisible=ONLY_PROGRESS)
 class HeartbeatEndsNoProbe(Raft):
     """Only a new match_index ends a probe, so nothing follows one that was lost."""
 

@@ -6,7 +6,7 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.mutants.catalogue import mutant
 
 
-@mutant(None, Bounds(terms=2, entries=0), "a legal choice")
+@mutant(None, Bounds(terms=2, writes=0), "a legal choice")
 class VoteOnlyOnce(Raft):
     """A voter does not repeat its vote for the same candidate."""
 
@@ -14,7 +14,7 @@ class VoteOnlyOnce(Raft):
         return state.voted_for is None
 
 
-@mutant(None, Bounds(terms=3, entries=0, transfers=1), "any server may start an election at any time")
+@mutant(None, Bounds(terms=3, writes=0, transfers=1), "any server may start an election at any time")
 class ObeyOldTimeoutNow(Raft):
     """A server also starts an election if the leader of an earlier term requested it."""
 
@@ -22,7 +22,7 @@ class ObeyOldTimeoutNow(Raft):
         return True
 
 
-@mutant(None, Bounds(terms=2, entries=0, transfers=1), "thesis 3.10: its step 2 only saves time")
+@mutant(None, Bounds(terms=2, writes=0, transfers=1), "thesis 3.10: its step 2 only saves time")
 class TransferToAnyone(Raft):
     """A leader transfers leadership to a follower that lacks entries, which then loses the election."""
 
@@ -30,7 +30,7 @@ class TransferToAnyone(Raft):
         return True
 
 
-@mutant(None, Bounds(servers=2, terms=3, entries=1), "section 5.3")
+@mutant(None, Bounds(servers=2, terms=3, writes=1), "section 5.3")
 class BackUpOneByOne(Raft):
     """A leader ignores the conflict hint and decreases next_index by one (the paper's simple rule)."""
 

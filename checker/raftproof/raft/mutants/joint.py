@@ -9,7 +9,7 @@ from raftproof.raft.mutants.catalogue import ONLY_PROGRESS, mutant
 from raftspec import properties
 from raftspec.quorum import greatest_index_held_by
 
-REMOVES_TWO = Bounds(terms=2, entries=0, changes=1, joint=True, candidates={1: 0, 2: 1})
+REMOVES_TWO = Bounds(terms=2, writes=0, changes=1, joint=True, candidates={1: 0, 2: 1})
 
 
 @mutant(properties.LEADER_COMPLETENESS, REMOVES_TWO, "CCF #3948, async-raft #62", "BecomeLeader")
@@ -49,7 +49,7 @@ class NewLeaderStaysJoint(Raft):
 
 @mutant(
     properties.PROGRESS,
-    Bounds(servers=1, terms=1, entries=0, changes=1, spares=1, crashes=1, joint=True),
+    Bounds(servers=1, terms=1, writes=0, changes=1, spares=1, crashes=1, joint=True),
     "scylladb #10618",
     invisible=ONLY_PROGRESS,
 )

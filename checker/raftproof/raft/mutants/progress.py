@@ -10,7 +10,7 @@ from raftspec import properties
 
 # Availability: a majority can never commit a write again
 
-PRE_VOTE = Bounds(terms=2, entries=0, pre_vote=True)
+PRE_VOTE = Bounds(terms=2, writes=0, pre_vote=True)
 
 
 @mutant(
@@ -50,7 +50,7 @@ class StaysWithDeadLeader(Raft):
         return super().handle_request_pre_vote(state, sender, request) if state.leader_id is None else core.Step(state)
 
 
-@mutant(properties.AVAILABILITY, Bounds(servers=2, terms=2, entries=0), "RaftOS #30", invisible=ONLY_PROGRESS)
+@mutant(properties.AVAILABILITY, Bounds(servers=2, terms=2, writes=0), "RaftOS #30", invisible=ONLY_PROGRESS)
 class CommitScanStops(Raft):
     """A leader commits nothing while the next entry is of an earlier term."""
 
@@ -61,7 +61,7 @@ class CommitScanStops(Raft):
 
 @mutant(
     properties.AVAILABILITY,
-    Bounds(servers=2, terms=1, entries=0, changes=2, spares=1, learners=True),
+    Bounds(servers=2, terms=1, writes=0, changes=2, spares=1, learners=True),
     "raft-rs #57, etcd PR #10998",
     invisible=ONLY_PROGRESS,
 )
@@ -76,7 +76,7 @@ class LearnerRefusesVote(Raft):
 @mutant(
     properties.AVAILABILITY,
     Bounds(
-        entries=0,
+        writes=0,
         changes=2,
         spares=1,
         learners=True,
@@ -96,7 +96,7 @@ class LearnerNeverCampaigns(Raft):
 
 @mutant(
     properties.AVAILABILITY,
-    Bounds(servers=1, terms=2, entries=0, changes=2, spares=1, crashes=1),
+    Bounds(servers=1, terms=2, writes=0, changes=2, spares=1, crashes=1),
     "an earlier version of this core",
     invisible=ONLY_PROGRESS,
 )
@@ -113,7 +113,7 @@ class RemovedLeaderNeverCampaigns(Raft):
 # Progress: even a calm network does not help
 
 
-@mutant(properties.PROGRESS, Bounds(terms=1, entries=1, compactions=1), "scylladb #9552", invisible=ONLY_PROGRESS)
+@mutant(properties.PROGRESS, Bounds(terms=1, writes=1, compactions=1), "scylladb #9552", invisible=ONLY_PROGRESS)
 class RejectBehindSnapshot(Raft):
     """A request that begins inside the snapshot is rejected; the leader ignores that."""
 
@@ -129,7 +129,7 @@ class RejectBehindSnapshot(Raft):
 
 @mutant(
     properties.PROGRESS,
-    Bounds(servers=1, terms=1, entries=0, changes=1, spares=1, learners=True),
+    Bounds(servers=1, terms=1, writes=0, changes=1, spares=1, learners=True),
     "etcd #10589",
     invisible=ONLY_PROGRESS,
 )
@@ -141,7 +141,7 @@ class LearnerReadStaysAtLeader(Raft):
         return super().start_read(state, state.id if is_alone else origin, request_id)
 
 
-@mutant(properties.PROGRESS, Bounds(terms=1, entries=0), "etcd #5451", invisible=ONLY_PROGRESS)
+@mutant(properties.PROGRESS, Bounds(terms=1, writes=0), "etcd #5451", invisible=ONLY_PROGRESS)
 class StickinessBlocksTransfer(Raft):
     """Servers that hear a leader also ignore the successor that it has chosen."""
 
@@ -149,7 +149,7 @@ class StickinessBlocksTransfer(Raft):
         return input.hears_leader and isinstance(input.message, core.VoteRequest)
 
 
-@mutant(properties.PROGRESS, Bounds(terms=1, entries=0), "noraft #24", invisible=ONLY_PROGRESS)
+@mutant(properties.PROGRESS, Bounds(terms=1, writes=0), "noraft #24", invisible=ONLY_PROGRESS)
 class FollowsOnlyItsCandidate(Raft):
     """A server that has voted for another one ignores the leader of the term."""
 
@@ -160,7 +160,7 @@ class FollowsOnlyItsCandidate(Raft):
 
 
 @mutant(
-    properties.PROGRESS, Bounds(terms=2, entries=1, candidates={1: 0, 2: 1}), "old-raft-rs #97", invisible=ONLY_PROGRESS
+    properties.PROGRESS, Bounds(terms=2, writes=1, candidates={1: 0, 2: 1}), "old-raft-rs #97", invisible=ONLY_PROGRESS
 )
 class PipelineUndoesBackoff(Raft):
     """Next_index goes back by one, and sending moves it to the end again."""

@@ -15,7 +15,7 @@ from raftspec.quorum import greatest_index_held_by
 
 
 @mutant(
-    properties.LEADER_COMPLETENESS, Bounds(terms=2, entries=0), "jgroups-raft #14, akka-raft #30", "HandleRequestVote"
+    properties.LEADER_COMPLETENESS, Bounds(terms=2, writes=0), "jgroups-raft #14, akka-raft #30", "HandleRequestVote"
 )
 class VoteForWhoeverAsksFirst(Raft):
     """A server votes for the first candidate that asks, without comparing the logs."""
@@ -26,7 +26,7 @@ class VoteForWhoeverAsksFirst(Raft):
 
 @mutant(
     properties.LEADER_COMPLETENESS,
-    Bounds(terms=3, entries=1, candidates={2: 1, 3: 0}),
+    Bounds(terms=3, writes=1, candidates={2: 1, 3: 0}),
     "noraft #22",
     "HandleRequestVote",
 )
@@ -38,7 +38,7 @@ class CompareIndexOnly(Raft):
 
 
 @mutant(
-    properties.LEADER_COMPLETENESS, Bounds(terms=2, entries=1), "the other half of section 5.4.1", "HandleRequestVote"
+    properties.LEADER_COMPLETENESS, Bounds(terms=2, writes=1), "the other half of section 5.4.1", "HandleRequestVote"
 )
 class CompareTermOnly(Raft):
     """The log with the later last term counts as more up to date. With equal terms, the lengths are not compared."""
@@ -47,7 +47,7 @@ class CompareTermOnly(Raft):
         return request.last_log_term >= log.last_term
 
 
-@mutant(properties.ELECTION_SAFETY, Bounds(terms=2, entries=0, crashes=1), "CCF #8094", "HandleRequestVote")
+@mutant(properties.ELECTION_SAFETY, Bounds(terms=2, writes=0, crashes=1), "CCF #8094", "HandleRequestVote")
 class StepDownClearsVote(Raft):
     """A server that recognizes the leader of its term forgets its vote."""
 
@@ -55,7 +55,7 @@ class StepDownClearsVote(Raft):
         return replace(super().recognize_leader(state, leader), voted_for=None)
 
 
-@mutant(properties.ELECTION_SAFETY, Bounds(terms=2, entries=0), "Xraft #33", "BecomeLeader")
+@mutant(properties.ELECTION_SAFETY, Bounds(terms=2, writes=0), "Xraft #33", "BecomeLeader")
 class CountOldVotes(Raft):
     """A candidate also counts votes of earlier terms."""
 
@@ -63,7 +63,7 @@ class CountOldVotes(Raft):
         return super().counts_vote(state, replace(response, term=state.current_term))
 
 
-@mutant(properties.ELECTION_SAFETY, Bounds(terms=1, entries=0), "folklore", "BecomeLeader")
+@mutant(properties.ELECTION_SAFETY, Bounds(terms=1, writes=0), "folklore", "BecomeLeader")
 class HalfRoundedDown(Raft):
     """A quorum is n/2, rounded down."""
 
@@ -71,7 +71,7 @@ class HalfRoundedDown(Raft):
         return max(1, voters // 2)
 
 
-@mutant(properties.ELECTION_SAFETY, Bounds(servers=2, terms=1, entries=0), "folklore", "BecomeLeader")
+@mutant(properties.ELECTION_SAFETY, Bounds(servers=2, terms=1, writes=0), "folklore", "BecomeLeader")
 class HalfRoundedUp(Raft):
     """A quorum is n/2, rounded up: right for odd clusters, wrong for even ones."""
 
@@ -79,7 +79,7 @@ class HalfRoundedUp(Raft):
         return (voters + 1) // 2
 
 
-@mutant(properties.ELECTION_SAFETY, Bounds(terms=1, entries=0, pre_vote=True), "thesis 4.2.3", "HandleRequestVote")
+@mutant(properties.ELECTION_SAFETY, Bounds(terms=1, writes=0, pre_vote=True), "thesis 4.2.3", "HandleRequestVote")
 class StickyServerGrantsVotes(Raft):
     """A server that hears a leader answers candidates, and says yes instead of no."""
 
@@ -92,7 +92,7 @@ class StickyServerGrantsVotes(Raft):
 # Durability
 
 
-@mutant(properties.ELECTION_SAFETY, Bounds(terms=1, entries=0, crashes=1), "seaweedfs/raft #9", "Restart")
+@mutant(properties.ELECTION_SAFETY, Bounds(terms=1, writes=0, crashes=1), "seaweedfs/raft #9", "Restart")
 class NeverPersistVote(Raft):
     """Term and vote are kept in memory only."""
 
@@ -102,7 +102,7 @@ class NeverPersistVote(Raft):
 
 @mutant(
     properties.ELECTION_SAFETY,
-    Bounds(terms=1, entries=0, crashes=1, crash_points=True),
+    Bounds(terms=1, writes=0, crashes=1, crash_points=True),
     "hashicorp/raft #661 (two writes, a crash between them)",
     "Restart",
 )
@@ -124,7 +124,7 @@ class PersistVoteLater(Raft):
 
 @mutant(
     properties.ELECTION_SAFETY,
-    Bounds(terms=1, entries=0, crashes=1, crash_points=True),
+    Bounds(terms=1, writes=0, crashes=1, crash_points=True),
     "the paper's Figure 2, State",
     "Restart",
 )
@@ -137,7 +137,7 @@ class SendBeforePersist(Raft):
         return (*others, *writes)
 
 
-@mutant(properties.LEADER_COMPLETENESS, Bounds(terms=2, entries=0, crashes=1), "rethinkdb #5289", "Restart")
+@mutant(properties.LEADER_COMPLETENESS, Bounds(terms=2, writes=0, crashes=1), "rethinkdb #5289", "Restart")
 class ForgetLog(Raft):
     """The log is kept in memory only."""
 
@@ -152,7 +152,7 @@ class ForgetLog(Raft):
 
 @mutant(
     properties.LEADER_COMPLETENESS,
-    Bounds(terms=4, entries=0, batch=1, candidates={2: 1, 3: 0, 4: 1}, cut=((0, 1),)),
+    Bounds(terms=4, writes=0, batch=1, candidates={2: 1, 3: 0, 4: 1}, cut=((0, 1),)),
     "logcabin #44, PySyncObj #169, nats-server #7955",
     "AdvanceCommitIndex",
 )
@@ -164,7 +164,7 @@ class CommitOldTerms(Raft):
 
 
 @mutant(
-    properties.LEADER_COMPLETENESS, Bounds(terms=2, entries=1), "hashicorp/raft #113, CCF #5991", "HandleAppendEntries"
+    properties.LEADER_COMPLETENESS, Bounds(terms=2, writes=1), "hashicorp/raft #113, CCF #5991", "HandleAppendEntries"
 )
 class TruncateAlways(Raft):
     """A follower that receives entries first deletes all entries after the previous one, even without a conflict."""
@@ -175,7 +175,7 @@ class TruncateAlways(Raft):
         return super().merged_log(log.up_to(max(prev_log_index, log.first_index - 1)), prev_log_index, entries)
 
 
-@mutant(properties.LEADER_COMPLETENESS, Bounds(terms=2, entries=1), "RaftOS #26", "HandleAppendEntries")
+@mutant(properties.LEADER_COMPLETENESS, Bounds(terms=2, writes=1), "RaftOS #26", "HandleAppendEntries")
 class HeartbeatTruncates(Raft):
     """A follower that receives a heartbeat deletes all entries after the heartbeat's prev_log_index."""
 
@@ -185,7 +185,7 @@ class HeartbeatTruncates(Raft):
         return log.up_to(max(prev_log_index, log.first_index - 1))
 
 
-@mutant(properties.LEADER_APPEND_ONLY, Bounds(terms=1, entries=1), "the paper's Figure 3", "ClientRequest")
+@mutant(properties.LEADER_APPEND_ONLY, Bounds(terms=1, writes=1), "the paper's Figure 3", "ClientRequest")
 class OverwriteUncommitted(Raft):
     """A leader deletes its uncommitted entries when it appends a new one."""
 
@@ -193,7 +193,7 @@ class OverwriteUncommitted(Raft):
         return state.log.up_to(state.commit_index).extended((entry,))
 
 
-@mutant(properties.LOG_MATCHING, Bounds(terms=3, entries=0), "section 5.3", "HandleAppendEntries")
+@mutant(properties.LOG_MATCHING, Bounds(terms=3, writes=0), "section 5.3", "HandleAppendEntries")
 class NoConsistencyCheck(Raft):
     """A follower appends entries without comparing the term of the previous entry."""
 
@@ -203,7 +203,7 @@ class NoConsistencyCheck(Raft):
 
 @mutant(
     properties.NEXT_INDEX_FOLLOWS_MATCH_INDEX,
-    Bounds(terms=2, entries=0, batch=1),
+    Bounds(terms=2, writes=0, batch=1),
     "this implementation, found in review: a follower was wedged for the whole term",
     invisible=NEXT_INDEX,
 )
@@ -219,7 +219,7 @@ class CountOldRefusals(Raft):
 
 @mutant(
     properties.COMMITTED_ENTRIES_STAY,
-    Bounds(terms=1, entries=0, heartbeats=1),
+    Bounds(terms=1, writes=0, heartbeats=1),
     "copycat #265, rabbitmq/ra #508",
     "HandleAppendEntries",
 )
@@ -230,7 +230,7 @@ class CommitBeyondMatch(Raft):
         return max(commit_index, leader_commit)
 
 
-@mutant(properties.COMMIT_INDEX_NEVER_GOES_BACK, Bounds(terms=1, entries=0), "PySyncObj #166", "HandleAppendEntries")
+@mutant(properties.COMMIT_INDEX_NEVER_GOES_BACK, Bounds(terms=1, writes=0), "PySyncObj #166", "HandleAppendEntries")
 class CommitGoesBack(Raft):
     """Old messages decrease a follower's commit index."""
 
@@ -240,7 +240,7 @@ class CommitGoesBack(Raft):
 
 @mutant(
     properties.MATCH_INDEX_NEVER_GOES_BACK,
-    Bounds(terms=1, entries=1),
+    Bounds(terms=1, writes=1),
     "PySyncObj #167, RaftOS #25",
     "HandleAcknowledgement",
 )
@@ -251,7 +251,7 @@ class MatchGoesBack(Raft):
         return acknowledged
 
 
-@mutant(properties.NEXT_INDEX_FOLLOWS_MATCH_INDEX, Bounds(terms=2, entries=0), "little-raft #18", invisible=NEXT_INDEX)
+@mutant(properties.NEXT_INDEX_FOLLOWS_MATCH_INDEX, Bounds(terms=2, writes=0), "little-raft #18", invisible=NEXT_INDEX)
 class EveryRejectionBacksUp(Raft):
     """Each rejection lowers next_index, also a repeated one."""
 
@@ -265,7 +265,7 @@ class EveryRejectionBacksUp(Raft):
 # Snapshots
 
 
-@mutant(properties.LEADER_COMPLETENESS, Bounds(terms=2, entries=1, compactions=1), "NuRaft #668", "HandleRequestVote")
+@mutant(properties.LEADER_COMPLETENESS, Bounds(terms=2, writes=1, compactions=1), "NuRaft #668", "HandleRequestVote")
 class LastTermOfNoEntry(Raft):
     """A voter without entries after its snapshot uses 0 as its last term."""
 
@@ -276,7 +276,7 @@ class LastTermOfNoEntry(Raft):
 
 @mutant(
     properties.LOG_MATCHING,
-    Bounds(servers=2, terms=1, entries=1, compactions=1),
+    Bounds(servers=2, terms=1, writes=1, compactions=1),
     "willemt/raft #118",
     "HandleAppendEntries",
 )
@@ -287,7 +287,7 @@ class AppendBehindSnapshot(Raft):
         return super().merged_log(log, max(prev_log_index, log.snapshot.last_included_index), entries)
 
 
-@mutant(properties.LOG_MATCHING, Bounds(terms=1, entries=1, compactions=1), "willemt/raft #118", "AppendEntries")
+@mutant(properties.LOG_MATCHING, Bounds(terms=1, writes=1, compactions=1), "willemt/raft #118", "AppendEntries")
 class SnapshotOneTooLate(Raft):
     """A follower that lacks only the last entry of a snapshot gets the entries after it, one index too low."""
 
@@ -299,7 +299,7 @@ class SnapshotOneTooLate(Raft):
         return super().entries_from(log, next_index, limit) if known else (0, log.entries)
 
 
-@mutant(properties.TERMS_NEVER_GO_BACK, Bounds(terms=2, entries=0, compactions=1), "willemt/raft #118", "UpdateTerm")
+@mutant(properties.TERMS_NEVER_GO_BACK, Bounds(terms=2, writes=0, compactions=1), "willemt/raft #118", "UpdateTerm")
 class SnapshotSetsTerm(Raft):
     """Loading a snapshot sets current_term to the term of its last entry."""
 
@@ -309,7 +309,7 @@ class SnapshotSetsTerm(Raft):
 
 @mutant(
     properties.LEADER_COMPLETENESS,
-    Bounds(terms=2, entries=1, heartbeats=1, compactions=1),
+    Bounds(terms=2, writes=1, heartbeats=1, compactions=1),
     "camunda #6092",
     "HandleAppendEntries",
 )
@@ -322,7 +322,7 @@ class SnapshotDropsSuffix(Raft):
 
 @mutant(
     properties.COMMIT_INDEX_NEVER_GOES_BACK,
-    Bounds(terms=1, entries=1, compactions=2),
+    Bounds(terms=1, writes=1, compactions=2),
     "hashicorp/raft #248",
     "HandleAppendEntries",
 )
@@ -339,7 +339,7 @@ class InstallStaleSnapshot(Raft):
 
 @mutant(
     properties.COMMITTED_ENTRIES_STAY,
-    Bounds(terms=1, entries=1, compactions=1),
+    Bounds(terms=1, writes=1, compactions=1),
     "etcd #8091 (raftexample)",
     "AppendEntries",
 )
@@ -352,7 +352,7 @@ class CompactUncommitted(Raft):
 
 @mutant(
     properties.LOG_MATCHING,
-    Bounds(servers=2, terms=1, entries=1, crashes=1, compactions=1),
+    Bounds(servers=2, terms=1, writes=1, crashes=1, compactions=1),
     "goraft/raft #99",
     "Restart",
 )
@@ -365,7 +365,7 @@ class ForgetSnapshot(Raft):
 
 @mutant(
     properties.REFINES_THE_SPECIFICATION,
-    Bounds(terms=2, entries=1, heartbeats=1, compactions=1, candidates={1: 0, 2: 1}),
+    Bounds(terms=2, writes=1, heartbeats=1, compactions=1, candidates={1: 0, 2: 1}),
     "hashicorp/raft #697",
     "HandleAppendEntries",
 )
@@ -381,7 +381,7 @@ class SnapshotKeepsConflict(Raft):
 
 @mutant(
     properties.LEADER_COMPLETENESS,
-    Bounds(servers=3, terms=2, entries=0, changes=2),
+    Bounds(servers=3, terms=2, writes=0, changes=2),
     "redpanda #17675",
     "ChangeConfiguration",
 )
@@ -394,7 +394,7 @@ class ChangeWhilePending(Raft):
 
 @mutant(
     properties.LEADER_COMPLETENESS,
-    Bounds(servers=4, terms=3, entries=0, changes=2, candidates={1: 0, 2: 1, 3: 0}, cut=((0, 2), (2, 3))),
+    Bounds(servers=4, terms=3, writes=0, changes=2, candidates={1: 0, 2: 1, 3: 0}, cut=((0, 2), (2, 3))),
     "copycat #23, braft #182, the correction of 2015 to thesis 4.1",
     "ChangeConfiguration",
 )
@@ -407,7 +407,7 @@ class ChangeBeforeOwnCommit(Raft):
 
 @mutant(
     properties.LEADER_COMPLETENESS,
-    Bounds(terms=2, entries=0, changes=1, spares=1, learners=True, candidates={1: 0, 2: 1}),
+    Bounds(terms=2, writes=0, changes=1, spares=1, learners=True, candidates={1: 0, 2: 1}),
     "thesis 4.2.1",
     "AdvanceCommitIndex",
 )
@@ -422,7 +422,7 @@ class CountLearners(Raft):
 
 @mutant(
     properties.LEADER_COMPLETENESS,
-    Bounds(terms=2, entries=0, crashes=1, changes=2, candidates={1: 0, 2: 2}),
+    Bounds(terms=2, writes=0, crashes=1, changes=2, candidates={1: 0, 2: 2}),
     "d-engine #431",
     "BecomeLeader",
 )
@@ -436,7 +436,7 @@ class MembersFromFile(Raft):
 
 @mutant(
     properties.REFINES_THE_SPECIFICATION,
-    Bounds(terms=2, entries=0, changes=1, compactions=1, candidates={1: 0, 2: 1}),
+    Bounds(terms=2, writes=0, changes=1, compactions=1, candidates={1: 0, 2: 1}),
     "canonical/raft #250",
     "Apply",
 )
@@ -451,7 +451,7 @@ class SnapshotHasUncommittedMembers(Raft):
 
 @mutant(
     properties.LEADER_COMPLETENESS,
-    Bounds(terms=2, entries=0, compactions=1, changes=2, spares=1, candidates={1: 0, 2: 2}, cut=((1, 3), (2, 3))),
+    Bounds(terms=2, writes=0, compactions=1, changes=2, spares=1, candidates={1: 0, 2: 2}, cut=((1, 3), (2, 3))),
     "openraft #1808, scylladb #9551",
     "BecomeLeader",
 )
@@ -468,7 +468,7 @@ class SnapshotKeepsOldMembers(Raft):
 
 @mutant(
     properties.ONE_VOTE_A_TERM,
-    Bounds(terms=1, entries=0, quorum_timeouts=1),
+    Bounds(terms=1, writes=0, quorum_timeouts=1),
     "hazelcast #16643, nats-server #7698, redpanda #14",
     "HandleRequestVote",
 )
@@ -484,7 +484,7 @@ class StepAsideClearsVote(Raft):
 
 @mutant(
     properties.LINEARIZABLE_READS,
-    Bounds(terms=2, entries=0, reads=1),
+    Bounds(terms=2, writes=0, reads=1),
     "etcd #7331, redisraft PR #22",
     "ChooseReadIndex",
 )
@@ -497,7 +497,7 @@ class ReadBeforeOwnCommit(Raft):
 
 @mutant(
     properties.LINEARIZABLE_READS,
-    Bounds(terms=2, entries=0, reads=2, candidates={1: 0, 2: 1}),
+    Bounds(terms=2, writes=0, reads=2, candidates={1: 0, 2: 1}),
     "etcd #20418 (raft PR #397)",
     "ConfirmRead",
 )
@@ -508,7 +508,7 @@ class LateHeartbeatConfirms(Raft):
         return self.is_quorum(state, {state.id, *(server for server, acked in enumerate(state.acked_round) if acked)})
 
 
-@mutant(properties.LINEARIZABLE_READS, Bounds(terms=2, entries=0, reads=1), "thesis 6.4", "ConfirmRead")
+@mutant(properties.LINEARIZABLE_READS, Bounds(terms=2, writes=0, reads=1), "thesis 6.4", "ConfirmRead")
 class ReadWithoutConfirming(Raft):
     """A leader answers reads without checking that it is still the leader."""
 
@@ -520,7 +520,7 @@ class ReadWithoutConfirming(Raft):
     properties.LINEARIZABLE_READS,
     Bounds(
         terms=2,
-        entries=0,
+        writes=0,
         reads=1,
         changes=1,
         spares=1,
@@ -540,7 +540,7 @@ class LearnerConfirmsLeader(Raft):
         return len(answered & members.members) >= self.quorum(len(members.voters))
 
 
-@mutant(properties.LINEARIZABLE_READS, Bounds(terms=1, entries=0, reads=1), "thesis 6.4", "AnswerRead")
+@mutant(properties.LINEARIZABLE_READS, Bounds(terms=1, writes=0, reads=1), "thesis 6.4", "AnswerRead")
 class ReadLocallyWithoutLeader(Raft):
     """A server that knows no leader answers linearizable reads from its own state."""
 

@@ -48,7 +48,7 @@ def may_install_snapshots(bounds: Bounds) -> bool:
     If messages arrive in the order of sending, the entries arrive first, unless the snapshot comes from a leader of a
     later term.
     """
-    is_sent = max(bounds.entries, bounds.reads, bounds.heartbeats, bounds.transfers) > 0 or bounds.terms >= 2
+    is_sent = max(bounds.writes, bounds.reads, bounds.heartbeats, bounds.transfers) > 0 or bounds.terms >= 2
     in_order = bounds.network is Network.FIFO and not bounds.lossy
     return bounds.compactions >= 1 and bounds.servers >= 3 and is_sent and (bounds.terms >= 2 or not in_order)
 
@@ -61,14 +61,14 @@ def may_batch(bounds: Bounds) -> bool:
     """
     may_overtake = bounds.lossy or bounds.network is not Network.FIFO
     is_repeated = bounds.heartbeats >= 1 or (bounds.terms >= 2 and bounds.servers >= 3)
-    with_no_op = bounds.entries >= 1 and bounds.batch_bytes >= 2 and is_repeated and may_overtake
-    two_writes = bounds.entries >= 2 and bounds.batch_bytes >= 4
+    with_no_op = bounds.writes >= 1 and bounds.batch_bytes >= 2 and is_repeated and may_overtake
+    two_writes = bounds.writes >= 2 and bounds.batch_bytes >= 4
     return bounds.servers >= 2 and bounds.batch >= 2 and (with_no_op or two_writes)
 
 
 def may_keep_suffix(bounds: Bounds) -> bool:
     """Return whether a snapshot can arrive after later entries."""
-    has_later_entries = bounds.entries >= 2 and bounds.heartbeats >= 1 and may_batch(bounds)
+    has_later_entries = bounds.writes >= 2 and bounds.heartbeats >= 1 and may_batch(bounds)
     return may_install_snapshots(bounds) and has_later_entries and bounds.network is not Network.FIFO
 
 
@@ -112,8 +112,8 @@ REACHABILITY = (
         "An entry is committed everywhere", lambda _: True, lambda logs, _: all(logs), "cluster", applied, nothing
     ),
     reachable(
-        "A client entry is committed everywhere",
-        lambda bounds: bounds.entries >= 1,
+        "A write is committed everywhere",
+        lambda bounds: bounds.writes >= 1,
         lambda logs, _: all(any(entry.command is not None for entry in log) for log in logs),
         "cluster",
         applied,
@@ -158,7 +158,7 @@ REACHABILITY = (
     ),
     reachable(
         "A forwarded write is appended",
-        lambda bounds: bounds.forwarding and bounds.entries >= 1 and bounds.servers >= 2,
+        lambda bounds: bounds.forwarding and bounds.writes >= 1 and bounds.servers >= 2,
         lambda before, input, step: (
             is_delivery(input, core.ForwardedRequest)
             and step.state.server.log.last_index > before.server.log.last_index

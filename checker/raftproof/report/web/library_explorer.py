@@ -113,7 +113,7 @@ def bounds_around(schedule: SavedSchedule) -> Bounds:
         network=schedule.network,
         pre_vote=schedule.options.pre_vote,
         terms=1 + max((step.state.term for step in schedule.trace), default=0),
-        entries=1 + counts["propose"],
+        writes=1 + counts["propose"],
         crashes=1 + counts["crash"] + crash_points,
         crash_points=crash_points > 0,
         heartbeats=counts["heartbeat"],

@@ -11,7 +11,7 @@ from raftproof.conformance.lockstep.protocol import Adapter
 from raftproof.conformance.lockstep.reference_adapter import ReferenceServer
 from raftproof.raft import Bounds
 
-TINY = Bounds(servers=2, terms=1, entries=0)
+TINY = Bounds(servers=2, terms=1, writes=0)
 
 
 def explored(adapter: Adapter, bounds: Bounds = TINY, only: Sequence[str] = (), **options: Any) -> LibraryResult:

@@ -24,7 +24,7 @@ class WithoutCommitIndex(ReferenceServer):
 
 
 def test_a_reported_field_that_is_left_out_is_noticed_at_once() -> None:
-    limit, text = doubt_about(WithoutCommitIndex, Bounds(servers=2, terms=1, entries=0))
+    limit, text = doubt_about(WithoutCommitIndex, Bounds(servers=2, terms=1, writes=0))
     assert limit == "equal hashes have different futures"
     assert "report other terms, votes, roles, logs or commit indexes" in text
 
@@ -45,7 +45,7 @@ class HidesABug(ReferenceServer):
 
 
 def test_the_audit_shows_two_histories_with_different_futures() -> None:
-    limit, text = doubt_about(HidesABug, Bounds(servers=2, terms=1, entries=0))
+    limit, text = doubt_about(HidesABug, Bounds(servers=2, terms=1, writes=0))
     assert limit == "equal hashes have different futures"
     assert all(part in text for part in ("First history:", "Second history:", "second: it fails: AssertionError"))
 
@@ -61,7 +61,7 @@ class Counts(ReferenceServer):
 
 
 def test_a_growing_field_is_named() -> None:
-    limit, text = doubt_about(Counts, Bounds(servers=2, terms=1, entries=0))
+    limit, text = doubt_about(Counts, Bounds(servers=2, terms=1, writes=0))
     assert limit == "the state of a server grows without end"
     assert "The field Counts.deliveries differs" in text
 
@@ -73,7 +73,7 @@ class Draws(ReferenceServer):
 
 
 def test_a_random_field_is_named() -> None:
-    limit, text = doubt_about(Draws, Bounds(servers=2, terms=1, entries=0))
+    limit, text = doubt_about(Draws, Bounds(servers=2, terms=1, writes=0))
     assert limit == "the state of a server differs between replays"
     assert "The field Draws.deadline differs" in text
 
@@ -89,7 +89,7 @@ class RemembersSenders(ReferenceServer):
 
 
 def test_an_unfinished_search_names_the_field_that_multiplies_the_states() -> None:
-    bounds = Bounds(terms=1, entries=0)
+    bounds = Bounds(terms=1, writes=0)
     problem = LibraryCheck("", bounds, property_names(bounds))
     result = problem.check_running(adapter_of(RemembersSenders), max_states=10)
     assert result.verdict == "inconclusive"

@@ -16,7 +16,7 @@ from tests.checker.conformance.lockstep.adapters import COMMAND
 from tests.support import toolchains
 
 ADAPTER = shlex.join(COMMAND)
-TINY = ("--servers", "2", "--terms", "1", "--entries", "0", "--crashes", "0")
+TINY = ("--servers", "2", "--terms", "1", "--writes", "0", "--crashes", "0")
 PLAIN = Capabilities("plain", Network.UNORDERED, frozenset({"run"}))
 
 

@@ -70,8 +70,8 @@ class StatusClearsTheVote(Raft):
     ("rules", "bounds"),
     [
         (CountsRefusals, TINY),
-        (LeadsOnInANewTerm, Bounds(servers=2, entries=0, candidates={1: 0, 2: 1})),
-        (CandidateSendsEntries, with_fields(TINY, entries=1)),
+        (LeadsOnInANewTerm, Bounds(servers=2, writes=0, candidates={1: 0, 2: 1})),
+        (CandidateSendsEntries, with_fields(TINY, writes=1)),
         (CandidateSendsHeartbeats, with_fields(TINY, heartbeats=1)),
         (StatusClearsTheVote, TINY),
     ],
@@ -107,7 +107,7 @@ def test_a_crash_between_two_writes_is_no_violation() -> None:
 
 
 def test_forwarded_writes_are_bounded() -> None:
-    bounds = with_fields(TINY, entries=1, forwarding=True, network=Network.UNORDERED)
+    bounds = with_fields(TINY, writes=1, forwarding=True, network=Network.UNORDERED)
     assert explored(ReferenceAdapter(), bounds, mode="bfs").verdict == "holds"
 
 
@@ -120,7 +120,7 @@ def test_a_snapshot_without_its_entries_is_a_fault_of_the_adapter() -> None:
         return response
 
     with pytest.raises(AdapterError, match='expected the field "log"'):
-        explored(Changed(change), Bounds(terms=1, entries=0, compactions=1, heartbeats=1, candidates={1: 0}))
+        explored(Changed(change), Bounds(terms=1, writes=0, compactions=1, heartbeats=1, candidates={1: 0}))
 
 
 def test_one_vacuous_exploration_makes_the_suite_vacuous() -> None:

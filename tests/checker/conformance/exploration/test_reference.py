@@ -14,11 +14,11 @@ from tests.checker.conformance.mutants import UNSAFE
 from tests.support.marks import thorough_except
 
 CORRECT = {
-    "crashes": Bounds(terms=1, entries=0, crashes=1, crash_points=True, candidates={1: 0}),
-    "snapshots": Bounds(terms=1, entries=0, compactions=1, heartbeats=1, candidates={1: 0}),
-    "reads": Bounds(servers=2, terms=1, entries=1, reads=1, forwarding=True, candidates={1: 0}),
-    "members": Bounds(servers=1, terms=1, entries=0, changes=2, spares=1, learners=True),
-    "transfer": Bounds(servers=2, entries=0, transfers=1, quorum_timeouts=1, pre_vote=True, candidates={1: 0, 2: 1}),
+    "crashes": Bounds(terms=1, writes=0, crashes=1, crash_points=True, candidates={1: 0}),
+    "snapshots": Bounds(terms=1, writes=0, compactions=1, heartbeats=1, candidates={1: 0}),
+    "reads": Bounds(servers=2, terms=1, writes=1, reads=1, forwarding=True, candidates={1: 0}),
+    "members": Bounds(servers=1, terms=1, writes=0, changes=2, spares=1, learners=True),
+    "transfer": Bounds(servers=2, writes=0, transfers=1, quorum_timeouts=1, pre_vote=True, candidates={1: 0, 2: 1}),
 }
 
 
@@ -32,7 +32,7 @@ def test_the_reference_holds(subject: str) -> None:
 @pytest.mark.parametrize("network", Network)
 @pytest.mark.parametrize("symmetry", [True, False])
 def test_the_states_are_those_of_the_direct_model(network: Network, symmetry: bool) -> None:
-    bounds = Bounds(servers=2, terms=1, entries=0, network=network)
+    bounds = Bounds(servers=2, terms=1, writes=0, network=network)
     direct = check(raft_system(bounds), [], mode="bfs", symmetry=symmetry)
     result = explored(ReferenceAdapter(), bounds, mode="bfs", symmetry=symmetry)
     assert (result.verdict, result.states, result.symmetry) == ("holds", direct.states, symmetry)
@@ -62,7 +62,7 @@ def test_an_unsafe_mutant_is_violated(name: str) -> None:
 @pytest.mark.parametrize("network", Network)
 def test_without_refinement_the_harm_is_shown(network: Network) -> None:
     adapter = ReferenceAdapter(MUTANTS["half-rounded-up"].variant)
-    result = explored(adapter, Bounds(servers=2, terms=1, entries=0, network=network), ["election-safety"], mode="bfs")
+    result = explored(adapter, Bounds(servers=2, terms=1, writes=0, network=network), ["election-safety"], mode="bfs")
     assert result.counterexample is not None
     assert result.counterexample.violated == "Election Safety"
     assert result.schedule is not None
@@ -97,5 +97,5 @@ class WithoutNoOp(Raft):
 
 
 def test_a_write_stands_in_for_a_missing_no_op() -> None:
-    """Otherwise, bounds without client entries would never see an entry."""
+    """Otherwise, bounds without writes would never see an entry."""
     assert explored(ReferenceAdapter(WithoutNoOp)).verdict == "holds"

@@ -33,7 +33,7 @@ def test_much_happens() -> None:
         "elections begun": 298,
         "elections won": 43,
         "votes given": 114,
-        "client entries taken": 141,
+        "writes taken": 141,
         "entries replicated": 188,
         "entries committed": 94,
         "entries overwritten": 90,
@@ -77,7 +77,7 @@ def busy(request: Mapping[str, Any], ask: Ask) -> Any:
     return {"steps": []} if request["do"] == "propose" else ask(request)
 
 
-@pytest.mark.parametrize(("change", "lacks"), [(lazy, "elections begun"), (busy, "client entries taken")])
+@pytest.mark.parametrize(("change", "lacks"), [(lazy, "elections begun"), (busy, "writes taken")])
 def test_an_adapter_that_does_nothing_is_not_accepted(change: Any, lacks: str) -> None:
     judgement = judge_adapter(Changed(change), LockstepPlan(steps=800, seed=1))
     assert judgement.verdict == "inconclusive"

@@ -37,7 +37,7 @@ def test_a_template_is_correct(language: str) -> None:
 @pytest.mark.thorough
 @pytest.mark.parametrize("language", ["go", "rust", "java"])
 def test_a_kit_can_be_explored(language: str) -> None:
-    bounds = Bounds(terms=1, entries=0, crashes=1, crash_points=True)
+    bounds = Bounds(terms=1, writes=0, crashes=1, crash_points=True)
     result = LibraryCheck(
         shlex.join(toolchains.adapter(f"templates/{language}")), bounds, property_names(bounds)
     ).check()

@@ -61,8 +61,8 @@ def test_verdicts_are_those_of_subsumption_mode(system: System, properties: list
 @pytest.mark.parametrize(
     "bounds",
     [
-        Bounds(servers=2, entries=0, changes=1, spares=1),
-        thorough(Bounds(entries=0, changes=1, spares=1)),
+        Bounds(servers=2, writes=0, changes=1, spares=1),
+        thorough(Bounds(writes=0, changes=1, spares=1)),
         thorough(Bounds(servers=2, crashes=1, compactions=1)),
         thorough(Bounds()),
     ],

@@ -159,7 +159,7 @@ from raftproof.engine.simulation.scheduler import Faults
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.simulation.walks import RandomWalk
 from raftproof.raft import Bounds, raft_system
-walk = RandomWalk(Semantics(raft_system(Bounds(servers=5, terms=9, entries=9, crashes=9))), [], 5, Faults(), {})
+walk = RandomWalk(Semantics(raft_system(Bounds(servers=5, terms=9, writes=9, crashes=9))), [], 5, Faults(), {})
 for _ in range(400):
     walk.step()
 print(walk.events)

@@ -44,10 +44,10 @@ def assert_same_result(rules: Raft, state: core.ServerState, input: core.Input) 
 @pytest.mark.parametrize(
     "bounds",
     [
-        pytest.param(Bounds(servers=2, terms=1, entries=0, reads=1, forwarding=True), id="reads"),
-        thorough(Bounds(servers=2, terms=2, entries=1, compactions=1), id="snapshots"),
-        thorough(Bounds(servers=2, terms=1, entries=0, changes=1, spares=1, learners=True), id="members"),
-        thorough(Bounds(terms=2, entries=0, pre_vote=True, transfers=1), id="elections"),
+        pytest.param(Bounds(servers=2, terms=1, writes=0, reads=1, forwarding=True), id="reads"),
+        thorough(Bounds(servers=2, terms=2, writes=1, compactions=1), id="snapshots"),
+        thorough(Bounds(servers=2, terms=1, writes=0, changes=1, spares=1, learners=True), id="members"),
+        thorough(Bounds(terms=2, writes=0, pre_vote=True, transfers=1), id="elections"),
     ],
 )
 def test_transitions_of_each_kind(bounds: Bounds, monkeypatch: pytest.MonkeyPatch) -> None:

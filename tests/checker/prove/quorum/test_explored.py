@@ -26,7 +26,7 @@ NO_CONFLICT = "A conflicting suffix is truncated"
 )
 def test_three_servers(election: str, commit: str, violates: str | None) -> None:
     proof = check_quorum_rule(fixed_members=True, election_rule=election, commit_rule=commit)
-    bounds = Bounds(servers=3, terms=2, entries=0, reads=1, election_rule=election, commit_rule=commit)
+    bounds = Bounds(servers=3, terms=2, writes=0, reads=1, election_rule=election, commit_rule=commit)
     properties = tuple(each for each in raft_properties(bounds) if each.name != NO_CONFLICT)
     if violates:
         properties = tuple(each for each in properties if each.name == violates)
