@@ -44,20 +44,21 @@ g, h = (Variable(name, CONFIGURATION) for name in "gh")
 prev, last, commit = (Variable(name, INDEX) for name in ("prev", "last", "commit"))
 
 
-def of_kind(kind: Kind) -> Callable[..., Function]:
+def of_kind(kind: FunctionKind) -> Callable[..., Function]:
     """Return a constructor for functions of a kind. Truth values that may change are false initially."""
 
     def function(
         name: str, arguments: tuple[Sort, ...], result: Sort, meaning: str, initially: int | None = None
     ) -> Function:
-        is_false = result == BOOLEAN and kind is not Kind.CONSTANT
+        is_false = result == BOOLEAN and kind is not FunctionKind.CONSTANT
         return Function(name, arguments, result, kind, meaning, False if is_false else initially)
 
     return function
 
 
 constant, persistent, volatile, message, ghost = map(
-    of_kind, (Kind.CONSTANT, Kind.PERSISTENT, Kind.VOLATILE, Kind.MESSAGE, Kind.GHOST)
+    of_kind,
+    (FunctionKind.CONSTANT, FunctionKind.PERSISTENT, FunctionKind.VOLATILE, FunctionKind.MESSAGE, FunctionKind.GHOST),
 )
 
 # Constants

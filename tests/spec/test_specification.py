@@ -9,13 +9,13 @@ from raftproof.prove.safety.obligations import is_affected
 from raftspec.logic import (
     TRUE,
     Action,
-    Apply,
-    Call,
+    Application,
     Constant,
+    DefinitionCall,
     Expression,
     ForAll,
     Function,
-    Kind,
+    FunctionKind,
     Operator,
     Specification,
     SpecificationError,
@@ -56,7 +56,7 @@ from tests.checker.prove.safety.controls.changing import (
 from tests.checker.prove.safety.controls.harmless import HARMLESS
 from tests.checker.prove.safety.controls.mutants import MUTANTS, mutant_named
 
-REAL_OR_MESSAGE = (Kind.PERSISTENT, Kind.VOLATILE, Kind.MESSAGE)
+REAL_OR_MESSAGE = (FunctionKind.PERSISTENT, FunctionKind.VOLATILE, FunctionKind.MESSAGE)
 
 
 def read_by_the_state(action: Action) -> Iterator[Expression]:
@@ -75,7 +75,7 @@ def ghosts_that_matter(action: Action) -> set[str]:
         function.name
         for expression in read_by_the_state(action)
         for function in functions_in(expression)
-        if function.kind is Kind.GHOST
+        if function.kind is FunctionKind.GHOST
     }
 
 
@@ -104,9 +104,9 @@ def test_a_dependence_on_a_ghost_is_seen(action: Action) -> None:
 Meaning = Mapping[str, Expression]
 
 
-def applications(expression: Expression, meaning: Meaning) -> Iterator[Apply]:
+def applications(expression: Expression, meaning: Meaning) -> Iterator[Application]:
     """Yield the applications in an expression, definitions spelled out, with what their first operand stands for."""
-    if isinstance(expression, Apply) and expression.operands:
+    if isinstance(expression, Application) and expression.operands:
         first, *others = expression.operands
         yield replace(expression, operands=(stands_for(first, meaning), *others))
     if isinstance(expression, ForAll):
@@ -114,7 +114,7 @@ def applications(expression: Expression, meaning: Meaning) -> Iterator[Apply]:
         meaning = {name: value for name, value in meaning.items() if name not in bound}
     for operand in operands_of(expression):
         yield from applications(operand, meaning)
-    if isinstance(expression, Call):
+    if isinstance(expression, DefinitionCall):
         names = [parameter.name for parameter in expression.definition.parameters]
         given = [stands_for(operand, meaning) for operand in expression.operands]
         yield from applications(expression.definition.body, dict(zip(names, given, strict=True)))
@@ -167,7 +167,7 @@ def test_a_look_at_another_server_is_seen(action: Action, seen: set[str]) -> Non
 def signs(expression: Expression, is_positive: bool | None) -> Iterator[tuple[Function, bool | None]]:
     """Yield the functions in a formula with the sign of their occurrence; None where it has both."""
     match expression:
-        case Apply(function=function):
+        case Application(function=function):
             yield function, is_positive
             inner: bool | None = None
         case Operator("not"):
@@ -178,7 +178,7 @@ def signs(expression: Expression, is_positive: bool | None) -> Iterator[tuple[Fu
             yield from signs(premise, None if is_positive is None else not is_positive)
             yield from signs(conclusion, is_positive)
             return
-        case Call(definition=definition):
+        case DefinitionCall(definition=definition):
             yield from signs(definition.body, is_positive)
             inner = None
         case _:
@@ -190,7 +190,7 @@ def signs(expression: Expression, is_positive: bool | None) -> Iterator[tuple[Fu
 def is_freshness(guard: Expression) -> bool:
     """Tell whether a guard says that a message, any one, was not sent yet, or that a read has not started."""
     match guard:
-        case Operator("not", (Apply(function=function),)):
+        case Operator("not", (Application(function=function),)):
             return function in (append_sent, requested)
     return False
 
@@ -202,7 +202,7 @@ def absences_that_matter(action: Action) -> set[str]:
         for guard in action.guard.values()
         if not is_freshness(guard)
         for function, is_positive in signs(guard, True)
-        if function.kind is Kind.MESSAGE and function.initially is False and is_positive is not True
+        if function.kind is FunctionKind.MESSAGE and function.initially is False and is_positive is not True
     }
 
 
@@ -220,16 +220,16 @@ def test_an_action_that_waits_for_silence_is_seen() -> None:
 def test_messages_are_read_if_sent_and_written_if_not(action: Action) -> None:
     """What stays as it was sent is what AppendEntries says; all that else changes is that more was sent."""
     guards = action.guard.values()
-    is_sent = any(isinstance(guard, Apply) and guard.function == append_sent for guard in guards)
+    is_sent = any(isinstance(guard, Application) and guard.function == append_sent for guard in guards)
     is_unsent = any(map(is_freshness, guards))
-    contents = {f for f in RAFT.functions if f.kind is Kind.MESSAGE and f.initially is None}
+    contents = {f for f in RAFT.functions if f.kind is FunctionKind.MESSAGE and f.initially is None}
     if any(functions_in(expression) & contents for expression in read_by_the_state(action)):
         assert is_sent
     for assignment in action.update:
         if assignment.function in contents:
             assert is_unsent
             assert is_variable(assignment.arguments[0], m)
-        elif assignment.function.kind is Kind.MESSAGE:
+        elif assignment.function.kind is FunctionKind.MESSAGE:
             assert isinstance(assignment.value, Constant)
             assert assignment.value.value is True
 

@@ -20,7 +20,7 @@ from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.server import SpecServer
 from raftproof.oracle.steps import TraceConfiguration
 from raftspec import raft
-from raftspec.logic import Action, Kind, Sort
+from raftspec.logic import Action, FunctionKind, Sort
 from raftspec.logic.evaluator import Change, FormulaEvaluator, Universe
 from raftspec.proof import RAFT
 
@@ -253,7 +253,11 @@ class ActionEvaluator:
             return StateFunction(lambda at: (name, at) == self._received)
 
         return {
-            **{function.name: is_received(function.name) for function in RAFT.state if function.kind is Kind.MESSAGE},
+            **{
+                function.name: is_received(function.name)
+                for function in RAFT.state
+                if function.kind is FunctionKind.MESSAGE
+            },
             "current_term": StateFunction(lambda at: self._server.current_term),
             "voted": StateFunction(lambda at: self._server.voted_for is not None),
             "voted_for": StateFunction(lambda at: self._server.voted_for or ""),
@@ -281,12 +285,14 @@ NO_APPEND = Append(0, "", 0, SpecLog(), 0)
 
 
 def without_ghost_updates(action: Action) -> Action:
-    return with_fields(action, update=tuple(each for each in action.update if each.function.kind is not Kind.GHOST))
+    return with_fields(
+        action, update=tuple(each for each in action.update if each.function.kind is not FunctionKind.GHOST)
+    )
 
 
 WITHOUT_GHOSTS = with_fields(
     RAFT,
-    functions=tuple(function for function in RAFT.functions if function.kind is not Kind.GHOST),
+    functions=tuple(function for function in RAFT.functions if function.kind is not FunctionKind.GHOST),
     actions=tuple(map(without_ghost_updates, RAFT.actions)),
 )
 """The specification without the variables that only the proof needs."""
@@ -308,7 +314,7 @@ def changed(server: SpecServer, changes: Iterable[Change], reached: set[int]) ->
             fields[name] = value
         elif name == "reached":
             reached.add(at[0])  # type: ignore[arg-type]
-        elif function.kind is Kind.MESSAGE:
+        elif function.kind is FunctionKind.MESSAGE:
             sent_facts.append(Fact(name, (*at, value) if name.startswith("append_") else at))
         else:
             assigned[name][at[1:]] = value  # the first argument is always the server itself

@@ -38,7 +38,7 @@ from raftproof.raft.mutants.runner import explore_mutant, is_refused_as_expected
 from raftproof.raft.process import Crash, CrashWithin, ModelNode, RaftProcess, whole
 from raftproof.raft.properties.refinement import NAME, Refinement, refinement, refines, violated_action
 from raftproof.raft.system import BoundsConstraint, permute_raft
-from raftspec.logic import Kind, functions_in
+from raftspec.logic import FunctionKind, functions_in
 from raftspec.proof import RAFT
 from tests.checker.raft.refinement_steps import (
     ACK,
@@ -472,9 +472,9 @@ def test_the_actions_without_ghosts_do_all_that_is_real() -> None:
         whole = RAFT.action(action.name)
         assert action.guard is whole.guard
         left_out = [a for a in whole.update if a not in action.update]
-        assert all(a.function.kind is Kind.GHOST for a in left_out)
+        assert all(a.function.kind is FunctionKind.GHOST for a in left_out)
         read = [*action.guard.values(), *(x for a in action.update for x in (*a.arguments, a.value, a.where))]
-        assert all(f.kind is not Kind.GHOST for x in read for f in functions_in(x))
+        assert all(f.kind is not FunctionKind.GHOST for x in read for f in functions_in(x))
 
 
 def test_the_specification_is_a_property_of_every_check() -> None:

@@ -13,15 +13,15 @@ from raftspec.logic import (
     FALSE,
     TRUE,
     Action,
-    Apply,
+    Application,
     Assignment,
-    Call,
     Constant,
     Definition,
+    DefinitionCall,
     Expression,
     ForAll,
     Function,
-    Kind,
+    FunctionKind,
     Operator,
     Sort,
     Specification,
@@ -43,11 +43,11 @@ SERVER = Sort("Server")
 NUMBER_OF = Sort("Number of", is_number=True)
 SORTS = (SERVER, NUMBER_OF, BOOLEAN)
 
-number = Function("number", (SERVER,), NUMBER_OF, Kind.VOLATILE, "A number.", 0)
-friend = Function("friend", (SERVER,), SERVER, Kind.VOLATILE, "Another server.")
-near = Function("near", (SERVER, SERVER), BOOLEAN, Kind.VOLATILE, "A relation.", False)
-mark = Function("mark", (NUMBER_OF,), BOOLEAN, Kind.GHOST, "A set of numbers.", False)
-fixed = Function("fixed", (SERVER, NUMBER_OF), BOOLEAN, Kind.CONSTANT, "It never changes.")
+number = Function("number", (SERVER,), NUMBER_OF, FunctionKind.VOLATILE, "A number.", 0)
+friend = Function("friend", (SERVER,), SERVER, FunctionKind.VOLATILE, "Another server.")
+near = Function("near", (SERVER, SERVER), BOOLEAN, FunctionKind.VOLATILE, "A relation.", False)
+mark = Function("mark", (NUMBER_OF,), BOOLEAN, FunctionKind.GHOST, "A set of numbers.", False)
+fixed = Function("fixed", (SERVER, NUMBER_OF), BOOLEAN, FunctionKind.CONSTANT, "It never changes.")
 STATE = (number, friend, near, mark)
 FUNCTIONS = (*STATE, fixed)
 
@@ -157,15 +157,15 @@ class Plain:
             self.known[key] = self.MEANINGS[type(expression)](self, expression, names)
         return self.known[key]
 
-    def apply(self, apply: Apply, names: Mapping[str, Any]) -> Any:
+    def apply(self, apply: Application, names: Mapping[str, Any]) -> Any:
         arguments = tuple(self.value(operand, names) for operand in apply.operands)
         function = apply.function
-        if function.kind is Kind.CONSTANT:
+        if function.kind is FunctionKind.CONSTANT:
             return UNIVERSE.constants[function.name](*arguments)
         values = (self.after if apply.is_after else self.state)[function.name]
         return values[arguments] if arguments in values else UNIVERSE.domain(function.result)[0]
 
-    def call(self, call: Call, names: Mapping[str, Any]) -> Any:
+    def call(self, call: DefinitionCall, names: Mapping[str, Any]) -> Any:
         given = [self.value(operand, names) for operand in call.operands]
         parameters = [parameter.name for parameter in call.definition.parameters]
         return self.value(call.definition.body, dict(zip(parameters, given, strict=True)))
@@ -199,8 +199,8 @@ class Plain:
     MEANINGS: Mapping[type[Expression], Callable[..., Any]] = {
         Variable: lambda self, variable, names: names[variable.name],
         Constant: lambda self, constant, names: constant.value,
-        Apply: apply,
-        Call: call,
+        Application: apply,
+        DefinitionCall: call,
         Operator: operate,
         ForAll: proposition,
     }

@@ -14,7 +14,7 @@ from raftspec.logic import (
     Definition,
     Expression,
     Function,
-    Kind,
+    FunctionKind,
     Sort,
     SpecificationError,
     Variable,
@@ -38,9 +38,9 @@ n = Variable("n", SERVER)
 colour = Variable("colour", COLOUR)
 i = Variable("i", INDEX)
 t = Variable("t", TERM)
-light = Function("light", (SERVER,), COLOUR, Kind.VOLATILE, "Its colour.")
-length = Function("length", (SERVER,), INDEX, Kind.VOLATILE, "A length.", 0)
-lit = Function("lit", (SERVER, COLOUR), BOOLEAN, Kind.VOLATILE, "It shines so.", False)
+light = Function("light", (SERVER,), COLOUR, FunctionKind.VOLATILE, "Its colour.")
+length = Function("length", (SERVER,), INDEX, FunctionKind.VOLATILE, "A length.", 0)
+lit = Function("lit", (SERVER, COLOUR), BOOLEAN, FunctionKind.VOLATILE, "It shines so.", False)
 bright = Definition("bright", (n,), lit[n, light[n]], "It shines in its colour.")
 
 ILL_FORMED: list[tuple[Callable[[], object], str]] = [

@@ -48,7 +48,7 @@ from raftproof.prove.interpreter.values import RecordValue, Set, set_of
 from raftproof.prove.safety.obligations import Encoding, Obligation
 from raftproof.prove.safety.symbolic import Symbolic
 from raftspec import properties, raft
-from raftspec.logic import BOOLEAN, Kind, Variable
+from raftspec.logic import BOOLEAN, FunctionKind, Variable
 from raftspec.logic.well_formed import faults
 from raftspec.proof import RAFT
 
@@ -77,7 +77,7 @@ def history_changes_no_behaviour() -> None:
     path.require("the extended specification is well formed", not faults(lemmas.EXTENDED))
     for old, new in zip(RAFT.actions, lemmas.EXTENDED.actions, strict=True):
         added = [each.function for each in new.update[len(old.update) :]]
-        is_history = all(each.kind is Kind.GHOST and each not in RAFT.functions for each in added)
+        is_history = all(each.kind is FunctionKind.GHOST and each not in RAFT.functions for each in added)
         is_same = new.guard is old.guard and new.update[: len(old.update)] == old.update
         path.require(f"{new.name} only has more history", is_same and is_history)
 

@@ -11,7 +11,7 @@ from raftspec.logic import (
     Expression,
     ForAll,
     Function,
-    Kind,
+    FunctionKind,
     Proposition,
     Sort,
     Specification,
@@ -41,15 +41,15 @@ class Chapter:
 
 
 GROUPS = {
-    Kind.CONSTANT: Group("Constants", "constants", "The same in all states."),
-    Kind.PERSISTENT: Group("Persistent state", "persistent", "On disk: it survives a crash."),
-    Kind.VOLATILE: Group("Volatile state", "volatile", "In memory: a crash resets it."),
-    Kind.MESSAGE: Group(
+    FunctionKind.CONSTANT: Group("Constants", "constants", "The same in all states."),
+    FunctionKind.PERSISTENT: Group("Persistent state", "persistent", "On disk: it survives a crash."),
+    FunctionKind.VOLATILE: Group("Volatile state", "volatile", "In memory: a crash resets it."),
+    FunctionKind.MESSAGE: Group(
         "Messages",
         "messages",
         "Sent messages are never removed: each may be received any number of times, in any order, or never.",
     ),
-    Kind.GHOST: Group(
+    FunctionKind.GHOST: Group(
         "Ghost variables",
         "ghosts",
         "History for the proof: no guard and no assignment to other variables depends on it.",
@@ -160,6 +160,6 @@ def names_of_sorts(specification: Specification) -> dict[Sort, list[str]]:
 
 def first_value(function: Function) -> str:
     """Return the initial value of a function as text; empty for constant functions."""
-    if function.kind is Kind.CONSTANT:
+    if function.kind is FunctionKind.CONSTANT:
         return ""
     return "any" if function.initially is None else str(function.initially).lower()

@@ -7,12 +7,12 @@ from raftproof.prove.export import contents
 from raftproof.prove.export.notation import TEXT, formula_text
 from raftspec.logic import (
     Action,
-    Apply,
-    Call,
+    Application,
     Definition,
+    DefinitionCall,
     Expression,
     Function,
-    Kind,
+    FunctionKind,
     Proposition,
     Specification,
     Variable,
@@ -97,12 +97,12 @@ class MarkdownDocument:
         """Return a table of functions, each applied to some of the variables."""
         rows = []
         for function in functions:
-            applied = formula_text(Apply(function, contents.argument_names(variables, function)))
+            applied = formula_text(Application(function, contents.argument_names(variables, function)))
             rows.append((f"`{applied}`", function.result.name, contents.first_value(function), function.meaning))
         return table(("function", "value", "initially", "meaning"), rows)
 
     def definition(self, definition: Definition) -> str:
-        head, body = map(TEXT.one_line, (Call(definition, definition.parameters), definition.body))
+        head, body = map(TEXT.one_line, (DefinitionCall(definition, definition.parameters), definition.body))
         return f"- {definition.meaning}\n  `{head} := {body}`"
 
     def signs(self) -> str:
@@ -119,7 +119,7 @@ class MarkdownDocument:
             yield "Guards:"
             yield "\n".join(self.guard(name, guard) for name, guard in action.guard.items())
         for title, of_ghosts in (("Assignments:", False), ("Ghost variables:", True)):
-            assignments = [a for a in action.update if (a.function.kind is Kind.GHOST) is of_ghosts]
+            assignments = [a for a in action.update if (a.function.kind is FunctionKind.GHOST) is of_ghosts]
             if assignments:
                 yield title
                 yield "\n".join(f"- `{TEXT.assigned(action, assignment)}`" for assignment in assignments)

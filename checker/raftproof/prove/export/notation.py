@@ -9,7 +9,18 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import Final
 
-from raftspec.logic import TRUE, Action, Apply, Assignment, Call, Constant, Expression, ForAll, Operator, Variable
+from raftspec.logic import (
+    TRUE,
+    Action,
+    Application,
+    Assignment,
+    Constant,
+    DefinitionCall,
+    Expression,
+    ForAll,
+    Operator,
+    Variable,
+)
 
 
 class Level(IntEnum):
@@ -80,7 +91,7 @@ class Notation:
         """Return the variables of a quantifier."""
         return ", ".join(variable.name for variable in variables)
 
-    def print_apply(self, apply: Apply) -> Printed:
+    def print_apply(self, apply: Application) -> Printed:
         operands = f"[{self.listed(apply.operands)}]" if apply.operands else ""
         return Printed(f"{apply.function.name}{prime(apply)}{operands}")
 
@@ -99,9 +110,9 @@ class Notation:
                 return Printed(name)
             case Constant(value):
                 return Printed(self.signs.words[value] if isinstance(value, bool) else str(value))
-            case Apply():
+            case Application():
                 return self.print_apply(expression)
-            case Call(definition, operands):
+            case DefinitionCall(definition, operands):
                 return Printed(f"{definition.name}({self.listed(operands)})")
             case ForAll(variables, body):
                 return Printed(f"{self.signs.quantifier % self.bound(variables)} {self.one_line(body)}", Level.WIDEST)
@@ -162,7 +173,7 @@ class Notation:
         condition = f", for all {free}" if free else ""
         if where:
             condition += f" with {where}" if free else f", if {where}"
-        return f"{self.one_line(Apply(assignment.function, assignment.arguments))} := {text}{condition}"
+        return f"{self.one_line(Application(assignment.function, assignment.arguments))} := {text}{condition}"
 
     # Line breaks
 
@@ -211,7 +222,7 @@ class Notation:
         return [f"{sign} {lines[0]}", *self.indented(lines[1:])]
 
 
-def prime(apply: Apply) -> str:
+def prime(apply: Application) -> str:
     return "'" if apply.is_after else ""
 
 

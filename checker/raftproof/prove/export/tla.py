@@ -9,7 +9,7 @@ from textwrap import wrap
 from raftproof.errors import UsageError
 from raftproof.prove.export import contents
 from raftproof.prove.export.tla_notation import WIDTH, TlaNotation, is_set, sort_text
-from raftspec.logic import BOOLEAN, Action, Apply, Function, Proposition, Sort, Specification, Variable
+from raftspec.logic import BOOLEAN, Action, Application, Function, Proposition, Sort, Specification, Variable
 from raftspec.proof import RAFT
 from raftspec.raft import when_appended
 from raftspec.universe import VoterSets, smallest_quorums
@@ -332,7 +332,7 @@ class Module:
         for function in self.specification.functions:
             if function.is_of_server and function.result.is_number:
                 arguments = contents.argument_names(self.variables, function)
-                value = self.notation.one_line(Apply(function, arguments))
+                value = self.notation.one_line(Application(function, arguments))
                 yield f"{INDENT}/\\ \\A {self.notation.bound(arguments)} : {value} <= Max{function.result.name}"
         hints = [function for function in self.specification.functions if function.name in HINTS]
         if hints:

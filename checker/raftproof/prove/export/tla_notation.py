@@ -7,7 +7,19 @@ their own representation: a quorum is a set of servers, and a configuration has 
 from collections.abc import Sequence
 
 from raftproof.prove.export.notation import Level, Notation, Printed, Signs, prime
-from raftspec.logic import BOOLEAN, TRUE, Action, Apply, Assignment, Expression, Function, Kind, Sort, Variable, if_else
+from raftspec.logic import (
+    BOOLEAN,
+    TRUE,
+    Action,
+    Application,
+    Assignment,
+    Expression,
+    Function,
+    FunctionKind,
+    Sort,
+    Variable,
+    if_else,
+)
 
 SIGNS = Signs(
     words={
@@ -52,10 +64,10 @@ class TlaNotation(Notation):
             texts.append(f"{variable.name} \\in {sort_text(variable.sort)}" if ends else variable.name)
         return ", ".join(texts)
 
-    def print_apply(self, apply: Apply) -> Printed:
+    def print_apply(self, apply: Application) -> Printed:
         if is_set(apply.function):
             return self._element(apply, "\\in")
-        if apply.function.kind is Kind.CONSTANT:
+        if apply.function.kind is FunctionKind.CONSTANT:
             return self._constant(apply.function.name, apply.operands)
         return Printed(apply.function.name + prime(apply) + "".join(f"[{self.one_line(x)}]" for x in apply.operands))
 
@@ -68,7 +80,7 @@ class TlaNotation(Notation):
         operator = name.title().replace("_", "")
         return Printed(f"{operator}({self.listed(operands)})" if operands else operator)
 
-    def _element(self, apply: Apply, sign: str) -> Printed:
+    def _element(self, apply: Application, sign: str) -> Printed:
         text = f"{self.tuple_of(apply.operands)} {sign} {apply.function.name}{prime(apply)}"
         return Printed(text, Level.COMPARISON)
 
@@ -78,7 +90,7 @@ class TlaNotation(Notation):
 
     def print_not(self, operand: Expression) -> Printed:
         """Return a negation; for sets, with \\notin."""
-        if isinstance(operand, Apply) and is_set(operand.function):
+        if isinstance(operand, Application) and is_set(operand.function):
             return self._element(operand, "\\notin")
         return super().print_not(operand)
 
@@ -101,7 +113,7 @@ class TlaNotation(Notation):
             opening += f"[{self.one_line(argument)} \\in {sort_text(sort)} |-> "
             close += "]"
         if assignment.where is not TRUE:
-            value = if_else(assignment.where, value, Apply(assignment.function, assignment.arguments))
+            value = if_else(assignment.where, value, Application(assignment.function, assignment.arguments))
         return self._enclosed(f"{name}' = {opening}", value, close)
 
     def _new_members(self, action: Action, assignment: Assignment) -> str:
@@ -130,4 +142,4 @@ def sort_text(sort: Sort) -> str:
 
 def is_set(function: Function) -> bool:
     """Return whether a function only marks messages as sent. Actions never reset such a function."""
-    return function.kind is Kind.MESSAGE and function.result == BOOLEAN
+    return function.kind is FunctionKind.MESSAGE and function.result == BOOLEAN

@@ -32,7 +32,7 @@ from raftspec.logic import (
     Expression,
     ForAll,
     Function,
-    Kind,
+    FunctionKind,
     Proposition,
     Sort,
     Specification,
@@ -216,7 +216,7 @@ class FiniteSearch:
         self._finite = Finite(size)
         bare = replace(specification, axioms=(), lemmas={}, invariants=state_propositions(specification))
         self._encoding = Encoding(bare, self._finite)
-        self._asked = [f for f in specification.functions if f.kind is not Kind.CONSTANT or f in OF_ENTRIES]
+        self._asked = [f for f in specification.functions if f.kind is not FunctionKind.CONSTANT or f in OF_ENTRIES]
 
     def counterexample(self, obligations: Sequence[Obligation]) -> InductionCounterexample | None:
         """Return a counterexample to any of the obligations, which are of one action.

@@ -14,10 +14,10 @@ import z3
 from raftspec.logic import (
     BOOLEAN,
     Action,
-    Apply,
+    Application,
     Assignment,
-    Call,
     Constant,
+    DefinitionCall,
     Expression,
     ForAll,
     Function,
@@ -107,9 +107,9 @@ class Symbolic:
                 return scope.bindings[name]
             case Constant(value):
                 return value
-            case Apply(function, operands, is_after):
+            case Application(function, operands, is_after):
                 return (scope.after if is_after else scope.state)[function.name](*self._values(operands, scope))
-            case Call(definition, operands):
+            case DefinitionCall(definition, operands):
                 names = [parameter.name for parameter in definition.parameters]
                 bindings = dict(zip(names, self._values(operands, scope), strict=True))
                 return self.value(definition.body, scope._replace(bindings=bindings))

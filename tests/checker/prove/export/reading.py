@@ -13,12 +13,12 @@ import tree_sitter_tlaplus
 
 from raftproof.prove.export.tla_notation import TlaNotation, is_set
 from raftspec.logic import (
-    Apply,
-    Call,
+    Application,
     Constant,
+    DefinitionCall,
     Expression,
     ForAll,
-    Kind,
+    FunctionKind,
     Operator,
     Variable,
 )
@@ -163,13 +163,13 @@ class Meant:
     def constant(self, constant: Constant) -> Tree:
         return str(constant.value).upper() if self.tla else str(constant.value).lower()
 
-    def apply(self, apply: Apply) -> Tree:
+    def apply(self, apply: Application) -> Tree:
         function = apply.function
         operands = tuple(map(self.tree, apply.operands))
         name: Tree = ("prime", function.name) if apply.is_after else function.name
         if self.tla and is_set(function):
             return ("in", ("tuple", *operands) if len(operands) > 1 else operands[0], name)
-        if self.tla and function.kind is Kind.CONSTANT:
+        if self.tla and function.kind is FunctionKind.CONSTANT:
             return CONSTANTS[function.name](*operands)
         if not self.tla:
             return ("at", name, *operands) if operands else name
@@ -177,7 +177,7 @@ class Meant:
             name = ("at", name, operand)
         return name
 
-    def call(self, call: Call) -> Tree:
+    def call(self, call: DefinitionCall) -> Tree:
         return ("call", call.definition.name, *map(self.tree, call.operands))
 
     def operator(self, operator: Operator) -> Tree:
@@ -189,7 +189,7 @@ class Meant:
                 tree = self.tree(operand)
                 if isinstance(operand, Operator) and operand.sign == "=":
                     return ("#", *tree[1:])
-                if self.tla and isinstance(operand, Apply) and is_set(operand.function):
+                if self.tla and isinstance(operand, Application) and is_set(operand.function):
                     return ("notin", *tree[1:])
         return ("=>" if operator.sign == "implies" else operator.sign, *map(self.tree, operator.operands))
 

@@ -5,9 +5,9 @@ from hypothesis import strategies as st
 from raftproof.prove.export.contents import definitions, variables
 from raftspec.logic import (
     BOOLEAN,
-    Apply,
-    Call,
+    Application,
     Constant,
+    DefinitionCall,
     Expression,
     ForAll,
     Operator,
@@ -53,9 +53,9 @@ def applications(draw: st.DrawFn, sort: Sort, depth: int) -> Expression:
     named = [definition for definition in DEFINITIONS if sort_of(definition.body) == sort]
     chosen = draw(st.sampled_from([*functions, *named]))
     if chosen in named:
-        return Call(chosen, tuple(draw(expressions(v.sort, depth)) for v in chosen.parameters))
+        return DefinitionCall(chosen, tuple(draw(expressions(v.sort, depth)) for v in chosen.parameters))
     operands = tuple(draw(expressions(argument, depth)) for argument in chosen.arguments)
-    return Apply(chosen, operands, is_after=chosen in RAFT.state and draw(st.booleans()))
+    return Application(chosen, operands, is_after=chosen in RAFT.state and draw(st.booleans()))
 
 
 @st.composite

@@ -15,10 +15,10 @@ from raftproof.prove.export.tla import Module, camel_case
 from raftspec.logic import (
     BOOLEAN,
     Action,
-    Apply,
+    Application,
     Assignment,
     Function,
-    Kind,
+    FunctionKind,
     Proposition,
     Specification,
     all_of,
@@ -147,8 +147,8 @@ def test_a_module_needs_a_name_of_tla(name: str) -> None:
 
 # Assignments that Raft does not have
 
-grid = Function("grid", (SERVER, INDEX), INDEX, Kind.VOLATILE, "A number for each server and index.", 0)
-mark = Function("mark", (SERVER,), BOOLEAN, Kind.MESSAGE, "A mark.", False)
+grid = Function("grid", (SERVER, INDEX), INDEX, FunctionKind.VOLATILE, "A number for each server and index.", 0)
+mark = Function("mark", (SERVER,), BOOLEAN, FunctionKind.MESSAGE, "A mark.", False)
 ASSIGNMENTS = [
     (grid[n, i].becomes(1), "grid[n, i] := 1, for all i", "grid' = [grid EXCEPT ![n] = [i \\in Index |-> 1]]"),
     (grid[n, 0].becomes(grid[n, 1]), "grid[n, 0] := grid[n, 1]", "grid' = [grid EXCEPT ![n][0] = grid[n][1]]"),
@@ -197,6 +197,6 @@ def test_arguments_are_named_as_the_meaning_names_them() -> None:
     known = variables(RAFT)
     for function in RAFT.functions:
         arguments = argument_names(known, function)
-        Apply(function, arguments)
+        Application(function, arguments)
         assert len({variable.name for variable in arguments}) == len(arguments)
     assert [variable.name for variable in argument_names(known, grid)] == ["n", "i"]

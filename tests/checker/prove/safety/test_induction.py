@@ -18,7 +18,7 @@ from raftproof.prove import prove_raft
 from raftproof.prove.safety.induction import every_action_happens, theorems
 from raftproof.prove.safety.obligations import Obligation, obligations
 from raftproof.prove.safety.portfolio import BUILT_IN_CERTIFICATE, STRATEGIES, Portfolio, Proof, load_certificate
-from raftspec.logic import FALSE, Apply, Proposition, Specification, all_of, for_all, implies, parts
+from raftspec.logic import FALSE, Application, Proposition, Specification, all_of, for_all, implies, parts
 from raftspec.proof import RAFT
 from raftspec.raft import current_term, leader, n, p
 from tests.conftest import ROOT, THOROUGH
@@ -49,7 +49,7 @@ def test_a_proposition_is_an_obligation_of_every_action_that_changes_its_functio
     ):
         changed = {assignment.function.name for assignment in action.update}
         for proposition in propositions:
-            mentioned = {part.function.name for part in parts(proposition.formula) if isinstance(part, Apply)}
+            mentioned = {part.function.name for part in parts(proposition.formula) if isinstance(part, Application)}
             assert (f"{rule}/{action.name}/{proposition.name}" in keys) == bool(mentioned & changed)
 
 

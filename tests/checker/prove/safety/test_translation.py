@@ -12,7 +12,7 @@ from raftproof.prove.safety import symbolic
 from raftproof.prove.safety.executions import ALL, FEWER, ActionStep, SpecExecution
 from raftproof.prove.safety.finite import OF_ENTRIES, Finite, UniverseSize, state_propositions
 from raftproof.prove.safety.symbolic import SymbolicScope
-from raftspec.logic import Function, Kind, Sort
+from raftspec.logic import Function, FunctionKind, Sort
 from raftspec.logic.evaluator import FormulaEvaluator, State, Value
 from raftspec.proof import RAFT
 from raftspec.raft import CONFIGURATION, ENTRY, QUORUM, when_appended
@@ -45,7 +45,7 @@ def element(sort: Sort, number: Any) -> Any:
 def value_at(state: State, function: Function, numbers: tuple[Any, ...]) -> Any:
     """Return a function's value in a state, arguments and value being numbers of elements."""
     point = tuple(element(sort, number) for sort, number in zip(function.arguments, numbers, strict=True))
-    if function.kind is Kind.CONSTANT:
+    if function.kind is FunctionKind.CONSTANT:
         return number_of(function.result, EVALUATOR.universe.constants[function.name](*point))
     return number_of(function.result, state[function.name].get(point, EVALUATOR.default(function)))
 

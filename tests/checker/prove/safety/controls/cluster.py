@@ -6,7 +6,7 @@ from typing import Any
 
 from raftproof.prove.safety.executions import ActionStep, SpecExecution
 from raftproof.prove.safety.obligations import is_affected
-from raftspec.logic import Apply, Expression, Function, Proposition, functions_in, parts
+from raftspec.logic import Application, Expression, Function, Proposition, functions_in, parts
 from raftspec.logic.evaluator import FormulaEvaluator, State, Value
 from raftspec.raft import (
     CONFIGURATION,
@@ -26,7 +26,7 @@ from raftspec.universe import Entry, VoterSets
 @cache
 def speaks_of_after(formula: Expression) -> bool:
     """Return whether a formula is about two consecutive states."""
-    return any(isinstance(part, Apply) and part.is_after for part in parts(formula))
+    return any(isinstance(part, Application) and part.is_after for part in parts(formula))
 
 
 @cache

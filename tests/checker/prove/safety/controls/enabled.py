@@ -12,9 +12,9 @@ from raftproof.prove.safety.executions import ActionStep
 from raftspec.logic import (
     BOOLEAN,
     Action,
-    Apply,
+    Application,
     Expression,
-    Kind,
+    FunctionKind,
     Operator,
     Variable,
     free_variables,
@@ -105,7 +105,7 @@ class Planning:
     def relation(self) -> Stage | None:
         """Return a stage that binds parameters to the tuples of a required relation."""
         for conjunct in self.conjuncts:
-            if not isinstance(conjunct, Apply) or conjunct.function.kind is Kind.CONSTANT:
+            if not isinstance(conjunct, Application) or conjunct.function.kind is FunctionKind.CONSTANT:
                 continue
             new = [operand for operand in conjunct.operands if self.is_unknown(operand)]
             if new and all(self.is_unknown(operand) or self.is_known(operand) for operand in conjunct.operands):
@@ -118,7 +118,7 @@ class Planning:
         """Return a stage that binds a parameter to the first unsent message."""
         for conjunct in self.conjuncts:
             relation = conjunct.operands[0] if isinstance(conjunct, Operator) and conjunct.sign == "not" else None
-            if not isinstance(relation, Apply) or relation.function.kind is not Kind.MESSAGE:
+            if not isinstance(relation, Application) or relation.function.kind is not FunctionKind.MESSAGE:
                 continue
             variable = relation.operands[0]
             if len(relation.operands) == 1 and isinstance(variable, Variable) and self.is_unknown(variable):
@@ -162,7 +162,7 @@ def equated(variable: Variable, evaluator: FormulaEvaluator, value_of: Compiled)
     return stage
 
 
-def joined(relation: Apply, names: set[str], evaluator: FormulaEvaluator) -> Stage:
+def joined(relation: Application, names: set[str], evaluator: FormulaEvaluator) -> Stage:
     """Return a stage that binds parameters to the tuples in a relation."""
     function = relation.function
     if function.result != BOOLEAN:
