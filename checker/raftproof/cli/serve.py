@@ -97,8 +97,8 @@ def translate_arguments(arguments: Sequence[str]) -> list[str]:
     In Go, a boolean option may have a value or not; here it always gets one. Options of etcd that this server lacks
     become values of the hidden option --etcd-only, so that the server can explain or ignore each.
 
-    >>> translate_arguments(["--pre-vote", "--no-client-cert-auth", "--name", "s1"])
-    ['--pre-vote=true', '--client-cert-auth=false', '--name', 's1']
+    >>> translate_arguments(["--pre-vote", "--no-client-cert-auth", "--name", "s0"])
+    ['--pre-vote=true', '--client-cert-auth=false', '--name', 's0']
     """
     translated = []
     rest = deque(arguments)
@@ -139,9 +139,9 @@ def serve(etcd_only: Annotated[list[str] | None, typer.Option(hidden=True)] = No
 
     Examples:
       raftproof serve
-      raftproof serve --name s1 --data-dir s1 --listen-client-urls http://localhost:2379 \\
+      raftproof serve --name s0 --data-dir s0 --listen-client-urls http://localhost:2379 \\
         --listen-peer-urls http://localhost:2380 \\
-        --initial-cluster s1=http://localhost:2380,s2=http://localhost:22380,s3=http://localhost:32380
+        --initial-cluster s0=http://localhost:2380,s1=http://localhost:22380,s2=http://localhost:32380
     """
     with importing_server():
         from raftimpl.node.errors import ConfigurationError

@@ -199,14 +199,14 @@ def test_the_survivor_of_three_has_all_keys(tmp_path: Path) -> None:
         cluster.servers[0] = survivor._replace(options=(*survivor.options, "--force-new-cluster"))
         cluster.restart(0)
         assert cluster.client(cluster.leader()).all_keys() == written
-        shutil.rmtree(tmp_path / "s2")
+        shutil.rmtree(tmp_path / "s1")
         cluster.restart(1)
         assert cluster.exit_code(1) == 2
 
 
 def test_a_cluster_whose_logs_are_all_torn_is_salvaged(tmp_path: Path) -> None:
     """A power failure under disks that ignore flushes (etcd-io/etcd#6191)."""
-    directories = [tmp_path / name for name in ("s1", "s2", "s3")]
+    directories = [tmp_path / name for name in ("s0", "s1", "s2")]
     with running(tmp_path) as cluster:
         written = {f"k{number}": "x" for number in range(20)}
         for key in written:
@@ -244,7 +244,7 @@ def test_forcing_an_empty_directory_is_refused(tmp_path: Path, capfd: pytest.Cap
 
 
 def test_a_mount_point_is_used_and_restored_with_the_data_dir_alone(tmp_path: Path) -> None:
-    data = tmp_path / "s1"
+    data = tmp_path / "s0"
     (data / "lost+found").mkdir(parents=True)
     with running(tmp_path, servers=1) as cluster:
         cluster.client(0).put("name", "x")
@@ -257,4 +257,4 @@ def test_a_mount_point_is_used_and_restored_with_the_data_dir_alone(tmp_path: Pa
         cluster.wait_until_ready()
         assert cluster.client(0).get("name") == "x"
         [member] = cluster.client(0).call("cluster/member/list", {})["members"]
-        assert (member["name"], member["peerURLs"]) == ("s1", ["http://{}:{}".format(*cluster.peer_address(0))])
+        assert (member["name"], member["peerURLs"]) == ("s0", ["http://{}:{}".format(*cluster.peer_address(0))])

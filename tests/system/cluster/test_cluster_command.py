@@ -21,7 +21,7 @@ COMMAND = [sys.executable, "-m", "raftproof", "cluster"]
 @pytest.mark.parametrize(
     ("directory", "reason"),
     [
-        (".", r"\S+/s1 is in use by process \d+: .*"),
+        (".", r"\S+/s0 is in use by process \d+: .*"),
         ("other", "cannot listen on --listen-peer-urls .* address already in use"),
     ],
 )
@@ -38,7 +38,7 @@ def test_a_second_cluster_on_the_same_ports_fails(tmp_path: Path, directory: str
             text=True,
         )
         assert (second.returncode, second.stdout) == (2, "")
-        assert re.fullmatch(rf"raftproof: s1 has ended \(exit code 2\): {reason}\n", second.stderr)
+        assert re.fullmatch(rf"raftproof: s0 has ended \(exit code 2\): {reason}\n", second.stderr)
         assert first.client(0).put("name", "x") > 0
 
 
@@ -60,17 +60,17 @@ def test_a_cluster_fails_when_all_servers_have_exited() -> None:
         finally:
             program.terminate()
     assert program.returncode == 70
-    assert re.fullmatch(r"s1 has ended \(SIGKILL\); its log: \S+/s1.log\n", errors)
+    assert re.fullmatch(r"s0 has ended \(SIGKILL\); its log: \S+/s0.log\n", errors)
 
 
 def test_log_lines_of_earlier_servers_are_ignored(tmp_path: Path) -> None:
-    log = tmp_path / "s1.log"
+    log = tmp_path / "s0.log"
     log.write_text('{"msg": "serving"}\n')
-    server = launcher.launch("s1", "http://127.0.0.1:1", log, ("--name", "a,b"))
+    server = launcher.launch("s0", "http://127.0.0.1:1", log, ("--name", "a,b"))
     assert not launcher.wait_for_leader([server])
     assert not server.is_serving()
     [line] = server.log_lines()
-    assert server.exit_text() == f"s1 has ended (exit code 2): {line}"
+    assert server.exit_text() == f"s0 has ended (exit code 2): {line}"
 
 
 BAD_PORTS: list[tuple[list[str], str]] = [
@@ -108,7 +108,15 @@ def test_data_of_a_cluster_of_another_size_is_refused(
     before = sorted(tmp_path.iterdir())
     assert main(["cluster", "--servers", str(servers), "--data-dir", str(tmp_path)]) == 2
     assert capsys.readouterr().err.startswith(
-        f"raftproof: invalid --servers {servers}: {tmp_path}/s1 belongs to a cluster that was bootstrapped with 2; "
+        f"raftproof: invalid --servers {servers}: {tmp_path}/s0 belongs to a cluster that was bootstrapped with 2; "
     )
     assert sorted(tmp_path.iterdir()) == before
     launcher.require_same_cluster(tmp_path, 2)
+
+
+def test_the_servers_in_a_directory_of_an_earlier_version_keep_their_names(tmp_path: Path) -> None:
+    assert launcher.server_names(tmp_path, 2) == ["s0", "s1"]
+    (tmp_path / "s1").mkdir()
+    assert launcher.server_names(tmp_path, 2) == ["s1", "s2"]
+    (tmp_path / "s0.log").touch()
+    assert launcher.server_names(tmp_path, 2) == ["s0", "s1"]

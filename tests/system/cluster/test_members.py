@@ -222,17 +222,17 @@ def test_a_failed_server_is_replaced(tmp_path: Path) -> None:
             member["name"]: member["ID"] for member in cluster.client(0).call("cluster/member/list", {})["members"]
         }
         cluster.kill(2)
-        shutil.rmtree(tmp_path / "s3")
+        shutil.rmtree(tmp_path / "s2")
         client, peer = free_ports(2)
-        cluster.client(0).call("cluster/member/remove", {"ID": members["s3"]})
+        cluster.client(0).call("cluster/member/remove", {"ID": members["s2"]})
         cluster.client(1).call("cluster/member/add", {"peerURLs": [f"http://127.0.0.1:{peer}"]})
-        urls = [f"s{number + 1}=http://127.0.0.1:{cluster.peer_address(number)[1]}" for number in (0, 1)]
+        urls = [f"s{number}=http://127.0.0.1:{cluster.peer_address(number)[1]}" for number in (0, 1)]
         options = (
-            "--name", "s4", "--data-dir", str(tmp_path / "s4"), "--initial-cluster-state", "existing",
-            "--initial-cluster", ",".join([*urls, f"s4=http://127.0.0.1:{peer}"]),
+            "--name", "s3", "--data-dir", str(tmp_path / "s3"), "--initial-cluster-state", "existing",
+            "--initial-cluster", ",".join([*urls, f"s3=http://127.0.0.1:{peer}"]),
             "--listen-peer-urls", f"http://127.0.0.1:{peer}", "--listen-client-urls", f"http://127.0.0.1:{client}",
         )  # fmt: skip
-        new = launch("s4", f"http://127.0.0.1:{client}", tmp_path / "s4.log", options)
+        new = launch("s3", f"http://127.0.0.1:{client}", tmp_path / "s3.log", options)
         cluster.servers[2] = new
         cluster.wait_until_ready()
         cluster.client(2).put("after", "x")
@@ -247,23 +247,23 @@ def test_a_failed_server_is_replaced(tmp_path: Path) -> None:
         cluster.kill(1)
         cluster.client(2).put("last", "x")
         with pytest.raises(GatewayError, match="unhealthy"):
-            cluster.client(2).call("cluster/member/remove", {"ID": members["s1"]})
+            cluster.client(2).call("cluster/member/remove", {"ID": members["s0"]})
 
 
 @pytest.mark.thorough
 def test_a_server_that_nobody_has_added_does_not_start(tmp_path: Path) -> None:
     with running(tmp_path) as cluster:
         client, peer = free_ports(2)
-        known = f"s1=http://127.0.0.1:{cluster.peer_address(0)[1]}"
+        known = f"s0=http://127.0.0.1:{cluster.peer_address(0)[1]}"
         command = [
-            sys.executable, "-m", "raftproof", "serve", "--name", "s4", "--data-dir", str(tmp_path / "s4"),
-            "--initial-cluster-state", "existing", "--initial-cluster", f"{known},s4=http://127.0.0.1:{peer}",
+            sys.executable, "-m", "raftproof", "serve", "--name", "s3", "--data-dir", str(tmp_path / "s3"),
+            "--initial-cluster-state", "existing", "--initial-cluster", f"{known},s3=http://127.0.0.1:{peer}",
             "--listen-peer-urls", f"http://127.0.0.1:{peer}", "--listen-client-urls", f"http://127.0.0.1:{client}",
         ]  # fmt: skip
         done = subprocess.run(command, capture_output=True, text=True, timeout=MAX_WAIT_S)
         assert done.returncode == 2
         assert "add it first, with `etcdctl member add`" in done.stderr
-        assert not (tmp_path / "s4").exists()
+        assert not (tmp_path / "s3").exists()
 
 
 def test_the_answer_to_its_own_removal_reaches_the_client_of_a_server(tmp_path: Path) -> None:

@@ -36,7 +36,7 @@ from tests.impl.node.replicas import encode_batch, new_replica
 from tests.impl.node.storage.directories import membership_view_of
 from tests.system.cluster.processes import MAX_WAIT_S, Running, running
 
-NAMES = ("s1", "s2", "s3")
+NAMES = ("s0", "s1", "s2")
 TOKEN = ServerOptions().initial_cluster_token
 CLUSTER = id_of(TOKEN, *NAMES)
 GARBAGE = snapshot_name(1_000, hashlib.sha256(b"garbage").hexdigest())
@@ -78,7 +78,7 @@ def test_an_impostor_of_an_absent_member_is_refused(cluster: Running) -> None:
     for server in (0, 1):
         for snapshot in (None, GARBAGE):
             refusal = asyncio.run(connect(server, snapshot))
-            assert "s3 at http://127.0.0.1:" in refusal
+            assert "s2 at http://127.0.0.1:" in refusal
             assert "does not confirm this connection" in refusal
         assert said(cluster, server, "does not confirm this connection")
     require_undisturbed(cluster)
@@ -93,7 +93,7 @@ def snapshot_after(index: int) -> tuple[bytes, bytes]:
 
 
 class FaultyMember:
-    """The real member s3, but it sends false messages."""
+    """The real member s2, but it sends false messages."""
 
     def __init__(self, own: Members, directory: DataDir) -> None:
         self.dialer = Dialer(own, directory, ())
@@ -142,7 +142,7 @@ async def send_another_index(member: FaultyMember, to: int) -> None:
     await member.send_snapshot(to, name, content, InstallSnapshot(50, Snapshot(2_000, 50, name)))
 
 
-CHANGE = ENCODER.encode(MemberChange(Member(1, 1, "s2", ()), 0, 1))
+CHANGE = ENCODER.encode(MemberChange(Member(1, 1, "s1", ()), 0, 1))
 
 FALSE_MESSAGES = {
     f"RequestVote: term {2**64 - 1} is not from 0 to": sending(RequestVote(2**64 - 1, 1, 1)),
@@ -164,7 +164,7 @@ def test_a_member_that_sends_false_messages_does_not_stop_the_others(cluster: Ru
         Member(server, id_of(TOKEN, "member", NAMES[server]), NAMES[server], (urls[server],)) for server in range(3)
     ]
     own = Members(CLUSTER, 2, 3, tuple(members))
-    directory = DataDir.create_or_open(tmp_path / "s3", own)
+    directory = DataDir.create_or_open(tmp_path / "s2", own)
 
     async def main() -> None:
         await FaultyMember(own, directory).send_all(cluster)

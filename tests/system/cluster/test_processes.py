@@ -87,9 +87,9 @@ def test_a_directory_in_use_or_of_another_server_is_refused(tmp_path: Path, capf
         assert main(["serve", *cluster.servers[0].options]) == 2
         assert "is in use by process" in last_message(capfd)
         cluster.terminate(0)
-        options = [option if option != "s1" else "s2" for option in cluster.servers[0].options]
+        options = [option if option != "s0" else "s1" for option in cluster.servers[0].options]
         assert main(["serve", *options, "--initial-cluster", ""]) == 2
-        assert "belongs to server s1, not s2" in capfd.readouterr().err
+        assert "belongs to server s0, not s1" in capfd.readouterr().err
 
 
 @pytest.mark.thorough
@@ -104,7 +104,7 @@ def test_one_server_that_distrusts_the_others_does_not_stop_them(tmp_path: Path)
             cluster.restart(server)
         cluster.client(cluster.leader()).put("name", "y")
         cluster.restart(2)
-        cluster.wait_for_log(2, "has seen s1 with another data directory")
+        cluster.wait_for_log(2, "has seen s0 with another data directory")
         time.sleep(3)
         cluster.client(0).put("name", "z")
         assert cluster.client(1).get("name") == "z"
@@ -131,7 +131,7 @@ def test_a_server_with_lost_state_stops(tmp_path: Path, directory: str) -> None:
             cluster.restart(1)
             assert cluster.exit_code(1) == 2
             reason = (
-                "s2 has already been bootstrapped" if directory == "new" else "has seen s2 with another data directory"
+                "s1 has already been bootstrapped" if directory == "new" else "has seen s1 with another data directory"
             )
             assert reason in str(cluster.logs(1)[-1]["msg"])
         shutil.rmtree(data, ignore_errors=True)
@@ -152,7 +152,7 @@ def test_the_error_for_a_used_port_contains_its_option(tmp_path: Path, capfd: py
 
 def test_the_error_for_an_unwritable_trace_contains_its_path(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
     [port] = free_ports(1)
-    serve = ["serve", "--data-dir", str(tmp_path / "s1"), "--listen-peer-urls", f"http://127.0.0.1:{port}"]
+    serve = ["serve", "--data-dir", str(tmp_path / "s0"), "--listen-peer-urls", f"http://127.0.0.1:{port}"]
     assert main([*serve, "--trace", str(tmp_path / "nowhere" / "trace")]) == 2
     assert last_message(capfd) == f"cannot write --trace {tmp_path}/nowhere/trace: No such file or directory"
     (tmp_path / "notes").write_text("a line\na line without an end")
@@ -211,19 +211,19 @@ def test_a_cluster_is_restored_from_a_backup(tmp_path: Path) -> None:
         before = client.call("kv/range", everything)
         backup.write_bytes(cluster.client(1).snapshot())
         client.put("name", "after the backup")
-    initial = ",".join(f"s{number}=http://127.0.0.1:{number}" for number in (1, 2, 3))
-    for name in ("s1", "s2", "s3"):
+    initial = ",".join(f"s{number}=http://127.0.0.1:{number + 1}" for number in range(3))
+    for name in ("s0", "s1", "s2"):
         options = ["--name", name, "--data-dir", str(new / name), "--initial-cluster", initial]
         assert main(["snapshot", "restore", str(backup), *options]) == 0
-    (new / "s3").rename(tmp_path / "restored")
-    (old / "s3").rename(new / "s3")
+    (new / "s2").rename(tmp_path / "restored")
+    (old / "s2").rename(new / "s2")
     with running(new, absent=1) as cluster:
         cluster.restart(2)
         for server in (0, 2):
             cluster.wait_for_log(server, "must be restored from the same backup or all be new")
         cluster.kill(2)
-        shutil.rmtree(new / "s3")
-        (tmp_path / "restored").rename(new / "s3")
+        shutil.rmtree(new / "s2")
+        (tmp_path / "restored").rename(new / "s2")
         cluster.restart(2)
         cluster.wait_until_ready()
         client = cluster.client(2)

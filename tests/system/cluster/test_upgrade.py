@@ -114,7 +114,7 @@ def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, leader_first: bool, com
         members = cluster.client(0).call("cluster/member/list", {})["members"]
         assert sorted(member.get("isLearner", False) for member in members) == [False, False, False, True]
     restored = tmp_path / "restored"
-    assert main(["snapshot", "restore", str(tmp_path / "backup.db"), "--data-dir", str(restored / "s1")]) == 0
+    assert main(["snapshot", "restore", str(tmp_path / "backup.db"), "--data-dir", str(restored / "s0")]) == 0
     with running(restored, servers=1) as cluster:
         assert len(cluster.client(0).all_keys()) == 45
 

@@ -29,8 +29,8 @@ def inspect(directories: Annotated[list[Path], DIRECTORIES], json: o.JsonOption 
       2  a directory is in use, is not a data directory, or cannot be read
 
     Examples:
-      raftproof data inspect s1.raftproof
-      raftproof data inspect data/s1 data/s2 data/s3 --json report.json
+      raftproof data inspect s0.raftproof
+      raftproof data inspect data/s0 data/s1 data/s2 --json report.json
     """
     require_writable(json)
     with o.importing_server():
@@ -65,7 +65,7 @@ def salvage(
       2  nothing can be saved, or a directory is unusable
 
     Examples:
-      raftproof data salvage data/s1 data/s1.salvaged
+      raftproof data salvage data/s0 data/s0.salvaged
     """
     require_writable(json)
     with o.importing_server():

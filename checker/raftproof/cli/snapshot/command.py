@@ -71,8 +71,8 @@ def restore(
       2  invalid options, invalid file, or unusable directory
 
     Examples:
-      raftproof snapshot restore backup.db --name s1 --data-dir s1 --initial-cluster-token restored \\
-        --initial-cluster s1=http://localhost:2380,s2=http://localhost:22380,s3=http://localhost:32380
+      raftproof snapshot restore backup.db --name s0 --data-dir s0 --initial-cluster-token restored \\
+        --initial-cluster s0=http://localhost:2380,s1=http://localhost:22380,s2=http://localhost:32380
     """
     o.require_range("--bump-revision", bump_revision, 0)
     if mark_compacted != (bump_revision > 0):

@@ -81,9 +81,9 @@ class TlcModel:
     def elements(self, sort: str) -> str:
         if sort in ("Quorum", "Voters"):
             sets = self.voters if sort == "Voters" else smallest_quorums(self.servers, self.configurations)
-            return braces(braces(f"s{server + 1}" for server in sorted(servers)) for servers in sets)
+            return braces(braces(f"s{server}" for server in sorted(servers)) for servers in sets)
         size = {"Server": self.servers, "Read": self.reads}.get(sort, 1)
-        return braces(f"{sort[0].lower()}{number}" for number in range(1, size + 1))
+        return braces(f"{sort[0].lower()}{number}" for number in range(size))
 
     def bound(self, sort: str) -> int:
         return {"Term": self.terms, "Index": self.indexes}.get(sort, 1)
@@ -124,7 +124,7 @@ def tla_config(specification: Specification = RAFT, model: TlcModel | None = Non
         UsageError: The name is not valid in TLA+.
 
     Examples:
-        >>> "Server = {s1, s2, s3}" in tla_config(model=TlcModel(servers=3))
+        >>> "Server = {s0, s1, s2}" in tla_config(model=TlcModel(servers=3))
         True
     """
     return Module(specification, name).config(model or TlcModel())

@@ -163,7 +163,7 @@ def options_in(content: bytes, source: str) -> Mapping[str, Any]:
     except (yaml.YAMLError, ValueError, TypeError, RecursionError) as error:
         raise ConfigurationError(f"{source}: invalid YAML: {error}") from error
     if not isinstance(found, dict):
-        raise ConfigurationError(f"{source}: expected options, in lines such as 'name: s1'")
+        raise ConfigurationError(f"{source}: expected options, in lines such as 'name: s0'")
     return dict(flattened(found))
 
 
