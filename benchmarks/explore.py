@@ -45,8 +45,8 @@ COLUMNS = ["model", "mode", "workers", "states", "transitions", "seconds", "stat
 class Way:
     """A way to explore. Without symmetry, all engines but subsumption visit the same states.
 
-    With `max_states`, the exploration is cut off there, for the sake of its transitions a second. (Its states a second
-    mean little: many of its states were found, but not looked at.)
+    With `max_states`, the exploration is cut off there, for the sake of its transitions per second. (Its states per
+    second mean little: many of its states were found, but not looked at.)
     """
 
     mode: Mode
@@ -146,7 +146,7 @@ def rows(quick: bool) -> Iterator[list[str]]:
 
 
 def cells(figures: Figures, reference: Figures | None, way: Way) -> list[str]:
-    """Return figures as text. Transitions a second are compared where engines take the same ones, else seconds."""
+    """Return figures as text. Transitions per second are compared where engines take the same ones, else seconds."""
     states = figures.states
     transitions = figures.transitions
     seconds = figures.seconds

@@ -39,7 +39,7 @@ from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.process import RaftProcess
 from raftproof.raft.rules import code_of
 from raftproof.raft.suite import SUITE, Exploration
-from raftspec.properties import AVAILABILITY, MESSAGES_KEEP_THEIR_LIMITS, PROGRESS
+from raftspec.properties import AVAILABILITY, LIVENESS, MESSAGES_KEEP_THEIR_LIMITS
 
 SURVIVORS = Path(__file__).with_name("mutation_survivors.toml")
 
@@ -198,7 +198,7 @@ class Finding(NamedTuple):
 def not_proved(mutation: Mutation) -> list[str]:
     """Return the properties of which the proof says nothing: progress, and the limit of bytes in a message."""
     limits = [MESSAGES_KEEP_THEIR_LIMITS] if mutation.function == "limited_bytes" else []
-    return [each.name for each in (PROGRESS, AVAILABILITY, *limits)]
+    return [each.name for each in (LIVENESS, AVAILABILITY, *limits)]
 
 
 def finding_of(mutation: Mutation, seconds: float, without: Collection[str] = ()) -> Finding:

@@ -1,9 +1,9 @@
-"""Does Raft elect a leader in the end? The servers run the code of `raftimpl`, until one of them leads.
+"""Does Raft eventually elect a leader? The servers run the code of `raftimpl`, until one of them leads.
 
     python examples/election.py [--wrong]
 
 The assumptions: no server fails, no message is lost, and messages are faster than election timeouts (Raft paper,
-section 5.6). Timeouts are random, so in the end one expires alone: here after at most three rounds with collisions.
+section 5.6). Timeouts are random, so eventually one expires alone: here after at most three rounds with collisions.
 With --wrong, timeouts are not random. They may collide in every round, and the votes are split forever.
 """
 

@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// A tracer writes what the library says of a server, one JSON object a line, as etcd's own tests do.
+// A tracer writes what the library says of a server, one JSON object per line, as etcd's own tests do.
 type tracer struct {
 	server *server
 	out    *bufio.Writer

@@ -109,8 +109,8 @@ VOTES = (
         [vote[v, t, c]],
     ),
     proposition(
-        properties.ONE_VOTE_A_TERM.name,
-        properties.ONE_VOTE_A_TERM.meaning,
+        properties.ONE_VOTE_PER_TERM.name,
+        properties.ONE_VOTE_PER_TERM.meaning,
         [v, t, c, d],
         implies(all_of(vote[v, t, c], vote[v, t, d]), c == d),
         [vote[v, t, c], vote[v, t, d]],
@@ -275,14 +275,14 @@ COMMITMENT = (
         [match_index[n, p]],
     ),
     proposition(
-        "Servers Keep What Leaders Have",
+        "Servers Keep Acknowledged Entries",
         "A server that has acknowledged an entry of a term still has it, unless a later leader lacks it.",
         [n, t, i],
         implies(all_of(*ACKNOWLEDGED_ENTRY, kept_until(t, i, current_term[n])), server_has(n, t, i)),
         [acknowledged[n, t], leader_log[t, i]],
     ),
     proposition(
-        "Candidates With Votes Have What Leaders Have",
+        "Candidates Have the Entries of Their Voters",
         "If a server that has acknowledged an entry votes for a candidate, the candidate has the entry, unless a later "
         "leader lacks it.",
         [n, c, t, i],
@@ -299,7 +299,7 @@ COMMITMENT = (
         [vote[n, current_term[c], c], acknowledged[n, t], leader_log[t, i]],
     ),
     proposition(
-        "Leaders Have What Their Voters Acknowledged",
+        "Leaders Have the Entries of Their Voters",
         "If a server that has acknowledged an entry elected a leader, the leader has the entry, unless a leader in "
         "between lacks it.",
         [n, u, t, i],
@@ -463,14 +463,14 @@ CONFIGURATIONS = (
     ),
     proposition(
         "Changes Come Before Later Commits",
-        "What was settled for a leader when it appended a change is before all that it commits afterwards.",
+        "A leader's settled index when it appends a change is below all indexes that it commits afterwards.",
         [t, i, j],
         implies(all_of(committed[t, i], is_own_change(t, j), j <= commit_last[t, i]), change_settled[t, j] < i),
         [committed[t, i], changed_at[leader_log[t, j]]],
     ),
     proposition(
         "Settled Is Committed",
-        "A leader's commit index does not go back to before what was settled when it appended a change.",
+        "A leader's commit index does not go below its settled index when it appended a change.",
         [n, i],
         implies(
             all_of(leader[n], is_own_change(current_term[n], i)), change_settled[current_term[n], i] <= commit_index[n]
@@ -555,8 +555,8 @@ CONFIGURATIONS = (
         [committed[t, i], leader_log[t, j]],
     ),
     proposition(
-        "What Is Told Is Committed",
-        "If a server tells that an entry is committed, a leader of no later term has committed it.",
+        "Reported Commits Are Committed",
+        "If a server reports that an entry is committed, a leader of no later term has committed it.",
         [i, u, t],
         implies(
             told[i, u, t],

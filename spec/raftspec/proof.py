@@ -1,4 +1,4 @@
-"""The proof of Raft's safety: an inductive invariant, and what follows from it in every state.
+"""The proof of Raft's safety: an inductive invariant, and its consequences in every state.
 
 The invariants (`raftspec.invariant`) are true initially, and every action preserves them. The central ones say: a
 server that has acknowledged an entry keeps it, and votes only for candidates that have it, as long as no later leader
@@ -71,7 +71,7 @@ class LogEnd(NamedTuple):
 
     @property
     def settled(self) -> Expression:
-        """What was settled when that change was appended."""
+        """The settled index when that change was appended."""
         return change_settled[self.change_term, self.change]
 
     def configuration_at(self, index: Expression) -> Expression:
@@ -132,7 +132,7 @@ def steps_between(one: LogEnd, other: LogEnd, *premises: Expression) -> tuple[Pr
     return (
         *(
             step(
-                f"{b.name} has what was settled before the last change of {a.name}",
+                f"{b.name} has the entries settled before the last change of {a.name}",
                 *premises,
                 a.change >= 1,
                 then=all_of(committed[a.change_term, a.settled], b.has(a.change_term, a.settled)),
@@ -167,7 +167,7 @@ def steps_ahead(
     """Return steps to: the configurations at two indexes of a log are at most one step apart.
 
     Its server had applied all changes but one when those up to `behind` counted for it. So there is at most one change
-    between the two indexes, and what was settled before it is the configuration at `behind`.
+    between the two indexes, and the configuration settled before it is the one at `behind`.
     """
     entry = end.entry
     change = end.change_before(ahead)
@@ -219,12 +219,12 @@ def steps_to_commit(end: LogEnd, kept: Expression) -> tuple[Proposition, ...]:
     other = end.counted
     applied_ = (
         step(
-            f"{end.name} has what the committer had applied",
+            f"{end.name} has the committer's applied entries",
             one >= 1,
             then=all_of(one <= end.last, end.entry(one) == leader_log[t, one]),
         ),
         step(
-            f"the committer has what {end.name} had applied",
+            f"the committer has the applied entries of {end.name}",
             other >= 1,
             then=any_of(has, all_of(other < i, end.entry(other) == leader_log[t, other])),
         ),
@@ -244,7 +244,7 @@ def steps_to_commit(end: LogEnd, kept: Expression) -> tuple[Proposition, ...]:
 DERIVED = (
     Derivation(
         proposition(
-            "Leaders Have What Is Committed",
+            "Later Leaders Have Committed Entries",
             "The leaders of all later terms have an entry that was committed in a term.",
             [t, i, u],
             implies(all_of(committed[t, i], elected[u], t < u), leader_has(u, t, i)),
@@ -266,7 +266,7 @@ DERIVED = (
         ),
     ),
 )
-"""What follows from the invariant in every state."""
+"""The consequences of the invariant in every state."""
 
 now = current_term[n]
 LEADER = end_of_leader(now)
@@ -275,7 +275,7 @@ ARE_CLOSE = one_step_apart(LEADER.configuration, CANDIDATE.configuration)
 NEW_LEADER: tuple[Lemma, ...] = (
     Derivation(
         proposition(
-            "the candidate has what is committed",
+            "the candidate has the committed entries",
             "A candidate with the votes of a quorum has all that was committed in earlier terms.",
             [t, i],
             implies(all_of(committed[t, i], t < now), server_has(n, t, i)),
@@ -289,13 +289,13 @@ NEW_LEADER: tuple[Lemma, ...] = (
         ~when_appended[()],
         (
             step(
-                "the candidate has what the leader had applied",
+                "the candidate has the leader's applied entries",
                 elected[now],
                 LEADER.counted >= 1,
                 then=all_of(LEADER.counted <= last_index[n], log[n, LEADER.counted] == LEADER.entry(LEADER.counted)),
             ),
             step(
-                "the leader has what the candidate has applied",
+                "the leader has the candidate's applied entries",
                 elected[now],
                 counted(n) >= 1,
                 then=all_of(counted(n) <= LEADER.last, log[n, counted(n)] == LEADER.entry(counted(n))),
@@ -330,12 +330,12 @@ def steps_to_a_common_server(later: LogEnd) -> tuple[Proposition, ...]:
     other = later.counted
     applied_ = (
         step(
-            "the later leader has what the leader has applied",
+            "the later leader has the leader's applied entries",
             one >= 1,
             then=all_of(one <= later.last, later.entry(one) == leader_log[now, one]),
         ),
         step(
-            "the leader has what the later leader had applied",
+            "the leader has the later leader's applied entries",
             other >= 1,
             then=all_of(other <= last_index[n], later.entry(other) == leader_log[now, other]),
         ),
@@ -445,7 +445,7 @@ LEMMAS: dict[str, tuple[Lemma, ...]] = {
             "From the message's previous index on, the log has no entry of the leader's log.",
         ),
         Proposition(
-            "the leader has what is acknowledged",
+            "the leader has the acknowledged entries",
             for_all(
                 [t, i],
                 implies(
@@ -454,7 +454,7 @@ LEMMAS: dict[str, tuple[Lemma, ...]] = {
                 ),
                 [acknowledged[n, t], leader_log[t, i]],
             ),
-            "The leader has what the server has acknowledged, unless a leader in between lacks it.",
+            "The leader has the entries that the server has acknowledged, unless a leader in between lacks it.",
         ),
     ),
 }

@@ -22,7 +22,7 @@ class RaftProperty(NamedTuple):
 
     name: str
     meaning: str
-    """One or two sentences, shown beside a violation."""
+    """One or two sentences, shown with a violation."""
     source: str = ""
     """The place in the paper or the thesis; empty for a property of our own."""
 
@@ -100,7 +100,7 @@ MATCH_INDEX_NEVER_GOES_BACK = RaftProperty(
 NEXT_INDEX_FOLLOWS_MATCH_INDEX = RaftProperty(
     "Next Index Follows Match Index", "A leader never repeats entries that a follower is known to have.", "section 5.3"
 )
-ONE_VOTE_A_TERM = RaftProperty("One Vote a Term", "No server votes for two candidates in a term.", "section 5.2")
+ONE_VOTE_PER_TERM = RaftProperty("One Vote per Term", "No server votes for two candidates in a term.", "section 5.2")
 COMMITTED_ENTRIES_STAY = RaftProperty("Committed Entries Stay", "A committed entry stays committed.", "section 5.4")
 APPLIED_ENTRIES_STAY = RaftProperty(
     "Applied Entries Stay", "No server deletes or overwrites applied entries.", "section 5.4"
@@ -124,7 +124,7 @@ DISK_HOLDS_DURABLE_STATE = RaftProperty(
 REFINES_THE_SPECIFICATION = RaftProperty(
     "Refines the Specification", "Every step is a sequence of actions of the specification, raftspec.raft."
 )
-NO_PANIC = RaftProperty("No Panic", "The implementation neither fails nor exits, whatever legal input it gets.")
+NO_PANIC = RaftProperty("No Panic", "The implementation neither fails nor exits on any legal input.")
 
 # The core's contract with its driver: outputs, timers, requests and limits
 
@@ -167,10 +167,11 @@ FLOW_IS_CONTROLLED = RaftProperty(
     "full messages are in flight to a follower.",
 )
 
-# Progress from every reachable state
+# Liveness from every reachable state
 
-PROGRESS = RaftProperty(
-    "Progress", "On a calm network, every member catches up, every request is answered, and a transfer ends."
+LIVENESS = RaftProperty(
+    "Liveness Under Synchrony",
+    "Once the network is synchronous, every member catches up, every request is answered, and a transfer ends.",
 )
 AVAILABILITY = RaftProperty(
     "Availability",
@@ -180,3 +181,6 @@ AVAILABILITY = RaftProperty(
 
 CATALOGUE = {value.name: value for value in tuple(globals().values()) if isinstance(value, RaftProperty)}
 """All properties above, by name."""
+
+FORMER_NAMES = {"Progress": LIVENESS.name, "One Vote a Term": ONE_VOTE_PER_TERM.name}
+"""The current name for each name of an earlier version. Saved files and `--property` may still use the old one."""

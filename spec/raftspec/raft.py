@@ -189,7 +189,7 @@ committed_then = ghost(
     "committed_then", (READ, TERM, INDEX), BOOLEAN, "When read x started, the leader of term t had committed index i."
 )
 
-# What the configuration was when a leader of term t was elected, committed index i, or appended a change at i
+# The configuration when a leader of term t was elected, committed index i, or appended a change at i
 
 election_last = ghost("election_last", (TERM,), INDEX, "last_index of the leader of term t at its election.", 0)
 election_counted = ghost("election_counted", (TERM,), INDEX, "Up to where changes counted for it.", 0)
@@ -660,7 +660,7 @@ ANSWER_READ = Action(
 RESTART = Action(
     "Restart",
     "A server crashes and restarts as a follower with its term, vote and log. Its commit index may be any up to the "
-    "one before the crash: a snapshot contains committed entries only. It applies again what came after the snapshot.",
+    "one before the crash: a snapshot contains committed entries only. It reapplies the entries after the snapshot.",
     "Figure 2, State; section 7",
     (n, commit, i),
     guard={
@@ -722,7 +722,7 @@ AXIOMS = (
         '"Joint quorums overlap with all others"',
     ),
 )
-"""What the proof assumes."""
+"""The assumptions of the proof."""
 
 # Safety properties: of single states (Figure 3), and of steps
 

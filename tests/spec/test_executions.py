@@ -176,7 +176,7 @@ def test_scripts_are_of_mutants() -> None:
 
 @pytest.mark.parametrize("name", COUNTEREXAMPLES)
 def test_counterexamples(name: str) -> None:
-    """The mutated action breaks the invariants, first of all, and in the end the property; the real one does not."""
+    """The mutated action breaks the invariants, first of all, and eventually the property; the real one does not."""
     mutant, (length, refusal) = mutant_named(name), COUNTEREXAMPLES[name]
     run = counterexample(mutant)
     assert run is not None

@@ -127,7 +127,7 @@ def serve(etcd_only: Annotated[list[str] | None, typer.Option(hidden=True)] = No
 
     It runs the core that `raftproof check` explores. Clients use it like etcd: with etcdctl, client libraries, or HTTP
     with JSON. SIGTERM or Ctrl-C stops it; no acknowledged write is lost, however it ends. Logs go to stderr, one JSON
-    object a line.
+    object per line.
 
     The options have etcd's names and meanings. Variables such as ETCD_DATA_DIR set them too. Options of etcd that have
     no meaning here cause a warning. To try a whole cluster on one machine, use `raftproof cluster`.

@@ -97,7 +97,7 @@ def check(
         max_seconds: The time limit. Time before the kernels are compiled does not count.
         max_memory: The limit for the whole Python process, in bytes.
         workers: Threads of the modes "subsumption" and "bfs". The default is one per core.
-        progress: Called a few times a second.
+        progress: Called a few times per second.
         bounds: A description of the model's own limits, which is copied to the result.
         fingerprints: Compute `Result.fingerprints`.
         trace_arcs: Gets the explored steps as (pid, state, input), and returns `Result.arcs`.

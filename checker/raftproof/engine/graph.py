@@ -69,7 +69,7 @@ def state_graph(
         properties: The properties by which to mark states.
         symmetry: Whether to return the quotient, if the system has a `permute`.
         max_states: The greatest number of nodes; None is no limit.
-        progress: Called a few times a second.
+        progress: Called a few times per second.
 
     Returns:
         A networkx graph. It is never truncated.

@@ -23,7 +23,7 @@ class SearchOptions:
     """When to stop with the verdict "inconclusive"."""
 
     progress: Callable[[SearchProgress], None] | None = None
-    """Called a few times a second."""
+    """Called a few times per second."""
 
     symmetry: bool = True
     """Whether states that differ only in process names count as one. It needs `System.permute`."""

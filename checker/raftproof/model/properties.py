@@ -313,11 +313,11 @@ def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over
 def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None) -> Property:
     """Return the property that every weakly fair behaviour reaches the goal (TLA+: <>goal).
 
-    Weak fairness means: a process that can always take an input takes one in the end, and a message that stays
-    deliverable is delivered in the end. So a DUPLICATING network loses no message here; other lossy networks may
+    Weak fairness means: a process that can always take an input eventually takes one, and a message that stays
+    deliverable is eventually delivered. So a DUPLICATING network loses no message here; other lossy networks may
     lose all. A duplicate may come, but need not.
 
-    On a DUPLICATING network, an input that only sends messages again happens in the end if it stays possible. A
+    On a DUPLICATING network, an input that only sends messages again eventually happens if it stays possible. A
     process cannot avoid its other inputs that way: declare those inputs unfair.
 
     Args:

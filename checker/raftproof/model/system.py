@@ -212,7 +212,7 @@ class System:
     """
 
     fair_inputs: bool = False
-    """For liveness: whether each input that stays possible happens in the end, and not only some input of a process."""
+    """For liveness: whether each input that stays possible eventually happens, and not only some input of a process."""
 
     @property
     def loses_messages(self) -> bool:

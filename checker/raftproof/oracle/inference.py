@@ -49,7 +49,7 @@ def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, l
         told = Fact("told", (message.commit, message.commit_term, content))
         sequence.take("LearnCommitted", told, i=message.commit, u=message.commit_term, t=content)
     if (sequence.now.candidate or sequence.now.leader) and step.state.role in ("follower", "pre-candidate"):
-        step_aside(sequence, step, log)
+        step_down(sequence, step, log)
     if step.state.role == "leader":
         act_as_leader(sequence, step, log)
     apply_reported(sequence, step, log)
@@ -123,7 +123,7 @@ def receive_append(sequence: ActionSequence, step: TraceStep, message: msg.Messa
 # Actions without a message
 
 
-def step_aside(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
+def step_down(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
     """Become a follower without a message from a leader. A removed leader first appends or commits its removal.
 
     A candidate may even win, append and step down in one step.

@@ -126,7 +126,7 @@ class RaftProcess:
             yield core.HeartbeatTimeout(awaiting)
 
     def _requests_of_operator(self, server: core.ServerState) -> Iterator[tuple[core.Input, bool]]:
-        """Yield changes and transfers. A change that a follower forwards is left to the property Progress."""
+        """Yield changes and transfers. A change that a follower forwards is left to Liveness Under Synchrony."""
         if self.bounds.changes and not has_other_leader(server):
             yield from ((core.ClientRequest(None, change), False) for change in self._changes(server))
         if self.bounds.transfers:

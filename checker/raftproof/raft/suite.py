@@ -20,7 +20,7 @@ from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.coverage import DIFFERS
 from raftproof.raft.properties import raft_properties
 from raftproof.raft.properties.availability import AVAILABILITY
-from raftproof.raft.properties.progress import PROGRESS
+from raftproof.raft.properties.liveness import LIVENESS
 from raftproof.raft.rules import code_of
 from raftproof.tasks import Tasks
 
@@ -60,7 +60,7 @@ SUITE = (
         "one server",
         Bounds(servers=1, crashes=1, saved_commits=True, reads=1, compactions=1, quorum_timeouts=1, pre_vote=True),
         ("A leader steps down",),
-        also=(PROGRESS,),
+        also=(LIVENESS,),
     ),
     Exploration(
         "elections",
@@ -74,15 +74,15 @@ SUITE = (
     ),
     # Only from four servers on, a candidate can have another's vote and still lose.
     Exploration("four servers", Bounds(servers=4, writes=0, candidates={2: 0}), ("An entry is committed everywhere",)),
-    Exploration("five servers", Bounds(servers=5, terms=1, writes=0, candidates=S0_LEADS), also=(PROGRESS,)),
+    Exploration("five servers", Bounds(servers=5, terms=1, writes=0, candidates=S0_LEADS), also=(LIVENESS,)),
     Exploration(
         "nine servers",
         Bounds(servers=9, terms=1, writes=0, candidates=S0_LEADS, cut=((0, 5), (0, 6), (0, 7), (0, 8))),
-        also=(PROGRESS,),
+        also=(LIVENESS,),
     ),
     Exploration("availability", Bounds(servers=4, terms=1, writes=0, candidates=S0_LEADS), also=(AVAILABILITY,)),
     Exploration("crash points", Bounds(terms=1, writes=0, crashes=1, crash_points=True)),
-    Exploration("progress", Bounds(writes=0, candidates={2: 1}), also=(PROGRESS,)),
+    Exploration("liveness", Bounds(writes=0, candidates={2: 1}), also=(LIVENESS,)),
     Exploration(
         "replication",
         Bounds(terms=1, writes=2, heartbeats=1, quorum_timeouts=1, batch_bytes=3, forwarding=True, candidates=S0_LEADS),
@@ -97,7 +97,7 @@ SUITE = (
         "new leader",
         Bounds(batch=1, batch_bytes=1, candidates=S0_THEN_S1),
         ("A conflicting suffix is truncated",),
-        also=(PROGRESS,),
+        also=(LIVENESS,),
     ),
     Exploration("Figure 8", Bounds(terms=4, writes=0, batch=1, candidates={2: 1, 3: 0, 4: 1}, cut=((0, 1),))),
     Exploration(
@@ -107,31 +107,31 @@ SUITE = (
             "A snapshot is installed",
             "AppendEntries reaches back behind a snapshot",
         ),
-        also=(PROGRESS,),
+        also=(LIVENESS,),
     ),
     Exploration(
         "learners",
         Bounds(servers=2, terms=1, writes=0, changes=2, spares=1, learners=True, candidates=S0_LEADS),
         ("A leader removes itself", "A server is replaced"),
-        also=(PROGRESS, AVAILABILITY),
+        also=(LIVENESS, AVAILABILITY),
     ),
     Exploration(
         "flow control",
         Bounds(servers=2, terms=1, writes=3, heartbeats=1, batch=1, candidates=S0_LEADS),
-        also=(PROGRESS,),
+        also=(LIVENESS,),
     ),
     Exploration("lost snapshots", Bounds(terms=1, writes=0, compactions=1, heartbeats=2, candidates=S0_LEADS)),
     Exploration(
         "joint consensus",
         Bounds(servers=1, terms=1, writes=0, changes=2, spares=1, joint=True, learners=True, crashes=1),
         ("Joint consensus ends",),
-        also=(PROGRESS, AVAILABILITY),
+        also=(LIVENESS, AVAILABILITY),
     ),
     Exploration(
         "joint snapshots and reads",
         Bounds(servers=2, terms=1, writes=0, changes=1, joint=True, compactions=1, reads=1, candidates=S0_LEADS),
     ),
-    Exploration("PreVote", Bounds(writes=0, pre_vote=True, candidates=S0_THEN_S1), also=(PROGRESS, AVAILABILITY)),
+    Exploration("PreVote", Bounds(writes=0, pre_vote=True, candidates=S0_THEN_S1), also=(LIVENESS, AVAILABILITY)),
     Exploration("PreVote with four", Bounds(servers=4, writes=0, pre_vote=True, candidates={1: 0, 2: 0})),
     Exploration(
         "transfer",
@@ -157,34 +157,34 @@ SUITE = (
         "snapshots and crashes",
         Bounds(servers=2, crashes=1, crash_points=True, saved_commits=True, compactions=1, candidates=S0_THEN_S1),
     ),
-    Exploration("snapshots and progress", Bounds(writes=0, compactions=1, candidates=S0_THEN_S1), also=(PROGRESS,)),
+    Exploration("snapshots and liveness", Bounds(writes=0, compactions=1, candidates=S0_THEN_S1), also=(LIVENESS,)),
     Exploration(
         "members and crashes",
         Bounds(servers=2, writes=0, changes=1, spares=1, crashes=1, candidates=S0_THEN_S1),
         ("A server joins, and its vote decides an election",),
-        also=(PROGRESS,),
+        also=(LIVENESS,),
     ),
     Exploration(
         "a removal and a restart",
         Bounds(servers=1, writes=0, changes=2, spares=1, crashes=1),
-        also=(PROGRESS, AVAILABILITY),
+        also=(LIVENESS, AVAILABILITY),
     ),
     Exploration(
         "learners and snapshots",
         Bounds(servers=2, terms=1, writes=0, changes=1, spares=1, learners=True, compactions=1, candidates=S0_LEADS),
-        also=(PROGRESS,),
+        also=(LIVENESS,),
     ),
     Exploration(
         "joint elections",
         Bounds(servers=2, writes=0, changes=1, spares=1, joint=True, candidates=S0_THEN_S1),
-        also=(PROGRESS,),
+        also=(LIVENESS,),
     ),
     Exploration(
         "snapshots and pipelining",
         Bounds(terms=1, writes=2, compactions=1, heartbeats=1, candidates=S0_LEADS),
         ("A suffix survives an installed snapshot",),
     ),
-    Exploration("three terms", Bounds(terms=3, candidates={1: 0, 2: 1, 3: 2}), also=(PROGRESS,)),
+    Exploration("three terms", Bounds(terms=3, candidates={1: 0, 2: 1, 3: 2}), also=(LIVENESS,)),
     Exploration(
         "a change is undone",
         Bounds(terms=3, writes=0, changes=1, spares=1, candidates=S0_LEADS, cut=((0, 1), (1, 3), (2, 3))),
@@ -198,7 +198,7 @@ SUITE = (
     Exploration(
         "members and transfer",
         Bounds(writes=0, changes=1, transfers=1, pre_vote=True, candidates=S0_THEN_S1),
-        also=(PROGRESS,),
+        also=(LIVENESS,),
     ),
     Exploration(
         "members and reads",

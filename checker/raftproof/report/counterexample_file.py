@@ -22,6 +22,7 @@ from raftproof.raft.system import raft_system
 from raftproof.report.document import SCHEMA, counterexample_document
 from raftproof.report.narration.raft import RaftNarrator
 from raftproof.report.narration.records import Narration
+from raftspec.properties import FORMER_NAMES
 
 
 class RecordedEvent(msgspec.Struct, frozen=True):
@@ -99,7 +100,7 @@ def load(path: Path) -> Recorded:
             f"holds a {read.kind!r} of {read.model!r} in schema {read.schema!r}, "
             f"not a counterexample of raft in {SCHEMA!r}",
         )
-    return read
+    return msgspec.structs.replace(read, property=FORMER_NAMES.get(read.property, read.property))
 
 
 def variant_of(read: Recorded, rules: str | None) -> str | None:

@@ -17,8 +17,8 @@ EXPLANATIONS = {
     "vacuous": "no property is violated, but a situation that should occur never did",
 }
 
-LIVENESS_OF_ACTIONS = "in the end, assuming weak fairness of each action"
-LIVENESS = "in the end, assuming weak fairness of each process and of the delivery of each message"
+LIVENESS_OF_ACTIONS = "eventually, assuming weak fairness of each action"
+LIVENESS = "eventually, assuming weak fairness of each process and of the delivery of each message"
 
 MAX_UNUSED_LINES = 10
 
@@ -134,7 +134,7 @@ def _simulation_lines(found: Simulation, bounds: str) -> Iterator[str]:
     yield from row("walked", f"{walks} of at most {counted(found.steps_per_walk, 'step')}{early}")
     yield from row("", f"{counted(found.steps, 'step')} in all, of which {found.changes:,} changed something")
     yield from row("seed", str(found.seed))
-    rate = f"{found.steps_per_second:,.0f} steps a second"
+    rate = f"{found.steps_per_second:,.0f} steps per second"
     yield from row("took", f"{found.seconds:.1f} s, {rate}, {_memory_text(found)}")
     if found.walk is not None:
         needed = f"; {found.counterexample.length} are enough" if found.counterexample else ""

@@ -142,7 +142,7 @@ def next_index_follows_match_index(before: ServerState, step: Step) -> bool:
     return all(next_index > match_index for server, (next_index, match_index) in progress if server != after.id)
 
 
-def one_vote_a_term(before: ServerState, step: Step) -> bool:
+def one_vote_per_term(before: ServerState, step: Step) -> bool:
     """A server never changes its vote in a term (section 5.2)."""
     after = step.state
     return before.current_term != after.current_term or before.voted_for is None or before.voted_for == after.voted_for
@@ -191,7 +191,7 @@ INVARIANTS: dict[str, Callable[[ServerState, Step], bool]] = {
     properties.COMMIT_INDEX_NEVER_GOES_BACK.name: commit_index_never_goes_back,
     properties.MATCH_INDEX_NEVER_GOES_BACK.name: match_index_never_goes_back,
     properties.NEXT_INDEX_FOLLOWS_MATCH_INDEX.name: next_index_follows_match_index,
-    properties.ONE_VOTE_A_TERM.name: one_vote_a_term,
+    properties.ONE_VOTE_PER_TERM.name: one_vote_per_term,
     properties.LEADER_APPEND_ONLY.name: leader_append_only,
     properties.COMMITTED_ENTRIES_STAY.name: committed_entries_stay,
     properties.SNAPSHOTS_ONLY_ADVANCE.name: snapshots_only_advance,

@@ -368,7 +368,7 @@ def test_mutants_lists_and_runs(tmp_path: Path, capsys: pytest.CaptureFixture[st
         ("half-rounded-down", True, "violated"),
         ("vote-only-once", True, "holds"),
     ]
-    assert [(row["refused"], row["refused_at"], row["invisible"], row["explanation"]) for row in rows] == [
+    assert [(row["action"], row["violated_action"], row["invisible"], row["explanation"]) for row in rows] == [
         (
             "BecomeLeader",
             "BecomeLeader",

@@ -8,7 +8,7 @@ NOT_ABOUT_SAFETY = {
     *(
         each.name
         for each in (
-            properties.PROGRESS,
+            properties.LIVENESS,
             properties.AVAILABILITY,
             properties.ELECTION_TIMER_FOLLOWS_THE_LEADER,
             properties.NO_DISRUPTIVE_ELECTION,
@@ -21,6 +21,6 @@ NOT_ABOUT_SAFETY = {
         )
     ),
 }
-"""Progress, and the contract of our core with its driver. An adapter shows no timers, limits and next_index."""
+"""Liveness, and the contract of our core with its driver. An adapter shows no timers, limits and next_index."""
 
 UNSAFE = [name for name, mutant in MUTANTS.items() if mutant.violates not in NOT_ABOUT_SAFETY]

@@ -9,8 +9,8 @@ from raftproof.raft import Bounds, raft_system
 from raftproof.raft.process import ModelNode
 from raftproof.raft.properties.availability import (
     FAILED,
-    CalmContinuations,
     Continuations,
+    SynchronousContinuations,
     availability_property,
     has_live_quorum,
 )
@@ -62,9 +62,9 @@ def test_a_live_quorum(logs: dict[int, core.Entries], committed: core.Entries, e
 
 
 @pytest.mark.parametrize("variant", [Raft, AllElect])
-def test_the_calm_search_agrees_with_the_complete_one(variant: type[Raft]) -> None:
+def test_the_synchronous_search_agrees_with_the_complete_one(variant: type[Raft]) -> None:
     bounds = Bounds(servers=3, terms=1, writes=0)
-    calm = CalmContinuations(bounds, variant)
+    synchronous = SynchronousContinuations(bounds, variant)
     complete = Continuations(bounds, variant, lambda: None)
     for situation in situations(bounds, variant):
-        assert calm.finds_write(situation) == (complete.search(situation) is not None)
+        assert synchronous.finds_write(situation) == (complete.search(situation) is not None)

@@ -183,7 +183,7 @@ def test_bounds_that_make_no_model(arguments: dict[str, Any], text: str) -> None
 
 
 def test_one_byte_is_singular() -> None:
-    assert "at most 1 byte a message" in Bounds(batch_bytes=1).in_words()
+    assert "at most 1 byte per message" in Bounds(batch_bytes=1).in_words()
 
 
 def test_bounds_survive_json() -> None:

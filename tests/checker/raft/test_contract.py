@@ -121,9 +121,9 @@ TIMER = "Election Timer Follows the Leader"
         (FollowerSendsHeartbeats, "Refines the Specification", Bounds(servers=2, terms=1, writes=0, heartbeats=1)),
         (CandidateAppends, "Refines the Specification", Bounds(servers=2, terms=1)),
         (DropsCommand, "Does as Requested", Bounds(servers=2, terms=1)),
-        (NeverUpdatesMembers, "Progress", TWO),
-        (IgnoresOldSnapshot, "Progress", Bounds(writes=0, compactions=1, candidates=ONE_THEN_OTHER)),
-        (NeverTransfers, "Progress", TWO),
+        (NeverUpdatesMembers, "Liveness Under Synchrony", TWO),
+        (IgnoresOldSnapshot, "Liveness Under Synchrony", Bounds(writes=0, compactions=1, candidates=ONE_THEN_OTHER)),
+        (NeverTransfers, "Liveness Under Synchrony", TWO),
     ],
     ids=lambda value: getattr(value, "__name__", ""),
 )

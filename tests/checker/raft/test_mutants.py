@@ -25,7 +25,7 @@ VIOLATED_BY = {mutant.violates: mutant.name for mutant in HARMFUL} | {
     "Acknowledged Writes Are Never Lost": "vote-for-whoever-asks-first",
     "Disk Holds Durable State": "never-persist-vote",
     "Terms Never Go Back": "never-persist-vote",
-    "One Vote a Term": "step-down-clears-vote",
+    "One Vote per Term": "step-down-clears-vote",
     "Persist First": "persist-vote-later",
     "Snapshots Only Advance": "install-stale-snapshot",
     "Refines the Specification": "match-goes-back",

@@ -162,21 +162,21 @@ def test_a_message_sent_before_its_disk_write_violates_refinement(name: str) -> 
     ),
     ids=lambda mutant: mutant.name,
 )
-def test_a_mutant_is_refused_at_the_action_that_it_names(mutant: Mutant) -> None:
+def test_a_mutant_violates_the_action_that_it_names(mutant: Mutant) -> None:
     refined = explore_mutant(mutant, NAME)
     raises = mutant.name == "every-rejection-backs-up"  # at an index below 0
-    assert refined.verdict == ("violated" if mutant.refused or raises else "holds")
+    assert refined.verdict == ("violated" if mutant.action or raises else "holds")
     assert is_refused_as_expected(mutant, refined)
     found = refined.counterexample
     if found is not None and not raises:
-        assert violated_action(found) == mutant.refused
-        assert mutant.refused in (found.explanation or "")
+        assert violated_action(found) == mutant.action
+        assert mutant.action in (found.explanation or "")
 
 
 def test_every_harmful_mutant_is_refused_or_says_why_not() -> None:
     for mutant in MUTANTS.values():
-        assert (mutant.refused is not None) + bool(mutant.invisible) == (mutant.violates is not None)
-        assert mutant.refused in {None, *ACTIONS}
+        assert (mutant.action is not None) + bool(mutant.invisible) == (mutant.violates is not None)
+        assert mutant.action in {None, *ACTIONS}
 
 
 class AcknowledgesItsOwnLog(Raft):

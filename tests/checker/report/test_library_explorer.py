@@ -33,7 +33,7 @@ def test_a_way_is_found_and_no_way_is_audited() -> None:
     ("name", "rule"),
     [
         ("compare-term-only", "Leader Completeness"),
-        ("persist-vote-later", "One Vote a Term"),
+        ("persist-vote-later", "One Vote per Term"),
         ("read-locally-without-leader", "Linearizable Reads"),
     ],
 )

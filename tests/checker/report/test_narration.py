@@ -12,7 +12,7 @@ from raftproof.cli.check.suite import exploration_line
 from raftproof.cli.main import main
 from raftproof.oracle.steps import Message
 from raftproof.raft import MUTANTS, Bounds, raft_system
-from raftproof.raft.properties.progress import MAX_ATTEMPTS, progress_property
+from raftproof.raft.properties.liveness import MAX_ATTEMPTS, liveness_property
 from raftproof.raft.suite import SUITE
 from raftproof.report.counterexample_file import narrated, recorded
 from raftproof.report.narration.raft import RaftNarrator
@@ -86,7 +86,7 @@ def test_a_property_that_cannot_judge_a_state_does_not_hide_the_violation() -> N
 def test_commands_explain_within_100_columns(command: str, capsys: pytest.CaptureFixture[str]) -> None:
     main(command.split())
     out = capsys.readouterr().out
-    below_the_table = out[out.find("Refused at") :] if command.startswith("mutants") else out
+    below_the_table = out[out.find("Violated action") :] if command.startswith("mutants") else out
     assert "requires that a quorum" in unwrapped(below_the_table)
 
 
@@ -101,7 +101,7 @@ def test_an_acknowledged_write_on_too_few_disks_is_named() -> None:
 
 def test_a_liveness_violation_shows_the_attempts() -> None:
     mutant = MUTANTS["stickiness-blocks-transfer"]
-    stuck = progress_property(mutant.bounds, mutant.variant)
+    stuck = liveness_property(mutant.bounds, mutant.variant)
     text = unwrapped(describe(check(raft_system(mutant.bounds, mutant.variant), [stuck], mode="reference")))
     tried = text.partition("never ends Tried")[2]
     assert tried.count("s0 has an election timeout") == 1

@@ -207,7 +207,7 @@ BROKEN: dict[str, Step] = {
     "Commit Index Never Goes Back": Step(replace(LEADER, commit_index=0)),
     "Match Index Never Goes Back": Step(replace(LEADER, match_index=(1, 0, 0))),
     "Next Index Follows Match Index": Step(replace(LEADER, next_index=(0, 1, 2))),
-    "One Vote a Term": Step(replace(LEADER, voted_for=2)),
+    "One Vote per Term": Step(replace(LEADER, voted_for=2)),
     "Leader Append-Only": Step(replace(LEADER, log=Log(), match_index=(1, 1, 0))),
     "Committed Entries Stay": Step(replace(LEADER, role=Role.FOLLOWER, log=Log((E2,)))),
     "Snapshots Only Advance": Step(replace(LEADER, log=Log((E1,), m.Snapshot(0, 0, b"another")))),

@@ -24,7 +24,7 @@ async def fall_behind(cluster: Machines, value: bytes = b"") -> None:
 
 @asynccontextmanager
 async def steady_writes(cluster: Machines) -> AsyncIterator[list[int]]:
-    """Write ten times a second; yield the lengths of the leader's log."""
+    """Write ten times per second; yield the lengths of the leader's log."""
     lengths = []
 
     async def write() -> None:

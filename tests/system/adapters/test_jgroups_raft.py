@@ -35,7 +35,7 @@ def test_it_is_rejected(seed: int, rule: str) -> None:
 
 
 def test_a_fault_is_found() -> None:
-    assert violated_property(with_fault("drop-vote", adapter("jgroups_raft")), seed=1) == "One Vote a Term"
+    assert violated_property(with_fault("drop-vote", adapter("jgroups_raft")), seed=1) == "One Vote per Term"
 
 
 @pytest.fixture

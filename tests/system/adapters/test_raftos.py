@@ -30,7 +30,7 @@ def test_an_injected_fault_is_noticed(command: Sequence[str]) -> None:
 def test_it_is_rejected(command: Sequence[str]) -> None:
     judgement = judge_lockstep(command, seed=1)
     assert judgement.verdict == "reject", str(judgement)
-    assert judgement.violation.rule == "One Vote a Term"
+    assert judgement.violation.rule == "One Vote per Term"
 
 
 def test_a_restart_erases_the_vote(reproduction: Reproduction) -> None:

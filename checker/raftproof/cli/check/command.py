@@ -138,11 +138,11 @@ def check(
     """Check Raft's properties in every behaviour of small clusters.
 
     Without bounds, a suite of explorations runs on all cores. Together they execute every rule of the implementation:
-    elections, replication, crashes, snapshots, reads, members, transfers, and progress.
+    elections, replication, crashes, snapshots, reads, members, transfers, and liveness.
 
     Any bound, such as --servers, selects one exploration; the other bounds then have their defaults. Within the bounds,
     every order of timeouts, requests, deliveries, losses, duplications and crashes is explored. The report names the
-    bounds, and the rules that never ran. Progress and Availability are then checked only with --property.
+    bounds, and the rules that never ran. Liveness and availability are then checked only with --property.
 
     With --adapter, the same explorations run on another library, in any language, within its adapter's capabilities.
     With MODEL, a model of your own is explored instead of Raft.

@@ -87,7 +87,7 @@ def library_report(
 def in_words(bounds: Bounds, capabilities: Capabilities) -> str:
     """The options count servers from 0, but an adapter names them from 1."""
     words = re.sub(r"\bs(\d+)\b", lambda found: f"server {int(found[1]) + 1}", bounds.in_words())
-    return words if "batch" in capabilities.can else re.sub(r"at most \d+ entr\w+ a message, ", "", words)
+    return words if "batch" in capabilities.can else re.sub(r"at most \d+ entr\w+ per message, ", "", words)
 
 
 def parts_left_out(result: LibraryResult, capabilities: Capabilities, suite: FittedSuite | None) -> Iterator[str]:

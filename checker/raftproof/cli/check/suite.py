@@ -20,7 +20,7 @@ def suite_as_commands(suite: Sequence[Exploration], options: Sequence[str] = (),
     command = shlex.join(["raftproof", "check", *options, "--mode", mode])
     lines = []
     for exploration in suite:
-        also = "".join(f", also --property {name}" for name in exploration.also)
+        also = "".join(f", also --property {shlex.quote(name)}" for name in exploration.also)
         lines.append(f"# {exploration.name}{also}")
         lines.append(f"{command} {exploration.bounds.as_options()}")
     return "\n".join(lines)

@@ -17,17 +17,17 @@ from raftproof.report.wrapping import wrapped
 HARMLESS = "nothing: harmless"
 
 LEGEND = """\
-Refused at: the first action of the specification that the implementation takes, and must not take.
+Violated action: the first action of the specification that the implementation takes, and must not take.
 Bounds: servers/terms/writes/crashes/reads; + also has heartbeats, compactions, transfers, quorum timeouts; * also \
 limits who may be elected or which links work."""
 
 
 def mutant_list(mutants: Sequence[Mutant]) -> str:
     name = Column("mutant", no_wrap=True)
-    table = plain_table(name, "change", "violates", "refused by the specification", "source")
+    table = plain_table(name, "change", "violates", "violated action", "source")
     for mutant in mutants:
-        refused = mutant.refused or mutant.invisible or "nothing"
-        table.add_row(mutant.name, mutant.description, mutant.violates or HARMLESS, refused, mutant.source)
+        action = mutant.action or mutant.invisible or "nothing"
+        table.add_row(mutant.name, mutant.description, mutant.violates or HARMLESS, action, mutant.source)
     return table_text(table)
 
 
@@ -45,8 +45,8 @@ def mutants_text(rows: Sequence[CheckedMutant], unchecked: Sequence[str]) -> str
 
 def results_table(rows: Sequence[CheckedMutant]) -> str:
     name = Column("mutant", no_wrap=True)
-    refused_at = Column("refused at", no_wrap=True)
-    table = plain_table("", name, "must violate", "bounds", "verdict", "steps", refused_at, "states", "seconds")
+    action = Column("violated action", no_wrap=True)
+    table = plain_table("", name, "must violate", "bounds", "verdict", "steps", action, "states", "seconds")
     for row in rows:
         result = row.result
         found = result.counterexample
@@ -92,16 +92,16 @@ def last_line(rows: Sequence[CheckedMutant], unchecked: Sequence[str]) -> str:
 def mutant_document(row: CheckedMutant, counterexample: dict[str, Any] | None) -> dict[str, Any]:
     """Return a row as JSON values. `counterexample` is its counterexample in the form of a saved file."""
     mutant = row.mutant
-    refusal = row.refined.counterexample
+    violation = row.refined.counterexample
     return {
         "mutant": mutant.name,
         "description": mutant.description,
         "source": mutant.source,
         "violates": mutant.violates,
-        "refused": mutant.refused,
+        "action": mutant.action,
         "invisible": mutant.invisible or None,
         "as_expected": row.is_as_expected,
-        "refused_at": row.violated_action,
-        "explanation": refusal.explanation if refusal else None,
+        "violated_action": row.violated_action,
+        "explanation": violation.explanation if violation else None,
         "result": result_document(row.result, RaftLabels(), counterexample),
     }

@@ -166,7 +166,7 @@ OF_A_SERVER = (
     properties.LEADER_APPEND_ONLY,
     properties.TERMS_NEVER_GO_BACK,
     properties.COMMIT_INDEX_NEVER_GOES_BACK,
-    properties.ONE_VOTE_A_TERM,
+    properties.ONE_VOTE_PER_TERM,
     properties.APPLIED_ENTRIES_STAY,
     properties.ACKNOWLEDGED_ENTRIES_STAY,
     properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER,

@@ -15,6 +15,7 @@ from raftproof.errors import FormatError, UsageError
 from raftproof.files import read_file
 from raftproof.model import Network
 from raftproof.oracle.steps import TraceHeader, TraceStep
+from raftspec.properties import FORMER_NAMES
 
 FORMAT = "raftproof/lockstep/1"
 
@@ -154,4 +155,4 @@ def read_schedule(path: Path) -> SavedSchedule:
             if name not in known:
                 text = f"event {event.number} names server {name!r}, which is not in `servers`"
                 raise FormatError(str(path), 0, text)
-    return saved
+    return msgspec.structs.replace(saved, rule=FORMER_NAMES.get(saved.rule, saved.rule))

@@ -1,7 +1,7 @@
 """Judge a step of one server alone, for an exploration, in which a server's state has many pasts and futures.
 
 An action of the specification reads only its server and the received message. So do the properties about a single
-server, such as One Vote a Term. Those about several servers are left to the caller.
+server, such as One Vote per Term. Those about several servers are left to the caller.
 """
 
 from collections.abc import Collection, Sequence

@@ -160,6 +160,6 @@ def allowed_conditions(names: Collection[str]) -> frozenset[str]:
         elif name in ACTIONS or name in HARMLESS:
             allowed.update(HARMLESS.get(name, ()))
         else:
-            advice = "docs/reference/conditions.md lists the names for --allow"
+            advice = "docs/reference/guards.md lists the names for --allow"
             raise unknown_name("condition or action", name, [*CONDITIONS, *ACTIONS], advice)
     return frozenset(allowed)

@@ -165,7 +165,7 @@ class SafetyProperties:
             raise violation(properties.TERMS_NEVER_GO_BACK, reason)
         if latest is not None and term == latest.term and candidate != latest.candidate:
             reason = f"it has voted for {latest.candidate} in term {term}, but now its vote is {candidate or 'none'}"
-            raise violation(properties.ONE_VOTE_A_TERM, reason)
+            raise violation(properties.ONE_VOTE_PER_TERM, reason)
         if candidate is not None:
             self._votes[server] = Vote(term, candidate)
 

@@ -144,7 +144,7 @@ def simulate(
             its type, the kind of the first item of a tuple, or a string itself.
         measure: Computes figures of a walk from its last state.
         max_seconds: The time limit for the walks, but not for shrinking a violation.
-        progress: Called a few times a second. `states` counts steps so far, `depth` those of the current walk,
+        progress: Called a few times per second. `states` counts steps so far, `depth` those of the current walk,
             `frontier` the remaining walks.
         bounds: A description of the model's own limits, which is copied to the result.
         record: Called for each step of the first walk.

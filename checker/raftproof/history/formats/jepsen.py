@@ -158,7 +158,7 @@ def json_items(lines: Lines, history: ClientHistory) -> Iterator[Located]:
         except (ValueError, RecursionError) as error:
             raise lines.error(f"invalid JSON: {error}", line) from error
         if isinstance(item, dict) and (item.get("revision") is not None or item.get("serializable")):
-            raise lines.error('"revision" and "serializable" need --format json, with one object a line', line)
+            raise lines.error('"revision" and "serializable" need --format json, with one object per line', line)
         yield Located(count if is_one_line else line, item)
 
 

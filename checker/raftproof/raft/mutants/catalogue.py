@@ -16,7 +16,7 @@ class Mutant:
 
     Examples:
         >>> mutant = mutant_named("commit-old-terms")
-        >>> mutant.violates, mutant.refused
+        >>> mutant.violates, mutant.action
         ('Leader Completeness', 'AdvanceCommitIndex')
     """
 
@@ -29,8 +29,8 @@ class Mutant:
     """Bounds that contain a shortest counterexample."""
     source: str
     """The public record of the bug."""
-    refused: str | None = None
-    """The action of the specification whose guard refuses its first wrong step."""
+    action: str | None = None
+    """The action of the specification that its first wrong step violates."""
     invisible: str = ""
     """If it is harmful but takes only steps that the specification allows: the reason."""
 
@@ -43,7 +43,7 @@ class Mutant:
 # The reasons for `invisible`
 NEXT_INDEX = "next_index is not in the specification: safety does not depend on it"
 OUTPUTS = "timers, limits and the state machine are not in the specification"
-ONLY_PROGRESS = "the specification is about safety, not about progress"
+ONLY_LIVENESS = "the specification is about safety, not about liveness"
 
 MUTANTS: dict[str, Mutant] = {}
 
@@ -70,13 +70,13 @@ def mutant_named(name: str) -> Mutant:
 
 
 def mutant(
-    violates: RaftProperty | None, bounds: Bounds, source: str, refused: str | None = None, invisible: str = ""
+    violates: RaftProperty | None, bounds: Bounds, source: str, action: str | None = None, invisible: str = ""
 ) -> Callable[[type[Raft]], type[Raft]]:
     """Add the changed rule to MUTANTS; HalfRoundedUp becomes "half-rounded-up"."""
 
     def add(variant: type[Raft]) -> type[Raft]:
         name = re.sub("(?<!^)(?=[A-Z])", "-", variant.__name__).lower()
-        MUTANTS[name] = Mutant(name, variant, violates.name if violates else None, bounds, source, refused, invisible)
+        MUTANTS[name] = Mutant(name, variant, violates.name if violates else None, bounds, source, action, invisible)
         return variant
 
     return add

@@ -5,7 +5,7 @@ from collections.abc import Collection
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.mutants.catalogue import NEXT_INDEX, ONLY_PROGRESS, mutant
+from raftproof.raft.mutants.catalogue import NEXT_INDEX, ONLY_LIVENESS, mutant
 from raftspec import properties
 
 SNAPSHOT = Bounds(terms=1, writes=0, compactions=1, heartbeats=2, candidates={1: 0})
@@ -45,7 +45,7 @@ class SnapshotAtEveryHeartbeat(Raft):
         return super().retrying_snapshots(state, ())
 
 
-@mutant(properties.PROGRESS, SNAPSHOT, "dgraph #2698", invisible=ONLY_PROGRESS)
+@mutant(properties.LIVENESS, SNAPSHOT, "dgraph #2698", invisible=ONLY_LIVENESS)
 class LostSnapshotIsNeverRepeated(Raft):
     """A leader waits forever for the acknowledgement of a snapshot that was lost."""
 
@@ -53,7 +53,7 @@ class LostSnapshotIsNeverRepeated(Raft):
         return state
 
 
-@mutant(properties.PROGRESS, Bounds(servers=2, terms=1, writes=0), "etcd raft PR #52", invisible=ONLY_PROGRESS)
+@mutant(properties.LIVENESS, Bounds(servers=2, terms=1, writes=0), "etcd raft PR #52", invisible=ONLY_LIVENESS)
 class HeartbeatEndsNoProbe(Raft):
     """Only a new match_index ends a probe, so nothing follows one that was lost."""
 

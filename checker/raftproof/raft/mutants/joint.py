@@ -5,7 +5,7 @@ from collections.abc import Collection
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.mutants.catalogue import ONLY_PROGRESS, mutant
+from raftproof.raft.mutants.catalogue import ONLY_LIVENESS, mutant
 from raftspec import properties
 from raftspec.quorum import greatest_index_held_by
 
@@ -38,7 +38,7 @@ class LeaveJointEarly(Raft):
         return bool(self.configuration(state).outgoing) or super().may_change(state)
 
 
-@mutant(properties.PROGRESS, REMOVES_TWO, "etcd #12136", invisible=ONLY_PROGRESS)
+@mutant(properties.LIVENESS, REMOVES_TWO, "etcd #12136", invisible=ONLY_LIVENESS)
 class NewLeaderStaysJoint(Raft):
     """Only the leader that has begun joint consensus ends it."""
 
@@ -48,10 +48,10 @@ class NewLeaderStaysJoint(Raft):
 
 
 @mutant(
-    properties.PROGRESS,
+    properties.LIVENESS,
     Bounds(servers=1, terms=1, writes=0, changes=1, spares=1, crashes=1, joint=True),
     "scylladb #10618",
-    invisible=ONLY_PROGRESS,
+    invisible=ONLY_LIVENESS,
 )
 class OutgoingVoterAbstains(Raft):
     """A candidate that is only one of the old voters does not count its own vote."""

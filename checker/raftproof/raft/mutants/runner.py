@@ -30,7 +30,7 @@ class CheckedMutant(NamedTuple):
 
     @property
     def violated_action(self) -> str | None:
-        """The action that the specification refuses, if it refuses one."""
+        """The action of the specification that a step violates, if there is one."""
         found = self.refined.counterexample
         return violated_action(found) if found else None
 
@@ -41,7 +41,7 @@ class CheckedMutant(NamedTuple):
     @property
     def is_as_expected(self) -> bool:
         """Whether the results are those that the mutant declares."""
-        return is_as_expected(self.mutant, self.result) and is_refused_as_expected(self.mutant, self.refined)
+        return is_as_expected(self.mutant, self.result) and violates_expected_action(self.mutant, self.refined)
 
     @property
     def is_wrong(self) -> bool:
@@ -114,12 +114,12 @@ def is_as_expected(mutant: Mutant, result: Result) -> bool:
     return result.counterexample is not None and result.counterexample.violated == mutant.violates
 
 
-def is_refused_as_expected(mutant: Mutant, refined: Result) -> bool:
-    """Return whether the specification refuses the action that the mutant names, or none if it names none.
+def violates_expected_action(mutant: Mutant, refined: Result) -> bool:
+    """Return whether a step violates the action that the mutant names, or none if it names none.
 
-    An exception ends the comparison, but is not a refusal.
+    An exception ends the comparison, but violates no action.
     """
     found = refined.counterexample
-    if mutant.refused is None:
+    if mutant.action is None:
         return refined.verdict == "holds" or (found is not None and found.error is not None)
-    return found is not None and found.violated == NAME and violated_action(found) == mutant.refused
+    return found is not None and found.violated == NAME and violated_action(found) == mutant.action

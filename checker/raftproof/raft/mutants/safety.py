@@ -467,7 +467,7 @@ class SnapshotKeepsOldMembers(Raft):
 
 
 @mutant(
-    properties.ONE_VOTE_A_TERM,
+    properties.ONE_VOTE_PER_TERM,
     Bounds(terms=1, writes=0, quorum_timeouts=1),
     "hazelcast #16643, nats-server #7698, redpanda #14",
     "HandleRequestVote",

@@ -3,7 +3,7 @@
 - `invariants`: predicates on the cluster and its history, such as Election Safety.
 - `refinement`: every step is a sequence of actions of the specification.
 - `contract`: the outputs of every step are those that the driver needs.
-- `progress`, `availability`: the cluster can go on from every state. They are slow, and checked only on request.
+- `liveness`, `availability`: the cluster can recover from every state. They are slow, and checked only on request.
 - `reachability`: situations that a check must reach.
 """
 
@@ -14,7 +14,7 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.properties.availability import availability_property
 from raftproof.raft.properties.contract import contract_properties
 from raftproof.raft.properties.invariants import CORE_INVARIANTS, STATE_INVARIANTS, acknowledged_writes_are_never_lost
-from raftproof.raft.properties.progress import progress_property
+from raftproof.raft.properties.liveness import liveness_property
 from raftproof.raft.properties.reachability import REACHABILITY, reachability_of_changes
 from raftproof.raft.properties.refinement import refines
 from raftspec import properties
@@ -54,7 +54,7 @@ def safety(bounds: Bounds = DEFAULT) -> tuple[Property, ...]:
 
 def on_request(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:
     """Return the properties that need a run or a search from every state. They suit only small bounds."""
-    return progress_property(bounds, variant), availability_property(bounds, variant)
+    return liveness_property(bounds, variant), availability_property(bounds, variant)
 
 
 def property_named(name: str, bounds: Bounds, variant: type[Raft] = Raft) -> Property:

@@ -42,10 +42,10 @@ Situation = tuple[ModelNode | None, ...]
 TICK_EVERY = 256
 """Number of visited states between two checks of the time."""
 
-MAX_CALM_ROUNDS = 6
-"""Timeouts and writes in one behaviour of `CalmContinuations`."""
+MAX_SYNCHRONOUS_ROUNDS = 6
+"""Timeouts and writes in one behaviour of `SynchronousContinuations`."""
 
-MAX_CALM_STEPS = 200
+MAX_SYNCHRONOUS_STEPS = 200
 """Steps after each of them; further messages are lost."""
 
 Nodes = tuple[ModelNode, ...]
@@ -174,7 +174,7 @@ def order_of(state: GlobalState, successor: Successor) -> tuple[bool, bool, bool
     )
 
 
-class CalmContinuations:
+class SynchronousContinuations:
     """Tries only the behaviours in which all messages arrive, in order, before the next timeout or write.
 
     One of these few behaviours usually reaches the goal, and those from different situations soon meet. If none does,
@@ -189,7 +189,7 @@ class CalmContinuations:
     def finds_write(self, situation: Situation) -> bool:
         """Return whether one of the behaviours commits a new write."""
         try:
-            return self._writes_within(situation, MAX_CALM_ROUNDS)
+            return self._writes_within(situation, MAX_SYNCHRONOUS_ROUNDS)
         except Exception:  # the complete search reports errors of the rules
             return False
 
@@ -210,7 +210,7 @@ class CalmContinuations:
         """Give an input, and deliver the messages that follow. Return the servers, and whether the goal is reached."""
         nodes = list(situation)
         queue: deque[tuple[int, ModelInput | Deliver]] = deque([(pid, input)])
-        for _ in range(MAX_CALM_STEPS):
+        for _ in range(MAX_SYNCHRONOUS_STEPS):
             if not queue:
                 break
             receiver, given = queue.popleft()
@@ -236,11 +236,11 @@ def reaches_goal(step: Step | None) -> bool:
 def availability_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
     """Return the property that any live quorum can commit a new write. It searches in each state."""
     continuations = Continuations(bounds, variant, lambda: None)
-    calm = CalmContinuations(bounds, variant)
+    synchronous = SynchronousContinuations(bounds, variant)
 
     @cache
     def is_stuck(situation: Situation) -> bool:
-        return not calm.finds_write(situation) and continuations.search(situation) is None
+        return not synchronous.finds_write(situation) and continuations.search(situation) is None
 
     def explain(nodes: Nodes, committed: core.Entries) -> str | None:
         try:

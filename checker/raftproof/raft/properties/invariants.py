@@ -9,7 +9,7 @@ from operator import attrgetter
 from typing import Any, TypeVar
 
 from raftimpl.core import types as core
-from raftimpl.core.checks import INVARIANTS, one_vote_a_term, terms_never_go_back
+from raftimpl.core.checks import INVARIANTS, one_vote_per_term, terms_never_go_back
 from raftimpl.core.types import Step as CoreStep
 from raftproof.model import Deliver, Property, Scope, always, always_step
 from raftproof.model.properties import Predicate, View
@@ -141,7 +141,7 @@ def core_invariant(
     return always_step(name, predicate, source=properties.CATALOGUE[name].description, symmetric=True)
 
 
-ACROSS_CRASHES = (terms_never_go_back, one_vote_a_term)
+ACROSS_CRASHES = (terms_never_go_back, one_vote_per_term)
 """The invariants that must also hold between the states before and after a crash."""
 
 CORE_INVARIANTS = [core_invariant(name, holds, holds in ACROSS_CRASHES) for name, holds in INVARIANTS.items()]

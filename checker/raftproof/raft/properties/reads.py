@@ -1,4 +1,6 @@
-"""The part of the refinement that is about reads. Traces have no reads, so only steps of our core are judged by it.
+"""The part of the refinement that is about reads. It needs the core's own state, which a trace does not show.
+
+Of other implementations, only the answers are checked: see `raftproof.conformance.trace.reads`.
 
 The code numbers its heartbeats, the specification does not. Server p has `read_ack` for a pending read if it has
 answered the read's round or a later one. That is right if a read starts a new round, a follower repeats only the round
@@ -40,7 +42,7 @@ def round_of(message: object) -> int:
 
 
 class ReadValidator:
-    """Judges the reads of one step. `first` is the first configuration."""
+    """Validates the reads of one step. `first` is the first configuration."""
 
     def __init__(self, first: core.Configuration, before: core.ServerState, input: Any, step: core.Step) -> None:
         self._before = before

@@ -1,11 +1,12 @@
 """Refinement: each step of the implementation is a sequence of specified actions, or invisible to the specification.
 
 A step is recorded as in a trace (`raftimpl.trace`), and explained like a step of any other implementation
-(`raftproof.oracle`). Traces have no reads: `raftproof.raft.properties.reads` judges these.
+(`raftproof.oracle`). A trace shows only the answers to reads; `raftproof.raft.properties.reads` validates the rounds
+of heartbeats that confirm them.
 
-Each step is judged alone, for one server. That is enough: the guard and the effect of an action of server n depend only
-on the state of server n and on sent messages, never on the absence of a message (except that a new message has a new
-number). A received message was sent in an earlier step, which was judged too.
+Each step is validated alone, for one server. That is enough: the guard and the effect of an action of server n depend
+only on the state of server n and on sent messages, never on the absence of a message (except that a new message has a
+new number). A received message was sent in an earlier step, which was validated too.
 
 The specification's term, vote and log are those in the server's memory. A crash is the action Restart, which keeps
 them, while the implementation restarts from its disk. This reveals data that was not persisted.
@@ -36,7 +37,7 @@ from raftspec import properties
 NAME = properties.REFINES_THE_SPECIFICATION.name
 
 REMEMBERED = 100_000
-"""Maximum number of cached judgements."""
+"""Maximum number of cached verdicts."""
 
 LEADER = core.Role.LEADER
 CANDIDATE = core.Role.CANDIDATE
@@ -97,7 +98,7 @@ def visible(server: core.ServerState, servers: int = 0) -> core.ServerState:
 
 
 class Refinement:
-    """Judges the steps of the servers of a cluster; `servers` are its first voters, `spares` more can join."""
+    """Validates the steps of the servers of a cluster; `servers` are its first voters, `spares` more can join."""
 
     def __init__(self, servers: int, spares: int = 0) -> None:
         self._names = [f"s{server}" for server in range(servers + spares)]
@@ -110,8 +111,8 @@ class Refinement:
     def holds(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> bool:
         """Return whether a step is a sequence of actions of the specification.
 
-        Servers are interchangeable, so the server is always judged as number 0, and the sender of its message as number
-        1. Many steps then look the same, and are judged only once.
+        Servers are interchangeable, so the server is always renamed to 0, and the sender of its message to 1. Many
+        steps then look the same, and are validated only once.
         """
         if self._violation_of_reads(before, input, step):
             return False
@@ -128,12 +129,12 @@ class Refinement:
         return self._known[key]
 
     def violation(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> StepViolation | None:
-        """Return why the specification refuses a step; None if it allows it."""
+        """Return how a step violates the specification; None if it is allowed."""
         violation = self._validate(self._visible(observed(before, input, step)))
         return violation or self._violation_of_reads(before, input, step)
 
     def _violation_of_reads(self, before: ModelNode, input: Any, step: Any) -> StepViolation | None:
-        """A crash is left out: it forgets all reads, and the step that it interrupts is also judged as a whole."""
+        """A crash is left out: it forgets all reads, and the step that it interrupts is also validated as a whole."""
         if before.crash_after is not None or isinstance(input, Crash):
             return None
         of_core = core.Step(step.state.server, step.outputs)
@@ -146,7 +147,7 @@ class Refinement:
         return None
 
     def actions(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> list[str]:
-        """Return the names of the actions that a step consists of, each once; none if it is refused."""
+        """Return the names of the actions that a step consists of, each once; none if it is not allowed."""
         try:
             return list(dict.fromkeys(self._explain(self._visible(observed(before, input, step)))))
         except StepViolation:
@@ -159,7 +160,7 @@ class Refinement:
         )
 
     def explanation(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> str | None:
-        """Return in words why the specification refuses a step; None if it allows it."""
+        """Return the violation in words; None if the step is allowed."""
         violation = self.violation(before, input, step)
         return str(violation) if violation else None
 
@@ -317,7 +318,7 @@ def check_commands(
 
 
 def violated_action(found: Counterexample) -> str | None:
-    """Return the name of the action that refuses a behaviour's last step, None if allowed."""
+    """Return the name of the action that a behaviour's last step violates; None if the step is allowed."""
     pid, input, _ = found.events[-1]
     step = found.steps[-1]
     states = found.states[found.length - 1].processes

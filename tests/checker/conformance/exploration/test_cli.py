@@ -49,7 +49,10 @@ def test_the_suite_ends_at_a_violation(capsys: pytest.CaptureFixture[str]) -> No
     ("options", "said"),
     [
         (["--adapter", ADAPTER, "--mutant", "forget-log"], "--mutant cannot be combined with --adapter"),
-        (["--adapter", ADAPTER, "--property", "Progress"], "unknown property 'Progress'"),
+        (
+            ["--adapter", ADAPTER, "--property", "Liveness Under Synchrony"],
+            "unknown property 'Liveness Under Synchrony'",
+        ),
         (["--adapter", ADAPTER, "--allow", "nonsense"], "unknown condition or action"),
         (["--adapter", "./no-such-adapter"], "not found"),
         (["--allow", "vote-twice"], "give --adapter"),

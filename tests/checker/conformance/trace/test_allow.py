@@ -58,7 +58,7 @@ def test_a_condition_agrees_with_the_control_of_its_name() -> None:
 
 
 def test_the_document_names_every_condition_once() -> None:
-    text = (ROOT / "docs/reference/conditions.md").read_text(encoding="utf-8")
+    text = (ROOT / "docs/reference/guards.md").read_text(encoding="utf-8")
     harmless, unsafe = text.split("## Harmless")[1].split("## Unsafe")
     for table, section in ((HARMLESS, harmless), (NEEDED, unsafe)):
         listed = [line.split("`")[1] for line in section.splitlines() if line.startswith("| `")]

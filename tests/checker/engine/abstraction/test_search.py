@@ -77,7 +77,11 @@ def test_rafts_local_key_keeps_all_states_and_decides_all_properties(bounds: Bou
 @pytest.mark.parametrize(
     "name",
     thorough_except(
-        [name for name, mutant in MUTANTS.items() if mutant.violates not in (None, "Availability", "Progress")],
+        [
+            name
+            for name, mutant in MUTANTS.items()
+            if mutant.violates not in (None, "Availability", "Liveness Under Synchrony")
+        ],
         "count-old-votes",
         "match-goes-back",
         "append-behind-snapshot",

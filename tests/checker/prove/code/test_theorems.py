@@ -87,7 +87,7 @@ def test_an_unsafe_mutant_is_refuted(name: str) -> None:
 
 
 def test_all_unsafe_mutants_are_tried() -> None:
-    not_proved = (None, "Progress", "Availability", "Flow Is Controlled")
+    not_proved = (None, "Liveness Under Synchrony", "Availability", "Flow Is Controlled")
     unsafe = {name for name, each in MUTANTS.items() if each.violates not in not_proved}
     assert THEOREM_OF.keys() == unsafe
 

@@ -84,10 +84,10 @@ def test_stored_proofs_use_few_hypotheses() -> None:
 
 def test_a_stored_proof_is_not_believed() -> None:
     """What a certificate says is put to Z3: support that is not enough proves nothing."""
-    key = "preserved/HandleRequestVote/One Vote a Term"
+    key = "preserved/HandleRequestVote/One Vote per Term"
     obligation = next(obligation for obligation in OBLIGATIONS if obligation.key == key)
     assert portfolio().replay(obligation, load_certificate()[key]) is not None
-    for support in ((), ("guard",), ("One Vote a Term",)):
+    for support in ((), ("guard",), ("One Vote per Term",)):
         assert portfolio().replay(obligation, Proof(load_certificate()[key].strategy, support)) is None
     assert portfolio().replay(obligation, Proof("no such strategy", load_certificate()[key].support)) is None
     assert portfolio().replay(obligation, Proof(load_certificate()[key].strategy, ("no such hypothesis",))) is None
@@ -137,7 +137,7 @@ def test_a_derived_proposition_that_is_false_is_refuted_by_a_state() -> None:
     invariants = tuple(proposition for proposition in RAFT.invariants if proposition.name != "Committers Acknowledged")
     outcome = prove_raft(load_certificate(), replace(only(), invariants=invariants, safety=())).outcomes[1]
     assert outcome.verdict == "refuted"
-    assert outcome.detail == 'it does not follow: "Leaders Have What Is Committed"'
+    assert outcome.detail == 'it does not follow: "Later Leaders Have Committed Entries"'
 
 
 @pytest.mark.thorough
@@ -197,7 +197,7 @@ EDITS = [
         '        "the server has not voted for another": any_of(~voted[n], voted_for[n] == c),\n',
         "",
         "HandleRequestVote",
-        "One Vote a Term",
+        "One Vote per Term",
     ),
     (
         '"the entry is of the leader\'s own term": term_of[log[n, i]] == current_term[n]',

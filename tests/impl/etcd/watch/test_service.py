@@ -286,7 +286,7 @@ def run_with_channel(scenario: Any, options: list[tuple[str, int]]) -> None:
 
 
 def test_for_a_slow_client_little_is_kept_and_nothing_is_lost() -> None:
-    """The client reads nothing for a while; what waits for it is bounded, and in the end it is told everything."""
+    """The client reads nothing for a while; what waits for it is bounded, and eventually it is told everything."""
 
     async def scenario(one: Served) -> None:
         call = await one.watch(Create(key=b"a"))

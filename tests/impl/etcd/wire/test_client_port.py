@@ -271,7 +271,7 @@ def test_valid_but_unused_frames_of_http_2_are_ignored(data: bytes) -> None:
     run(scenario)
 
 
-def test_a_client_that_takes_little_at_a_time_gets_all_in_the_end() -> None:
+def test_a_client_that_takes_little_at_a_time_eventually_gets_all() -> None:
     """Windows of streams and of the connection, opened byte by byte."""
 
     async def scenario(one: Served) -> None:

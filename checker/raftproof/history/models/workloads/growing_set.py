@@ -122,7 +122,9 @@ def read_then_lost(earlier_reads: Sequence[Any], last_read: Any) -> Iterator[Ano
         if read.end < last_read.invoked:
             for value in read.result:
                 if distinct(value) not in final:
-                    yield Anomaly("lost", f"{short_text(value)} was read, but not in the end", (read, last_read))
+                    yield Anomaly(
+                        "lost", f"{short_text(value)} was read, but is missing from the final read", (read, last_read)
+                    )
 
 
 def invented(read: Any, known: set[Hashable], adds: Additions) -> Iterator[Anomaly]:

@@ -23,7 +23,7 @@ that section, log entries change the configuration. Implementations differ in wh
 effect on a server: when the entry is in its log (thesis), or when the server has applied it (etcd).
 `when_appended` selects one of the two, and the proof covers both.
 
-The proof of Raft's safety: an inductive invariant, and what follows from it in every state.
+The proof of Raft's safety: an inductive invariant, and its consequences in every state.
 
 The invariants (`raftspec.invariant`) are true initially, and every action preserves them. The central ones
 say: a server that has acknowledged an entry keeps it, and votes only for candidates that have it, as long
@@ -805,7 +805,7 @@ AnswerRead(n, x, k) ==
                    confirmed, ghosts>>
 
 \* A server crashes and restarts as a follower with its term, vote and log. Its commit index may be any up to
-\* the one before the crash: a snapshot contains committed entries only. It applies again what came after the
+\* the one before the crash: a snapshot contains committed entries only. It reapplies the entries after the
 \* snapshot. (Figure 2, State; section 7)
 Restart(n, commit, i) ==
     \* the new commit index is at most the old one
@@ -966,7 +966,7 @@ VotesAreRemembered ==
        => t <= current_term[v] /\ t <= current_term[c] /\ (t = current_term[v] => voted[v] /\ voted_for[v] = c)
 
 \* No server votes for two candidates in a term.
-OneVoteATerm ==
+OneVotePerTerm ==
     \A v \in Server, t \in Term, c, d \in Server : <<v, t, c>> \in vote /\ <<v, t, d>> \in vote => c = d
 
 \* A candidate or leader counts only votes given to it in its term.
@@ -1067,14 +1067,14 @@ MatchIndexWasAcknowledged ==
        leader[n] /\ 1 <= match_index[n][p] => match_index[n][p] <= acknowledged[p][current_term[n]]
 
 \* A server that has acknowledged an entry of a term still has it, unless a later leader lacks it.
-ServersKeepWhatLeadersHave ==
+ServersKeepAcknowledgedEntries ==
     \A n \in Server, t \in Term, i \in Index :
           1 <= i /\ i <= acknowledged[n][t] /\ leader_log[t][i].term = t /\ kept_until(t, i, current_term[n])
        => server_has(n, t, i)
 
 \* If a server that has acknowledged an entry votes for a candidate, the candidate has the entry, unless a later
 \* leader lacks it.
-CandidatesWithVotesHaveWhatLeadersHave ==
+CandidatesHaveTheEntriesOfTheirVoters ==
     \A n, c \in Server, t \in Term, i \in Index :
           /\ <<n, current_term[c], c>> \in vote
           /\ candidate[c]
@@ -1087,7 +1087,7 @@ CandidatesWithVotesHaveWhatLeadersHave ==
 
 \* If a server that has acknowledged an entry elected a leader, the leader has the entry, unless a leader in
 \* between lacks it.
-LeadersHaveWhatTheirVotersAcknowledged ==
+LeadersHaveTheEntriesOfTheirVoters ==
     \A n \in Server, u, t \in Term, i \in Index :
           /\ elected[u]
           /\ n \in voters[u]
@@ -1185,12 +1185,12 @@ NoChangeBetween ==
     \A t \in Term, i, j \in Index :
        is_own_change(t, i) /\ 1 <= j /\ j < i => leader_log[t][j].changed_at <= change_settled[t][i]
 
-\* What was settled for a leader when it appended a change is before all that it commits afterwards.
+\* A leader's settled index when it appends a change is below all indexes that it commits afterwards.
 ChangesComeBeforeLaterCommits ==
     \A t \in Term, i, j \in Index :
        committed[t][i] /\ is_own_change(t, j) /\ j <= commit_last[t][i] => change_settled[t][j] < i
 
-\* A leader's commit index does not go back to before what was settled when it appended a change.
+\* A leader's commit index does not go below its settled index when it appended a change.
 SettledIsCommitted ==
     \A n \in Server, i \in Index :
        leader[n] /\ is_own_change(current_term[n], i) => change_settled[current_term[n]][i] <= commit_index[n]
@@ -1243,8 +1243,8 @@ OneChangeAheadAtTheCommit ==
           committed[t][i] /\ 1 <= j /\ j < change_before(t, commit_last[t][i])
        => leader_log[t][j].changed_at <= commit_counted[t][i]
 
-\* If a server tells that an entry is committed, a leader of no later term has committed it.
-WhatIsToldIsCommitted ==
+\* If a server reports that an entry is committed, a leader of no later term has committed it.
+ReportedCommitsAreCommitted ==
     \A i \in Index, u, t \in Term :
           <<i, u, t>> \in told
        => /\ 1 <= i
@@ -1301,7 +1301,7 @@ ConfirmedIndexCoversAllTerms ==
 \* Derived properties. They follow from the invariants in every state, by induction on terms and indexes.
 
 \* The leaders of all later terms have an entry that was committed in a term.
-LeadersHaveWhatIsCommitted ==
+LaterLeadersHaveCommittedEntries ==
     \A t \in Term, i \in Index, u \in Term : committed[t][i] /\ elected[u] /\ t < u => leader_has(u, t, i)
 
 \* Leaders from the term on in which an entry was committed have it at the same index.
@@ -1324,7 +1324,7 @@ Inv ==
     /\ ServerNumbers
     /\ TermNumbers
     /\ VotesAreRemembered
-    /\ OneVoteATerm
+    /\ OneVotePerTerm
     /\ CountedVotesWereGiven
     /\ VotersVoted
     /\ WinnersMoveOn
@@ -1342,9 +1342,9 @@ Inv ==
     /\ LeaderAcknowledgesItself
     /\ AcknowledgementsAreKept
     /\ MatchIndexWasAcknowledged
-    /\ ServersKeepWhatLeadersHave
-    /\ CandidatesWithVotesHaveWhatLeadersHave
-    /\ LeadersHaveWhatTheirVotersAcknowledged
+    /\ ServersKeepAcknowledgedEntries
+    /\ CandidatesHaveTheEntriesOfTheirVoters
+    /\ LeadersHaveTheEntriesOfTheirVoters
     /\ CommittedEntriesAreOfTheirTerm
     /\ CommittersAcknowledged
     /\ CommitIndexRestsOnACommit
@@ -1365,7 +1365,7 @@ Inv ==
     /\ OneChangeAheadAtTheElection
     /\ CommittersAreAQuorum
     /\ OneChangeAheadAtTheCommit
-    /\ WhatIsToldIsCommitted
+    /\ ReportedCommitsAreCommitted
     /\ ElectedThen
     /\ CommittedThen
     /\ IndexedReadsHaveStarted

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.mutants.catalogue import ONLY_PROGRESS, mutant
+from raftproof.raft.mutants.catalogue import ONLY_LIVENESS, mutant
 from raftspec import properties
 
 # Availability: a majority can never commit a write again
@@ -14,7 +14,7 @@ PRE_VOTE = Bounds(terms=2, writes=0, pre_vote=True)
 
 
 @mutant(
-    properties.AVAILABILITY, PRE_VOTE, "etcd #8243 and #8501, openraft #1796, rabbitmq/ra #439", invisible=ONLY_PROGRESS
+    properties.AVAILABILITY, PRE_VOTE, "etcd #8243 and #8501, openraft #1796, rabbitmq/ra #439", invisible=ONLY_LIVENESS
 )
 class PreVoteKeepsTerm(Raft):
     """A pre-vote does not spread a newer term: the longer log and the later term refuse each other forever."""
@@ -28,7 +28,7 @@ class PreVoteKeepsTerm(Raft):
         return core.Step(state, (response,) if is_granted else ())
 
 
-@mutant(properties.AVAILABILITY, PRE_VOTE, "canonical/raft #279", invisible=ONLY_PROGRESS)
+@mutant(properties.AVAILABILITY, PRE_VOTE, "canonical/raft #279", invisible=ONLY_LIVENESS)
 class PreVoteInOldTerm(Raft):
     """A server does not adopt the newer term of a pre-vote, so it grants no pre-vote that counts."""
 
@@ -38,7 +38,7 @@ class PreVoteInOldTerm(Raft):
         return core.Step(state) if is_ignored else super().handle_message(state, input)
 
 
-@mutant(properties.AVAILABILITY, PRE_VOTE, "hashicorp/raft #606 and #609", invisible=ONLY_PROGRESS)
+@mutant(properties.AVAILABILITY, PRE_VOTE, "hashicorp/raft #606 and #609", invisible=ONLY_LIVENESS)
 class StaysWithDeadLeader(Raft):
     """A server refuses pre-votes while it knows a leader, and knows it forever."""
 
@@ -50,7 +50,7 @@ class StaysWithDeadLeader(Raft):
         return super().handle_request_pre_vote(state, sender, request) if state.leader_id is None else core.Step(state)
 
 
-@mutant(properties.AVAILABILITY, Bounds(servers=2, terms=2, writes=0), "RaftOS #30", invisible=ONLY_PROGRESS)
+@mutant(properties.AVAILABILITY, Bounds(servers=2, terms=2, writes=0), "RaftOS #30", invisible=ONLY_LIVENESS)
 class CommitScanStops(Raft):
     """A leader commits nothing while the next entry is of an earlier term."""
 
@@ -63,7 +63,7 @@ class CommitScanStops(Raft):
     properties.AVAILABILITY,
     Bounds(servers=2, terms=1, writes=0, changes=2, spares=1, learners=True),
     "raft-rs #57, etcd PR #10998",
-    invisible=ONLY_PROGRESS,
+    invisible=ONLY_LIVENESS,
 )
 class LearnerRefusesVote(Raft):
     """A server that has not heard of its promotion refuses to vote."""
@@ -85,7 +85,7 @@ class LearnerRefusesVote(Raft):
         cut=((0, 2), (2, 3)),
     ),
     "an earlier version of this core",
-    invisible=ONLY_PROGRESS,
+    invisible=ONLY_LIVENESS,
 )
 class LearnerNeverCampaigns(Raft):
     """A learner with the best log refuses a candidate that needs its vote, and never campaigns itself."""
@@ -98,7 +98,7 @@ class LearnerNeverCampaigns(Raft):
     properties.AVAILABILITY,
     Bounds(servers=1, terms=2, writes=0, changes=2, spares=1, crashes=1),
     "an earlier version of this core",
-    invisible=ONLY_PROGRESS,
+    invisible=ONLY_LIVENESS,
 )
 class RemovedLeaderNeverCampaigns(Raft):
     """A removed server campaigns only if it is a voter at its commit index, which a restart can lose."""
@@ -110,10 +110,10 @@ class RemovedLeaderNeverCampaigns(Raft):
         return super().may_campaign(state)
 
 
-# Progress: even a calm network does not help
+# Liveness Under Synchrony: even a synchronous network does not help
 
 
-@mutant(properties.PROGRESS, Bounds(terms=1, writes=1, compactions=1), "scylladb #9552", invisible=ONLY_PROGRESS)
+@mutant(properties.LIVENESS, Bounds(terms=1, writes=1, compactions=1), "scylladb #9552", invisible=ONLY_LIVENESS)
 class RejectBehindSnapshot(Raft):
     """A request that begins inside the snapshot is rejected; the leader ignores that."""
 
@@ -128,10 +128,10 @@ class RejectBehindSnapshot(Raft):
 
 
 @mutant(
-    properties.PROGRESS,
+    properties.LIVENESS,
     Bounds(servers=1, terms=1, writes=0, changes=1, spares=1, learners=True),
     "etcd #10589",
-    invisible=ONLY_PROGRESS,
+    invisible=ONLY_LIVENESS,
 )
 class LearnerReadStaysAtLeader(Raft):
     """The only voter treats every read as its own, so a learner gets no answer."""
@@ -141,7 +141,7 @@ class LearnerReadStaysAtLeader(Raft):
         return super().start_read(state, state.id if is_alone else origin, request_id)
 
 
-@mutant(properties.PROGRESS, Bounds(terms=1, writes=0), "etcd #5451", invisible=ONLY_PROGRESS)
+@mutant(properties.LIVENESS, Bounds(terms=1, writes=0), "etcd #5451", invisible=ONLY_LIVENESS)
 class StickinessBlocksTransfer(Raft):
     """Servers that hear a leader also ignore the successor that it has chosen."""
 
@@ -149,7 +149,7 @@ class StickinessBlocksTransfer(Raft):
         return input.hears_leader and isinstance(input.message, core.VoteRequest)
 
 
-@mutant(properties.PROGRESS, Bounds(terms=1, writes=0), "noraft #24", invisible=ONLY_PROGRESS)
+@mutant(properties.LIVENESS, Bounds(terms=1, writes=0), "noraft #24", invisible=ONLY_LIVENESS)
 class FollowsOnlyItsCandidate(Raft):
     """A server that has voted for another one ignores the leader of the term."""
 
@@ -160,7 +160,7 @@ class FollowsOnlyItsCandidate(Raft):
 
 
 @mutant(
-    properties.PROGRESS, Bounds(terms=2, writes=1, candidates={1: 0, 2: 1}), "old-raft-rs #97", invisible=ONLY_PROGRESS
+    properties.LIVENESS, Bounds(terms=2, writes=1, candidates={1: 0, 2: 1}), "old-raft-rs #97", invisible=ONLY_LIVENESS
 )
 class PipelineUndoesBackoff(Raft):
     """Next_index goes back by one, and sending moves it to the end again."""

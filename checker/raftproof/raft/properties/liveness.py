@@ -1,7 +1,11 @@
-"""Progress: from every reachable state, the cluster recovers and serves requests when the network becomes calm.
+"""Liveness under synchrony: from every reachable state, the cluster recovers and serves requests.
 
 All messages in flight are lost. From then on, all servers run, and every message arrives once and in order. Leaders
 send heartbeats, and an election timeout expires only without a leader. This is one behaviour from each state.
+
+On an asynchronous network no consensus protocol is live (Fischer, Lynch & Paterson 1985), and under weak fairness alone
+elections can collide forever. So the property assumes synchrony from some point on, and is checked as an invariant: the
+search supplies every starting state, and a simulation decides each.
 """
 
 from collections import deque
@@ -21,7 +25,7 @@ from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import ModelNode, RaftProcess, at_rest, changed, members_in, whole
 from raftspec import properties
 
-PROGRESS = properties.PROGRESS.name
+LIVENESS = properties.LIVENESS.name
 
 MAX_DELIVERIES = 5_000
 """Messages after one timeout or request. More count as an endless exchange."""
@@ -39,7 +43,7 @@ Nodes = tuple[ModelNode, ...]
 
 
 class StuckError(Exception):
-    """The cluster makes no progress; the text says how."""
+    """The cluster is stuck; the text says how."""
 
 
 class AnsweredRead(NamedTuple):
@@ -65,9 +69,9 @@ class StepResult(NamedTuple):
     reads: list[AnsweredRead]
 
 
-def progress_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
-    """Return the property that the cluster makes progress from every state, once the network is calm."""
-    cluster = CalmCluster(bounds, variant)
+def liveness_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
+    """Return the property that the cluster recovers from every state, once the network is synchronous."""
+    cluster = SynchronousCluster(bounds, variant)
 
     def explain(nodes: Nodes, _: None) -> str | None:
         recording = RecordingCluster(bounds, variant)
@@ -77,10 +81,10 @@ def progress_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
         return f"if all messages are lost now, and none later, {reason}\n{recording.tried_text()}"
 
     return always(
-        PROGRESS,
+        LIVENESS,
         lambda nodes, _: cluster.why_stuck(nodes) is None,
         "cluster",
-        source=properties.PROGRESS.description,
+        source=properties.LIVENESS.description,
         view=at_rest,
         ghost_view=lambda _: None,
         explain=explain,
@@ -93,8 +97,8 @@ def leader_of(nodes: Nodes) -> core.ServerState | None:
     return max(leaders, key=lambda server: server.current_term, default=None)
 
 
-class CalmCluster:
-    """Runs a cluster on a calm network. Its methods raise StuckError.
+class SynchronousCluster:
+    """Runs a cluster on a synchronous network. Its methods raise StuckError.
 
     Behaviours from different states soon meet, so results are cached.
     """
@@ -131,7 +135,7 @@ class CalmCluster:
             return None
         if leader_of(nodes):
             return self._give(nodes, [(pid, core.HeartbeatTimeout()) for pid in range(len(nodes))])
-        # Timeouts are random, so in the end a server with the most up-to-date log has the first one.
+        # Timeouts are random, so a server with the most up-to-date log eventually has the first one.
         servers = sorted((node.server for node in nodes), key=lambda s: (-s.log.last_term, -s.log.last_index))
         for server in servers * MAX_ATTEMPTS:
             after = self._give(nodes, [(server.id, core.ElectionTimeout())])
@@ -266,7 +270,7 @@ class Round(NamedTuple):
     after: Nodes | None = None
 
 
-class RecordingCluster(CalmCluster):
+class RecordingCluster(SynchronousCluster):
     """Remembers its inputs, to explain a violation. It is too slow for the search."""
 
     def __init__(self, bounds: Bounds, variant: type[Raft]) -> None:
