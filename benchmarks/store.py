@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from rich.console import Console
 from rich.table import Table
 
-from raftimpl.store.requests import Compact, DeleteRange, Put, Range
+from raftimpl.store.requests import Compaction, DeleteRange, Put, Range
 from raftimpl.store.snapshots import decode_frames, from_records
 from raftimpl.store.store import Store
 
@@ -90,7 +90,7 @@ def measured_whole(store: Store, runs: int) -> Iterator[Measurement]:
     yield repeated("from_snapshot", lambda: Store(from_records(decode_frames(chunks))), 1)
     yield repeated("hash", store.hash, 1)
     forgotten = store.revision - 1
-    yield repeated("compact, for each version forgotten", lambda: store.apply(Compact(store.revision)), 1, forgotten)
+    yield repeated("compact, for each version forgotten", lambda: store.apply(Compaction(store.revision)), 1, forgotten)
     yield repeated("delete all, for each key", lambda: store.apply(DeleteRange(b"\0", b"\0")), 1, len(frozen.keys))
 
 

@@ -46,7 +46,7 @@ def _require_string_keys(value: Any) -> None:
 
 
 @dataclass(frozen=True)
-class Put:
+class PutDocument:
     """Store a document under a key. The result holds the previous document."""
 
     key: Key
@@ -54,7 +54,7 @@ class Put:
 
 
 @dataclass(frozen=True)
-class Delete:
+class DeleteDocument:
     """Remove a key. Succeeds if the key exists; the result holds the removed document."""
 
     key: Key
@@ -74,7 +74,7 @@ class CompareAndSet:
 
 
 @dataclass(frozen=True)
-class Get:
+class GetDocument:
     """Read one key. Succeeds if the key exists."""
 
     key: Key
@@ -87,8 +87,8 @@ class ListPrefix:
     prefix: str = ""
 
 
-Write = Put | Delete | CompareAndSet
-Read = Get | ListPrefix
+Write = PutDocument | DeleteDocument | CompareAndSet
+Read = GetDocument | ListPrefix
 Operation = Write | Read
 
 
@@ -103,14 +103,14 @@ class OperationResult:
 def apply(store: Store, operation: Operation) -> tuple[Store, OperationResult]:
     """Return the next store and the result of the operation. `store` itself is not changed."""
     match operation:
-        case Get(key):
+        case GetDocument(key):
             return store, OperationResult(key in store, _found(store, key))
         case ListPrefix(prefix):
             found = sorted((key, stored) for key, stored in store.items() if key.startswith(prefix))
             return store, OperationResult(True, tuple(found))
-        case Put(key, new):
+        case PutDocument(key, new):
             return {**store, key: new}, OperationResult(True, _found(store, key))
-        case Delete(key):
+        case DeleteDocument(key):
             rest = {other: stored for other, stored in store.items() if other != key}
             return rest, OperationResult(key in store, _found(store, key))
         case CompareAndSet(key, expected, new):

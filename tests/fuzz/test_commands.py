@@ -4,7 +4,7 @@ import msgspec
 
 from raftimpl.node.records import Batch
 from raftimpl.store.requests import (
-    Compact,
+    Compaction,
     Compare,
     CompareResult,
     CompareTarget,
@@ -23,12 +23,14 @@ from tests.impl.node.replicas import encode_batch, from_snapshot, new_replica
 from tests.support.extreme_numbers import with_extreme_numbers
 from tests.support.fuzzing import fuzz
 
-BEFORE = encode_batch(Batch(0, 1, 1, (LeaseGrant(1, 60), Put(b"a", b"1", 1), Put(b"b"), Put(b"a", b"2"), Compact(3))))
+BEFORE = encode_batch(
+    Batch(0, 1, 1, (LeaseGrant(1, 60), Put(b"a", b"1", 1), Put(b"b"), Put(b"a", b"2"), Compaction(3)))
+)
 EQUAL = CompareResult.EQUAL
 COMMANDS = [
     encode_batch(Batch(1, 1, 1, requests))
     for requests in (
-        (Put(b"a", b"1", 1, True), DeleteRange(b"a", b"c", True), Compact(4)),
+        (Put(b"a", b"1", 1, True), DeleteRange(b"a", b"c", True), Compaction(4)),
         (LeaseGrant(2, 60), LeaseKeepAlive(1), LeaseExpire(1, 1), LeaseRevoke(2)),
         (Txn((Compare(EQUAL, CompareTarget.VERSION, b"a", 1, b"c"),), (Range(b"a", b"c", 1, 4),), (Put(b"c"),)),),
         (Txn((Compare(EQUAL, CompareTarget.VALUE, b"a", b"2"),), (Txn((), (Put(b"a", b"3"),)),)),),

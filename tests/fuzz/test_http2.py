@@ -4,7 +4,7 @@ import asyncio
 
 from raftimpl.etcd.api import ApiServer
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.service import CallKind, Method
+from raftimpl.etcd.service import ApiMethod, CallKind
 from raftimpl.etcd.wire.grpc_calls import MessageReader
 from raftimpl.http2 import budgets
 from raftimpl.http2 import frames as h2
@@ -66,7 +66,7 @@ def test_header_blocks() -> None:
 
 def test_grpc_messages() -> None:
     def read(data: bytes) -> None:
-        reader = MessageReader(Method("KV", "Put", CallKind.UNARY, rpc.PutRequest, print))
+        reader = MessageReader(ApiMethod("KV", "Put", CallKind.UNARY, rpc.PutRequest, print))
         for start in range(0, len(data), 7):
             reader.feed(data[start : start + 7])
             while reader.next():

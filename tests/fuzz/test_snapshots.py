@@ -7,7 +7,7 @@ from raftimpl.core.types import MalformedInputError
 from raftimpl.node.records import Batch
 from raftimpl.node.replica import Replica
 from raftimpl.node.storage.snapshots import snapshot_name
-from raftimpl.store.requests import Compact, DeleteRange, LeaseGrant, Put, Range, RangeResponse, Txn
+from raftimpl.store.requests import Compaction, DeleteRange, LeaseGrant, Put, Range, RangeResponse, Txn
 from raftimpl.store.snapshots import LENGTH_BYTES
 from tests.impl.node.replicas import encode_batch, from_snapshot, load_replica, new_replica
 from tests.support.extreme_numbers import with_extreme_numbers
@@ -16,7 +16,7 @@ from tests.support.fuzzing import fuzz
 HISTORY = (
     (LeaseGrant(1, 60), LeaseGrant(-(2**63), 60)),
     tuple(Put(b"key %d" % number, b"x" * number, number % 2) for number in range(20)),
-    (Compact(10), DeleteRange(b"key 1", b"key 2"), Txn(success=(Put(b"a"), Put(b"b", b"\xff")))),
+    (Compaction(10), DeleteRange(b"key 1", b"key 2"), Txn(success=(Put(b"a"), Put(b"b", b"\xff")))),
 )
 
 

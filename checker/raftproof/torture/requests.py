@@ -5,7 +5,17 @@ from random import Random
 from typing import Any, NamedTuple
 
 from raftimpl.store import requests as store
-from raftimpl.store.requests import Compare, CompareResult, CompareTarget, DeleteRange, KeyValue, Put, Range, Txn, Write
+from raftimpl.store.requests import (
+    Compare,
+    CompareResult,
+    CompareTarget,
+    DeleteRange,
+    Put,
+    Range,
+    StoredKeyValue,
+    Txn,
+    Write,
+)
 
 KEYS = ("key/a", "key/b", "key/c", "key/d")
 """There are few keys, so that clients conflict."""
@@ -104,7 +114,7 @@ def random_txn(random: Random, new_value: Callable[[], str]) -> ClientOperation:
     return txn({"key": random.choice(KEYS), "target": target, "sign": sign, "value": number}, branch(), branch())
 
 
-def kv_json(kv: KeyValue | None) -> Json:
+def kv_json(kv: StoredKeyValue | None) -> Json:
     """Return a key-value pair in the form of histories."""
     if kv is None:
         return None

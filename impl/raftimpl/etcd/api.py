@@ -13,17 +13,17 @@ from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.metrics import METRICS_TYPE, Metrics
 from raftimpl.etcd.probes import PROBES, health_methods, probe
 from raftimpl.etcd.proto import election_pb2, lock_pb2
-from raftimpl.etcd.service import DEFAULTS, ApiOptions, Leadership, methods_of
-from raftimpl.etcd.services.concurrency import Election, Lock
-from raftimpl.etcd.services.kv import KV
-from raftimpl.etcd.services.lease import Lease
-from raftimpl.etcd.services.maintenance import ETCD_VERSION, Auth, Cluster, Maintenance
+from raftimpl.etcd.service import DEFAULTS, ApiOptions, LeaderMonitor, methods_of
+from raftimpl.etcd.services.concurrency import ElectionService, LockService
+from raftimpl.etcd.services.kv import KVService
+from raftimpl.etcd.services.lease import LeaseService
+from raftimpl.etcd.services.maintenance import ETCD_VERSION, AuthService, ClusterService, MaintenanceService
 from raftimpl.etcd.watch.hub import WatchHub
-from raftimpl.etcd.watch.service import Watch
+from raftimpl.etcd.watch.service import WatchService
 from raftimpl.etcd.wire.connections import Connections
 from raftimpl.etcd.wire.gateway import JSON, Gateway
 from raftimpl.etcd.wire.grpc_calls import CALLS, CONTENT_TYPE, end_with_error, unknown_method
-from raftimpl.etcd.wire.http_server import HttpRequest, HttpResponse, PageRequest, plain
+from raftimpl.etcd.wire.http_server import Http2PageHandler, HttpRequest, HttpResponse, plain
 from raftimpl.http2.headers import Headers
 from raftimpl.http2.protocol import Stream
 from raftimpl.http2.transport import Http2Connection, StreamHandler
@@ -59,30 +59,37 @@ class ApiServer:
         self._monitors: list[Connections] = []
         self._connections = Connections(self._answer, self._accept)
         self._connections.budgets.max_body_bytes = 2 * options.max_message_bytes
-        kv = KV(backend, options)
-        watch = Watch(backend, self._hub, options, self._connections.budgets)
-        services = kv, watch, Lease(backend), Cluster(backend), Auth(backend), Maintenance(backend)
+        kv = KVService(backend, options)
+        watch = WatchService(backend, self._hub, options, self._connections.budgets)
+        services = (
+            kv,
+            watch,
+            LeaseService(backend),
+            ClusterService(backend),
+            AuthService(backend),
+            MaintenanceService(backend),
+        )
         self.methods = [method for service in services for method in methods_of(service)]
-        self.methods += methods_of(Lock(backend, kv, watch), lock_pb2)
-        self.methods += methods_of(Election(backend, kv, watch), election_pb2)
+        self.methods += methods_of(LockService(backend, kv, watch), lock_pb2)
+        self.methods += methods_of(ElectionService(backend, kv, watch), election_pb2)
         for method in self.methods:
             method.max_message_bytes = options.max_message_bytes
         self._by_path = {
             f"/{method.service}/{method.name}".encode(): method for method in self.methods + health_methods()
         }
-        self._leadership = Leadership(backend)
-        self._gateway = Gateway(self.methods, self._leadership)
+        self._leader_monitor = LeaderMonitor(backend)
+        self._gateway = Gateway(self.methods, self._leader_monitor)
         self._metrics = Metrics(backend, self.methods, self._connections, watch)
 
     def _accept(self, connection: Http2Connection, stream: Stream, headers: Headers) -> StreamHandler:
         """Return the handler of a request over HTTP/2: gRPC or HTTP pages, by its content type."""
         if not headers.get(b"content-type", b"").startswith(CONTENT_TYPE):
-            return PageRequest(connection, stream, headers, self._answer)
+            return Http2PageHandler(connection, stream, headers, self._answer)
         try:
             method = self._by_path.get(headers[b":path"])
             if method is None:
                 raise unknown_method(headers[b":path"])
-            return CALLS[method.kind](connection, stream, headers, method, self._leadership)
+            return CALLS[method.kind](connection, stream, headers, method, self._leader_monitor)
         except RequestError as refusal:
             end_with_error(stream, refusal)
             return StreamHandler(connection, stream)
@@ -106,7 +113,7 @@ class ApiServer:
 
     async def serve_pages(self, address: Address, with_tls: bool) -> None:
         """Serve metrics and probes at another address, without access to the store. Raises OSError."""
-        monitors = Connections(self._page, partial(PageRequest, application=self._page))
+        monitors = Connections(self._page, partial(Http2PageHandler, application=self._page))
         monitors.max_connections = MAX_MONITORS
         self._monitors.append(monitors)
         await monitors.listen([address], self._tls.context() if with_tls and self._tls else None)

@@ -115,11 +115,11 @@ def compare(message: rpc.Compare) -> store.Compare:
 # Responses
 
 
-def key_value(kv: store.KeyValue) -> mvcc.KeyValue:
+def key_value(kv: store.StoredKeyValue) -> mvcc.KeyValue:
     return mvcc.KeyValue(**asdict(kv))  # the fields have the same names
 
 
-def event(change: store.Event, with_prev_kv: bool) -> mvcc.Event:
+def event(change: store.KeyEvent, with_prev_kv: bool) -> mvcc.Event:
     return mvcc.Event(
         type=mvcc.Event.DELETE if change.is_deletion else mvcc.Event.PUT,
         kv=key_value(change.kv),
@@ -138,7 +138,7 @@ def response_message(response: store.Response, header: rpc.ResponseHeader) -> St
     return message
 
 
-def fill_key_values(field: Any, kvs: Sequence[store.KeyValue]) -> Steps[None]:
+def fill_key_values(field: Any, kvs: Sequence[store.StoredKeyValue]) -> Steps[None]:
     for start in range(0, len(kvs), STEP_KEYS):
         field.extend(map(key_value, kvs[start : start + STEP_KEYS]))
         yield

@@ -15,9 +15,9 @@ from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamil
 from prometheus_client.registry import Collector
 
 from raftimpl.etcd.backend import Backend
-from raftimpl.etcd.service import CallKind, Method
+from raftimpl.etcd.service import ApiMethod, CallKind
 from raftimpl.etcd.services.maintenance import ETCD_VERSION
-from raftimpl.etcd.watch.service import Watch
+from raftimpl.etcd.watch.service import WatchService
 from raftimpl.etcd.wire.connections import Connections
 
 METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8"
@@ -47,7 +47,9 @@ CODE_NAMES = (
 class Metrics(Collector):
     """The metrics of one server, collected on each request."""
 
-    def __init__(self, backend: Backend, methods: Sequence[Method], connections: Connections, watch: Watch) -> None:
+    def __init__(
+        self, backend: Backend, methods: Sequence[ApiMethod], connections: Connections, watch: WatchService
+    ) -> None:
         self._streams = watch.streams
         self._backend = backend
         self._methods = methods

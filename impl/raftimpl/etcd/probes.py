@@ -8,7 +8,7 @@ from urllib.parse import parse_qs
 from google.protobuf.wrappers_pb2 import Int32Value, StringValue
 
 from raftimpl.etcd.backend import Backend
-from raftimpl.etcd.service import CallKind, Method
+from raftimpl.etcd.service import ApiMethod, CallKind
 from raftimpl.etcd.wire.http_server import HttpRequest, HttpResponse, plain
 from raftimpl.etcd.wire.json_codec import written
 from raftimpl.store.errors import Code, RequestError
@@ -67,7 +67,7 @@ async def failure_of(backend: Backend, check: str) -> str | None:
     return "not supported for learner" if check == "non_learner" and backend.is_learner else None
 
 
-def health_methods() -> list[Method]:
+def health_methods() -> list[ApiMethod]:
     """Return gRPC's health service. On the wire, its messages equal protobuf's wrappers of a string and a number."""
 
     async def check(service: StringValue) -> Int32Value:
@@ -80,6 +80,6 @@ def health_methods() -> list[Method]:
         await asyncio.Event().wait()  # the status never changes
 
     return [
-        Method("grpc.health.v1.Health", "Check", CallKind.UNARY, StringValue, check),
-        Method("grpc.health.v1.Health", "Watch", CallKind.SERVER_STREAM, StringValue, watch),
+        ApiMethod("grpc.health.v1.Health", "Check", CallKind.UNARY, StringValue, check),
+        ApiMethod("grpc.health.v1.Health", "Watch", CallKind.SERVER_STREAM, StringValue, watch),
     ]

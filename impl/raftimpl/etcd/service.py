@@ -49,7 +49,7 @@ class CallKind(enum.Enum):
 
 
 @dataclass
-class Method:
+class ApiMethod:
     """A method and its handler. `service` includes the package.
 
     The handler of a unary method is a coroutine function from the request to the response. The handler of a stream
@@ -79,19 +79,19 @@ class Method:
             raise RequestError(Code.RESOURCE_EXHAUSTED, text)
 
 
-def methods_of(service: object, messages: ModuleType = rpc) -> list[Method]:
+def methods_of(service: object, messages: ModuleType = rpc) -> list[ApiMethod]:
     """Return the methods of a service in a .proto file.
 
     The service's class has a handler for each, with the name in snake case and without the prefix Lease. Looking them
     up by name makes a missing handler an error at the start of the server.
     """
-    described = messages.DESCRIPTOR.services_by_name[type(service).__name__]
+    described = messages.DESCRIPTOR.services_by_name[type(service).__name__.removesuffix("Service")]
     methods = []
     for method in described.methods:
         kind = CallKind.BIDI_STREAM if method.client_streaming else CallKind.SERVER_STREAM
         handler = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", method.name.removeprefix("Lease")).lower()
         methods.append(
-            Method(
+            ApiMethod(
                 described.full_name,
                 method.name,
                 kind if method.server_streaming else CallKind.UNARY,
@@ -141,7 +141,7 @@ LEADER_CHECKS = 3
 """Number of checks in that time."""
 
 
-class Leadership:
+class LeaderMonitor:
     """Detects that a server has had no leader for longer than an election takes."""
 
     def __init__(self, backend: Backend) -> None:

@@ -17,7 +17,7 @@ from raftimpl.node import bootstrap, membership
 from raftimpl.node.changes import MemberChanges, valid_urls
 from raftimpl.node.configuration import NodeConfiguration
 from raftimpl.node.driver.driver import Driver
-from raftimpl.node.driver.recorder import Recorder
+from raftimpl.node.driver.recorder import StepRecorder
 from raftimpl.node.errors import (
     ConfigurationError,
     OutcomeUnknownError,
@@ -46,7 +46,7 @@ class Parts(NamedTuple):
     transport: type[TcpTransport] = TcpTransport
     listener: type[Listener] = Listener
     system: SystemCalls = SYSTEM_CALLS
-    open_trace: Callable[[Members], Recorder | None] = lambda _: None
+    open_trace: Callable[[Members], StepRecorder | None] = lambda _: None
 
 
 class Leadership(NamedTuple):

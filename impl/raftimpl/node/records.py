@@ -9,11 +9,11 @@ from raftimpl.codec import decoder
 Command = TypeVar("Command")
 
 
-class Record(msgspec.Struct, frozen=True, array_like=True, tag=True):
+class NodeRecord(msgspec.Struct, frozen=True, array_like=True, tag=True):
     """The base of all records."""
 
 
-class Member(Record, frozen=True):
+class Member(NodeRecord, frozen=True):
     """A member of the cluster. `number` is its id in the core; clients know its `id`, an unsigned 64-bit number.
 
     A member that has never started has no name. `is_learner`: it remains a learner until a client promotes it.
@@ -27,7 +27,7 @@ class Member(Record, frozen=True):
     is_learner: bool = False
 
 
-class Batch(Record, Generic[Command], frozen=True):
+class Batch(NodeRecord, Generic[Command], frozen=True):
     """The content of a log entry: commands from clients of one server.
 
     `origin` is the server, `incarnation` increases with each of its starts, `sequence` numbers the batches of an
@@ -54,13 +54,13 @@ class BatchWithIds(Batch[Command], Generic[Command], frozen=True, tag="Batch"):
         return self if self.request_ids else Batch(self.origin, self.incarnation, self.sequence, self.commands)
 
 
-class ClusterId(Record, frozen=True):
+class ClusterId(NodeRecord, frozen=True):
     """The content of a log entry that gives a new cluster its random id. Earlier versions skip it."""
 
     id: Annotated[int, msgspec.Meta(gt=0)]
 
 
-class MemberChange(Record, frozen=True):
+class MemberChange(NodeRecord, frozen=True):
     """The content of a log entry that changes one member: the member after the change.
 
     `last_change` is the index of the last change that the sender has applied; `token` makes the request unique.
@@ -71,14 +71,14 @@ class MemberChange(Record, frozen=True):
     token: int
 
 
-class VotersChange(Record, frozen=True):
+class VotersChange(NodeRecord, frozen=True):
     """The content of a log entry that begins joint consensus. The fields are those of a MemberChange."""
 
     last_change: int
     token: int
 
 
-class Sessions(Record, frozen=True):
+class Sessions(NodeRecord, frozen=True):
     """The beginning of a snapshot: the last applied index, and (origin, incarnation, sequence) of the last batches.
 
     `members` are those that have changed since the cluster began, `last_change` is the index of the last change.

@@ -89,7 +89,7 @@ def salvage(found: Inspection, target: Path, name: str | None = None, system: Sy
             chunks = found.snapshots.read(log.snapshot.content)
             Snapshots(files, target / data_dir.SNAPSHOTS).save(log.snapshot.last_included_index, chunks)
         term = max(found.current_term, log.last_term)
-        hard = wal.HardState(term, None, log.snapshot, log.snapshot.last_included_index)
+        hard = wal.WalHardState(term, None, log.snapshot, log.snapshot.last_included_index)
         data_dir.create_files(files, target, members, hard)
         write_entries(files, target, members.identity, log, term)
         files.replace_json(target / data_dir.EPOCHS, data_dir.Epochs(max(found.openings, incarnation)))

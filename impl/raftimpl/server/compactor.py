@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from raftimpl.node import Node, RequestFailedError
 from raftimpl.store.machine import StoreMachine
-from raftimpl.store.requests import Compact
+from raftimpl.store.requests import Compaction
 
 MIN_INTERVAL_S = 0.1
 MAX_INTERVAL_S = 300.0
@@ -43,5 +43,5 @@ async def compact_regularly(node: Node[StoreMachine], retention: Retention) -> N
             oldest = samples.popleft().revision - retention.revisions
         if node.leadership.is_leader and oldest > max(1, node.machine.store.compact_revision):
             with suppress(RequestFailedError):  # there is no quorum: the next round tries again
-                await node.propose(Compact(oldest))
+                await node.propose(Compaction(oldest))
         await asyncio.sleep(interval_s)

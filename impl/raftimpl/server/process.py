@@ -25,7 +25,7 @@ from raftimpl.node import Node
 from raftimpl.node.api import Parts
 from raftimpl.node.configuration import Url
 from raftimpl.node.driver.driver import Driver
-from raftimpl.node.driver.recorder import Recorder, open_recorder
+from raftimpl.node.driver.recorder import StepRecorder, open_recorder
 from raftimpl.node.errors import ConfigurationError, DiskError, RemovedError, StateMachineError
 from raftimpl.node.storage.data_dir import DataDir, Members
 from raftimpl.node.storage.files import SYSTEM_CALLS, SystemCalls
@@ -67,7 +67,7 @@ class Build(NamedTuple):
     listener: type[Listener] = Listener
 
 
-class Server(NamedTuple):
+class StartedServer(NamedTuple):
     """A started server, without its addresses for clients. The task `running` ends if it must stop."""
 
     configuration: ServerConfiguration
@@ -135,8 +135,8 @@ async def started(
     configuration: ServerConfiguration,
     build: Build,
     system: SystemCalls = SYSTEM_CALLS,
-    open_trace: Callable[[Members], Recorder | None] | None = None,
-) -> AsyncIterator[Server]:
+    open_trace: Callable[[Members], StepRecorder | None] | None = None,
+) -> AsyncIterator[StartedServer]:
     """Run a member of a cluster within a context. Real and simulated servers both start and stop here.
 
     Raises RaftError if it cannot start; and at the end, if an error has stopped it.
@@ -151,7 +151,7 @@ async def started(
     for task in background:
         task.add_done_callback(report_failure)
     try:
-        yield Server(configuration._replace(members=node.configuration.members), node, backend, running)
+        yield StartedServer(configuration._replace(members=node.configuration.members), node, backend, running)
     finally:
         for task in background:
             task.cancel()
@@ -209,7 +209,7 @@ def log_unhandled_error(_: asyncio.AbstractEventLoop, context: dict[str, Any]) -
     logger.error(str(context.get("message")), error=repr(error), trace="".join(traceback.format_exception(error)))
 
 
-def recorder_for(path: str, members: Members) -> Recorder | None:
+def recorder_for(path: str, members: Members) -> StepRecorder | None:
     if not path:
         return None
     try:

@@ -20,7 +20,7 @@ from sortedcontainers import SortedList
 
 from raftimpl.steps import Steps
 from raftimpl.store import errors
-from raftimpl.store.requests import Event, KeyValue
+from raftimpl.store.requests import KeyEvent, StoredKeyValue
 
 FIRST_REVISION = 1
 """The revision of an empty store."""
@@ -99,18 +99,18 @@ class Contents:
         self.size = 0
         self.obsolete_size = 0
         """The part of `size` that the compact revision has replaced. It counts as free: see `set_compact_revision`."""
-        self.current: dict[bytes, KeyValue] = {}
+        self.current: dict[bytes, StoredKeyValue] = {}
         self.keys: SortedList[bytes] = SortedList()
         self.deleted: SortedList[bytes] = SortedList()
         """Deleted keys that existed at a readable revision."""
-        self.history: list[tuple[Event, ...]] = []
+        self.history: list[tuple[KeyEvent, ...]] = []
         """The changes of each revision; the last are those of `revision`."""
         self.leases = Leases()
         self.alarms: frozenset[int] = frozenset()
-        self._changes_of: dict[bytes, list[Event]] = {}
-        self.uncommitted: list[Event] = []
+        self._changes_of: dict[bytes, list[KeyEvent]] = {}
+        self.uncommitted: list[KeyEvent] = []
         """The changes of the write in progress."""
-        self.garbage: list[tuple[Event, ...]] = []
+        self.garbage: list[tuple[KeyEvent, ...]] = []
         """Compacted revisions whose changes are still in the lists of their keys. No read can reach them."""
         self._freed_bytes = array("q")  # for each revision in the history: the bytes that its compaction frees
         self._uncommitted_freed_bytes = 0
@@ -131,14 +131,14 @@ class Contents:
         revision = self.revision + 1
         before = self.current.get(key)
         if before is None:
-            after = KeyValue(key, revision, revision, 1, value, lease)
+            after = StoredKeyValue(key, revision, revision, 1, value, lease)
         else:
-            after = KeyValue(before.key, before.create_revision, revision, before.version + 1, value, lease)
-        self._change(Event(after, False, before))
+            after = StoredKeyValue(before.key, before.create_revision, revision, before.version + 1, value, lease)
+        self._change(KeyEvent(after, False, before))
 
     def delete(self, key: bytes) -> None:
         before = self.current[key]
-        self._change(Event(KeyValue(before.key, 0, self.revision + 1, 0), True, before))
+        self._change(KeyEvent(StoredKeyValue(before.key, 0, self.revision + 1, 0), True, before))
 
     def commit(self) -> None:
         """Commit the changes since the last commit, if any, as the next revision."""
@@ -163,7 +163,7 @@ class Contents:
             self.size -= size_of(event.kv)
             self._replace(key, None if event.is_deletion else event.kv, event.prev_kv)
 
-    def restore(self, kv: KeyValue) -> None:
+    def restore(self, kv: StoredKeyValue) -> None:
         """Add a version from before the first change in the history."""
         self.size += size_of(kv)
         self._replace(kv.key, None, kv)
@@ -204,7 +204,7 @@ class Contents:
         is_known = self.history and self.first_revision == revision
         self.obsolete_size = self._freed_bytes[0] if is_known else 0
 
-    def _change(self, event: Event) -> None:
+    def _change(self, event: KeyEvent) -> None:
         key = event.kv.key
         self._changes_of.setdefault(key, []).append(event)
         self.uncommitted.append(event)
@@ -212,7 +212,7 @@ class Contents:
         self.size += size_of(event.kv)
         self._replace(key, event.prev_kv, None if event.is_deletion else event.kv)
 
-    def _replace(self, key: bytes, before: KeyValue | None, after: KeyValue | None) -> None:
+    def _replace(self, key: bytes, before: StoredKeyValue | None, after: StoredKeyValue | None) -> None:
         """Replace the current version of a key. None means that the key does not exist."""
         if after is None:
             del self.current[key]
@@ -231,7 +231,7 @@ class Contents:
 
     # Reading
 
-    def at(self, key: bytes, revision: int) -> KeyValue | None:
+    def at(self, key: bytes, revision: int) -> StoredKeyValue | None:
         """Return a key's version at a revision that is not compacted; None if the key did not exist."""
         changes = self._changes_of.get(key)
         if changes is None or revision >= self.newest:
@@ -242,13 +242,13 @@ class Contents:
         event = changes[position - 1]
         return None if event.is_deletion else event.kv
 
-    def current_range(self, key: bytes, range_end: bytes) -> Iterator[KeyValue]:
+    def current_range(self, key: bytes, range_end: bytes) -> Iterator[StoredKeyValue]:
         """Iterate over the current versions of the keys in a range. The store must not change meanwhile."""
         if not range_end:
             return iter([self.current[key]] if key in self.current else [])
         return map(self.current.__getitem__, self.keys.islice(*self._slice(self.keys, key, range_end)))
 
-    def committed_range(self, key: bytes, range_end: bytes) -> Iterator[KeyValue]:
+    def committed_range(self, key: bytes, range_end: bytes) -> Iterator[StoredKeyValue]:
         """Like `current_range`, but without the changes of the write in progress."""
         if not self.uncommitted:
             return self.current_range(key, range_end)
@@ -265,7 +265,7 @@ class Contents:
 
     def range_at(
         self, key: bytes, range_end: bytes, revision: int, limit: int | None
-    ) -> Steps[tuple[list[KeyValue], int]]:
+    ) -> Steps[tuple[list[StoredKeyValue], int]]:
         """Return at most `limit` keys of a range at a revision, and the number of all its keys.
 
         The store may change between the steps. Raises RequestError if the revision is compacted meanwhile.
@@ -282,7 +282,7 @@ class Contents:
         wanted = count  # without a count, all keys are visited to count them
         if count is not None and limit is not None:
             wanted = min(count, limit)
-        kvs: list[KeyValue] = []
+        kvs: list[StoredKeyValue] = []
         seen = 0
         while wanted is None or len(kvs) < wanted:
             part = self._next_keys(key, range_end, revision, STEP if wanted is None else wanted - len(kvs))
@@ -339,10 +339,10 @@ class Contents:
         return start, max(start, end)
 
 
-def freed_by(event: Event) -> int:
+def freed_by(event: KeyEvent) -> int:
     """Return the bytes that the compaction of a change frees."""
     return (size_of(event.prev_kv) if event.prev_kv else 0) + (size_of(event.kv) if event.is_deletion else 0)
 
 
-def size_of(kv: KeyValue) -> int:
+def size_of(kv: StoredKeyValue) -> int:
     return len(kv.key) + len(kv.value) + VERSION_OVERHEAD_BYTES

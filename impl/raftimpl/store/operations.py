@@ -69,7 +69,7 @@ def _require_key(contents: Contents, request: api.Put) -> None:
 
 
 def delete_range(contents: Contents, request: api.DeleteRange) -> Steps[api.DeleteRangeResponse]:
-    before: list[api.KeyValue] = []
+    before: list[api.StoredKeyValue] = []
     while part := list(islice(contents.current_range(request.key, request.range_end), STEP)):
         for kv in part:
             contents.delete(kv.key)
@@ -78,7 +78,7 @@ def delete_range(contents: Contents, request: api.DeleteRange) -> Steps[api.Dele
     return api.DeleteRangeResponse(contents.newest, len(before), tuple(before) if request.prev_kv else ())
 
 
-def compact(contents: Contents, request: api.Compact) -> api.EmptyResponse:
+def compact(contents: Contents, request: api.Compaction) -> api.EmptyResponse:
     """Remove the versions that were replaced before a revision.
 
     Raises RequestError for a compacted or future revision.
@@ -136,7 +136,7 @@ def alarm(contents: Contents, request: api.Alarm) -> api.EmptyResponse:
 SMALL_WRITES: dict[type, Callable[[Contents, Any], Any]] = {
     api.Put: put,
     api.Alarm: alarm,
-    api.Compact: compact,
+    api.Compaction: compact,
     api.LeaseGrant: grant_lease,
     api.LeaseKeepAlive: keep_lease_alive,
 }
@@ -175,7 +175,7 @@ def read_range(contents: Contents, request: api.Range, newest: int) -> Steps[api
     kvs, count = yield from contents.range_at(request.key, request.range_end, revision, _keys_to_fetch(request))
     if any(bounds_of(request)):
         min_mod, max_mod, min_create, max_create = bounds_of(request)
-        found: list[api.KeyValue] = []
+        found: list[api.StoredKeyValue] = []
         for start in range(0, len(kvs), STEP):
             found += [
                 kv
@@ -191,7 +191,7 @@ def read_range(contents: Contents, request: api.Range, newest: int) -> Steps[api
         del kvs[request.limit :]
     if request.keys_only:
         kvs = yield from _collected(
-            api.KeyValue(kv.key, kv.create_revision, kv.mod_revision, kv.version, b"", kv.lease) for kv in kvs
+            api.StoredKeyValue(kv.key, kv.create_revision, kv.mod_revision, kv.version, b"", kv.lease) for kv in kvs
         )
     return api.RangeResponse(newest, tuple(kvs), more, count)
 
@@ -219,7 +219,7 @@ def _keys_to_fetch(request: api.Range) -> int | None:
     return request.limit + 1
 
 
-def _sorted(request: api.Range, kvs: list[api.KeyValue]) -> Steps[list[api.KeyValue]]:
+def _sorted(request: api.Range, kvs: list[api.StoredKeyValue]) -> Steps[list[api.StoredKeyValue]]:
     """Sort key-value pairs that are in the order of their keys.
 
     Equal ones keep that order, also when descending. With a limit, return only one more than the limit.
@@ -242,9 +242,9 @@ def _merge_sort(items: list[Any], key: Any = None, reverse: bool = False) -> Ste
     return iter(merge(*runs, key=key, reverse=reverse))
 
 
-def _collected(kvs: Iterator[api.KeyValue]) -> Steps[list[api.KeyValue]]:
+def _collected(kvs: Iterator[api.StoredKeyValue]) -> Steps[list[api.StoredKeyValue]]:
     """Return the items of an iterator, computed in steps."""
-    result: list[api.KeyValue] = []
+    result: list[api.StoredKeyValue] = []
     while part := list(islice(kvs, STEP)):
         result += part
         yield
@@ -331,7 +331,7 @@ COMPARISONS: dict[api.CompareResult, Callable[[Any, Any], bool]] = {
     api.CompareResult.NOT_EQUAL: operator.ne,
 }
 
-ABSENT = api.KeyValue(b"", 0, 0, 0)
+ABSENT = api.StoredKeyValue(b"", 0, 0, 0)
 
 
 def _holds(contents: Contents, compare: api.Compare) -> bool:

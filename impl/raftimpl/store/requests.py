@@ -63,11 +63,11 @@ FIELDS = {
     "VALUE": "value",
     "LEASE": "lease",
 }
-"""The fields of KeyValue by their names in SortTarget and CompareTarget."""
+"""The fields of StoredKeyValue by their names in SortTarget and CompareTarget."""
 
 
 class StoreMessage(msgspec.Struct, frozen=True, array_like=True, tag=True):
-    """The base of requests and responses."""
+    """The base of requests and responses. Logs and snapshots contain the tag, so a renamed class keeps its old one."""
 
 
 # Requests
@@ -128,7 +128,7 @@ class Txn(StoreMessage, frozen=True):
     failure: tuple["Range | Put | DeleteRange | Txn", ...] = ()
 
 
-class Compact(StoreMessage, frozen=True):
+class Compaction(StoreMessage, frozen=True, tag="Compact"):
     """Remove the versions that were replaced before a revision. The revision itself remains readable."""
 
     revision: int
@@ -154,7 +154,7 @@ class LeaseKeepAlive(StoreMessage, frozen=True):
 
 
 class LeaseExpire(StoreMessage, frozen=True):
-    """Remove a lease like `LeaseRevoke`, unless it was renewed since `renewal` (see `store.Lease`).
+    """Remove a lease like `LeaseRevoke`, unless it was renewed since `renewal` (see `contents.Lease`).
 
     Only leaders send this, when a lease expires by their clock. A renewal may precede it in the log, and then its
     client was told that the lease is alive.
@@ -172,12 +172,12 @@ class Alarm(StoreMessage, frozen=True):
 
 
 Operation = Range | Put | DeleteRange | Txn
-Write = Put | DeleteRange | Txn | Compact | LeaseGrant | LeaseRevoke | LeaseKeepAlive | LeaseExpire | Alarm
+Write = Put | DeleteRange | Txn | Compaction | LeaseGrant | LeaseRevoke | LeaseKeepAlive | LeaseExpire | Alarm
 
 # Responses
 
 
-class KeyValue(StoreMessage, frozen=True, gc=False):
+class StoredKeyValue(StoreMessage, frozen=True, gc=False, tag="KeyValue"):
     """A version of a key. `version` is the number of changes since the creation of the key."""
 
     key: bytes
@@ -192,7 +192,7 @@ class RangeResponse(StoreMessage, frozen=True):
     """The keys, at most `limit`; whether there are more; the number of all keys in the range."""
 
     revision: int
-    kvs: Sequence[KeyValue] = ()
+    kvs: Sequence[StoredKeyValue] = ()
     more: bool = False
     count: int = 0
 
@@ -201,7 +201,7 @@ class PutResponse(StoreMessage, frozen=True):
     """The previous version of the key, if requested."""
 
     revision: int
-    prev_kv: KeyValue | None = None
+    prev_kv: StoredKeyValue | None = None
 
 
 class DeleteRangeResponse(StoreMessage, frozen=True):
@@ -209,7 +209,7 @@ class DeleteRangeResponse(StoreMessage, frozen=True):
 
     revision: int
     deleted: int = 0
-    prev_kvs: Sequence[KeyValue] = ()
+    prev_kvs: Sequence[StoredKeyValue] = ()
 
 
 class TxnResponse(StoreMessage, frozen=True):
@@ -238,9 +238,9 @@ OperationResponse = RangeResponse | PutResponse | DeleteRangeResponse | TxnRespo
 Response = OperationResponse | LeaseResponse | EmptyResponse
 
 
-class Event(StoreMessage, frozen=True, gc=False):
+class KeyEvent(StoreMessage, frozen=True, gc=False):
     """A change of a key. For a deletion, `kv` contains only the key and the revision."""
 
-    kv: KeyValue
+    kv: StoredKeyValue
     is_deletion: bool = False
-    prev_kv: KeyValue | None = None
+    prev_kv: StoredKeyValue | None = None

@@ -17,7 +17,7 @@ from raftimpl.core.types import MalformedInputError
 from raftimpl.steps import Steps
 from raftimpl.store import errors
 from raftimpl.store.contents import FIRST_REVISION, NEVER_COMPACTED, Contents, size_of
-from raftimpl.store.requests import Event, Int64, KeyValue
+from raftimpl.store.requests import Int64, KeyEvent, StoredKeyValue
 
 T = TypeVar("T")
 
@@ -56,7 +56,7 @@ class Alarms(SnapshotRecord, frozen=True):
 class Base(SnapshotRecord, frozen=True):
     """Some keys with their versions before the first change, ordered by key."""
 
-    kvs: tuple[KeyValue, ...]
+    kvs: tuple[StoredKeyValue, ...]
 
 
 class Written(msgspec.Struct, frozen=True, array_like=True):
@@ -67,7 +67,7 @@ class Written(msgspec.Struct, frozen=True, array_like=True):
     lease: Int64
 
 
-class Changes(SnapshotRecord, frozen=True):
+class RevisionChanges(SnapshotRecord, frozen=True, tag="Changes"):
     """The changes of some consecutive revisions; a key alone is a deletion."""
 
     revisions: tuple[tuple[Written | bytes, ...], ...]
@@ -79,7 +79,7 @@ class End(SnapshotRecord, frozen=True):
     revision: int
 
 
-RECORDS: Any = SnapshotHeader | Alarms | Base | Changes | End
+RECORDS: Any = SnapshotHeader | Alarms | Base | RevisionChanges | End
 decode_record: Callable[[bytes], SnapshotRecord] = decoder(RECORDS, "invalid snapshot")
 
 
@@ -151,14 +151,14 @@ class StoreSnapshot:
             yield
         return result or 1  # clients take 0 for a failure, and that is the CRC of an empty store
 
-    def _encoded(self, history: Sequence[tuple[Event, ...]]) -> Iterator[bytes]:
+    def _encoded(self, history: Sequence[tuple[KeyEvent, ...]]) -> Iterator[bytes]:
         for kvs in _batches(self._base(), size_of):
             yield encode_frame(Base(kvs))
         for revisions in _batches(history, lambda events: sum(size_of(event.kv) for event in events)):
-            yield encode_frame(Changes(tuple(tuple(map(_change, events)) for events in revisions)))
+            yield encode_frame(RevisionChanges(tuple(tuple(map(_change, events)) for events in revisions)))
 
-    def _base(self) -> Iterator[KeyValue]:
-        before: dict[bytes, KeyValue | None] = {}
+    def _base(self) -> Iterator[StoredKeyValue]:
+        before: dict[bytes, StoredKeyValue | None] = {}
         for event in chain(chain.from_iterable(self._history), self._uncommitted):
             before.setdefault(event.kv.key, event.prev_kv)
         for key in merge(self.keys, self._deleted):
@@ -167,7 +167,7 @@ class StoreSnapshot:
                 yield kv
 
 
-def _change(event: Event) -> Written | bytes:
+def _change(event: KeyEvent) -> Written | bytes:
     return event.kv.key if event.is_deletion else Written(event.kv.key, event.kv.value, event.kv.lease)
 
 
@@ -225,7 +225,7 @@ def _fill(contents: Contents, stream: Iterator[SnapshotRecord]) -> None:
             case Base(kvs):
                 for kv in kvs:
                     _restore(contents, kv)
-            case Changes(revisions):
+            case RevisionChanges(revisions):
                 for changes in revisions:
                     _repeat(contents, changes)
             case End(revision) if revision == contents.revision and next(stream, None) is None:
@@ -237,7 +237,7 @@ def _fill(contents: Contents, stream: Iterator[SnapshotRecord]) -> None:
     raise MalformedInputError(f"invalid snapshot: incomplete after revision {contents.revision}")
 
 
-def _restore(contents: Contents, kv: KeyValue) -> None:
+def _restore(contents: Contents, kv: StoredKeyValue) -> None:
     if contents.history or (contents.keys and contents.keys[-1] >= kv.key):
         raise MalformedInputError(f"invalid snapshot: key {kv.key!r} is out of order")
     created = kv.create_revision

@@ -11,7 +11,7 @@ from raftimpl.store import errors, operations
 from raftimpl.store.checks import added_bytes, check, is_read_only
 from raftimpl.store.contents import Contents, Lease
 from raftimpl.store.errors import RequestError
-from raftimpl.store.requests import Event, Range, RangeResponse, Response, Txn, TxnResponse, Write
+from raftimpl.store.requests import KeyEvent, Range, RangeResponse, Response, Txn, TxnResponse, Write
 from raftimpl.store.snapshots import StoreSnapshot
 
 
@@ -98,7 +98,7 @@ class Store:
         """Return the approximate maximum number of keys that a request will read; fast."""
         return operations.work_of(self._contents, request)
 
-    def changes(self, from_revision: int, limit: int) -> Sequence[tuple[int, Sequence[Event]]]:
+    def changes(self, from_revision: int, limit: int) -> Sequence[tuple[int, Sequence[KeyEvent]]]:
         """Return the changes from a revision on, by revision: only complete ones, with about `limit` changes in total.
 
         If there are any changes, at least one revision is returned. Every event contains the previous version of its
@@ -109,7 +109,7 @@ class Store:
             raise errors.compacted()
         start = max(from_revision, self._contents.first_revision)
         position = start - self._contents.first_revision
-        result: list[tuple[int, Sequence[Event]]] = []
+        result: list[tuple[int, Sequence[KeyEvent]]] = []
         count = 0
         for revision, events in enumerate(self._contents.history[position : position + max(1, limit)], start):
             count += len(events)

@@ -8,7 +8,7 @@ import pytest
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import ElectionTimeout, HeartbeatTimeout, Input, Receive, RequestVote, ServerState, durable
-from raftimpl.node.driver.recorder import Recorder, open_recorder
+from raftimpl.node.driver.recorder import StepRecorder, open_recorder
 from raftimpl.trace import text_of
 from raftproof.conformance import judge_trace
 from raftproof.torture.trace_merge import merge_traces
@@ -22,7 +22,7 @@ class Server:
 
     def __init__(self, server: int) -> None:
         self.file = io.BytesIO()
-        self.recorder = Recorder(self.file, NAMES)
+        self.recorder = StepRecorder(self.file, NAMES)
         self.records = 0
         self.state = CLUSTER.start(server)
         self.clock = self.recorder.started(self.state, 0)

@@ -213,4 +213,6 @@ def test_a_client_that_goes_away_leaves_no_renewal_behind() -> None:
 
 
 def renewing() -> list[object]:
-    return [task for task in asyncio.all_tasks() if "Lease._renew" in getattr(task.get_coro(), "__qualname__", "")]
+    return [
+        task for task in asyncio.all_tasks() if "LeaseService._renew" in getattr(task.get_coro(), "__qualname__", "")
+    ]

@@ -13,7 +13,7 @@ import pytest
 from raftimpl.etcd import fairness
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import DEFAULTS, ENVELOPE_BYTES, MAX_NESTED_TXNS
-from raftimpl.etcd.services.kv import KV
+from raftimpl.etcd.services.kv import KVService
 from raftimpl.etcd.wire.gateway import body_of
 from raftimpl.etcd.wire.json_codec import to_json
 from raftimpl.store.requests import Put
@@ -125,7 +125,7 @@ def test_others_get_their_turn_while_a_large_answer_is_made() -> None:
     async def scenario(one: Served) -> None:
         fill(one)
         revision = one.backend.store.revision
-        answering = asyncio.ensure_future(KV(one.backend).range(LARGE))
+        answering = asyncio.ensure_future(KVService(one.backend).range(LARGE))
         turns = 0
         while not answering.done():
             await asyncio.sleep(0)
@@ -147,7 +147,7 @@ def fill(one: Served) -> None:
 def test_others_get_their_turn_while_a_large_answer_is_written_as_json() -> None:
     async def scenario(one: Served) -> None:
         fill(one)
-        message = await KV(one.backend).range(LARGE)
+        message = await KVService(one.backend).range(LARGE)
         writing = asyncio.ensure_future(body_of(message))
         turns = 0
         while not writing.done():

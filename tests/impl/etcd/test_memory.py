@@ -9,7 +9,7 @@ import grpc
 
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.wire.grpc_calls import GrpcCall
-from raftimpl.etcd.wire.http_server import PageRequest
+from raftimpl.etcd.wire.http_server import Http2PageHandler
 from raftimpl.http2.protocol import Stream
 from tests.impl.etcd.api_server import Served, eventually, run
 from tests.impl.etcd.wire.test_client_port import GET, START, ends, request, talk
@@ -43,7 +43,7 @@ async def end_calls_in_every_way(one: Served) -> None:
 def left() -> Counter[str]:
     """Count the calls and streams in memory."""
     return Counter(
-        type(each).__name__ for each in gc.get_objects() if isinstance(each, GrpcCall | PageRequest | Stream)
+        type(each).__name__ for each in gc.get_objects() if isinstance(each, GrpcCall | Http2PageHandler | Stream)
     )
 
 

@@ -22,7 +22,7 @@ from raftimpl.node.storage.data_dir import DataDir, restore_directory
 from raftimpl.server.backups import read_backup, restore
 from raftimpl.server.config.options import ServerOptions, configuration_of
 from raftimpl.store.errors import RequestError
-from raftimpl.store.requests import Compact, DeleteRange, LeaseGrant, Put
+from raftimpl.store.requests import Compaction, DeleteRange, LeaseGrant, Put
 from raftimpl.store.store import Store
 from raftproof.cli.main import main
 from raftproof.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
@@ -33,7 +33,7 @@ from tests.impl.store.helpers import ask, store_after
 from tests.impl.store.random_requests import RandomRequests
 
 EXAMPLE = store_after(
-    Put(b"a", b"1"), Put(b"a", b"2"), Put(b"b"), DeleteRange(b"b"), Compact(3), LeaseGrant(7, 60), Put(b"c", b"3", 7)
+    Put(b"a", b"1"), Put(b"a", b"2"), Put(b"b"), DeleteRange(b"b"), Compaction(3), LeaseGrant(7, 60), Put(b"c", b"3", 7)
 )
 THREE = "s1=http://127.0.0.1:1,s2=http://127.0.0.1:2,s3=http://127.0.0.1:3"
 

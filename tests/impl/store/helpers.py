@@ -5,7 +5,7 @@ from typing import Any
 
 from raftimpl.store.checks import is_read_only
 from raftimpl.store.errors import RequestError
-from raftimpl.store.requests import KeyValue, Range, Txn, Write
+from raftimpl.store.requests import Range, StoredKeyValue, Txn, Write
 from raftimpl.store.snapshots import decode_frames, from_records
 from raftimpl.store.store import Store
 
@@ -35,7 +35,7 @@ def store_after(*requests: Write) -> Store:
     return store
 
 
-def all_at(store: Store, revision: int = 0) -> tuple[KeyValue, ...]:
+def all_at(store: Store, revision: int = 0) -> tuple[StoredKeyValue, ...]:
     """Return all keys at a revision."""
     return tuple(store.read(Range(*EVERYTHING, revision=revision)).kvs)
 

@@ -7,13 +7,12 @@ from typing import Any
 from raftimpl.store import errors
 from raftimpl.store.checks import check
 from raftimpl.store.requests import (
-    Compact,
+    Compaction,
     Compare,
     CompareTarget,
     DeleteRange,
     DeleteRangeResponse,
     EmptyResponse,
-    KeyValue,
     LeaseExpire,
     LeaseGrant,
     LeaseKeepAlive,
@@ -26,12 +25,13 @@ from raftimpl.store.requests import (
     Response,
     SortOrder,
     SortTarget,
+    StoredKeyValue,
     Txn,
     TxnResponse,
     Write,
 )
 
-State = dict[bytes, KeyValue]
+State = dict[bytes, StoredKeyValue]
 
 
 @dataclass
@@ -44,7 +44,7 @@ class Model:
 
     revision: int = 1
     compacted: int = -1
-    changes: list[KeyValue] = field(default_factory=list)
+    changes: list[StoredKeyValue] = field(default_factory=list)
     leases: dict[int, int] = field(default_factory=dict)
     renewals: list[int] = field(default_factory=list)
 
@@ -72,7 +72,7 @@ class Model:
     def carry_out(self, request: Write | Range) -> Response:
         carry_out: dict[type, Callable[[Any], Response]] = {
             Range: self.range, Put: self.put, DeleteRange: self.delete_range, Txn: self.transaction,
-            Compact: self.compact, LeaseGrant: self.grant, LeaseRevoke: self.revoke, LeaseKeepAlive: self.keep_alive,
+            Compaction: self.compact, LeaseGrant: self.grant, LeaseRevoke: self.revoke, LeaseKeepAlive: self.keep_alive,
             LeaseExpire: self.expire,
         }  # fmt: skip
         return carry_out[type(request)](request)
@@ -89,7 +89,7 @@ class Model:
         response = self.transact(request, before)
         return TxnResponse(self.newest(), response.succeeded, response.responses)
 
-    def compact(self, request: Compact) -> EmptyResponse:
+    def compact(self, request: Compaction) -> EmptyResponse:
         if request.revision <= self.compacted:
             raise errors.compacted()
         if request.revision > self.revision:
@@ -129,11 +129,11 @@ class Model:
         lease = before.lease if before and request.ignore_lease else request.lease
         revision = self.revision + 1
         created, version = (before.create_revision, before.version) if before else (revision, 0)
-        self.changes.append(KeyValue(request.key, created, revision, version + 1, value, lease))
+        self.changes.append(StoredKeyValue(request.key, created, revision, version + 1, value, lease))
         return PutResponse(revision, before if request.prev_kv else None)
 
     def delete(self, key: bytes) -> None:
-        self.changes.append(KeyValue(key, 0, self.revision + 1, 0))
+        self.changes.append(StoredKeyValue(key, 0, self.revision + 1, 0))
 
     def grant(self, request: LeaseGrant) -> LeaseResponse:
         if request.id == 0:
@@ -176,7 +176,7 @@ class Model:
         more = 0 < request.limit < len(kvs)
         kvs = kvs[: request.limit] if more else kvs
         if request.keys_only:
-            kvs = [KeyValue(kv.key, kv.create_revision, kv.mod_revision, kv.version, b"", kv.lease) for kv in kvs]
+            kvs = [StoredKeyValue(kv.key, kv.create_revision, kv.mod_revision, kv.version, b"", kv.lease) for kv in kvs]
         return RangeResponse(self.newest(), tuple(kvs), more, count)
 
     def chosen(self, request: Txn, before: State) -> tuple[bool, tuple[Write | Range, ...]]:
@@ -214,7 +214,7 @@ class Model:
         return TxnResponse(0, succeeded, tuple(responses))
 
 
-def in_range(state: State, key: bytes, range_end: bytes) -> list[KeyValue]:
+def in_range(state: State, key: bytes, range_end: bytes) -> list[StoredKeyValue]:
     match range_end:
         case b"":
             return [state[key]] if key in state else []
@@ -229,7 +229,7 @@ def holds(compare: Compare, before: State) -> bool:
     if not kvs:
         if compare.target is CompareTarget.VALUE:
             return False
-        kvs = [KeyValue(compare.key, 0, 0, 0)]
+        kvs = [StoredKeyValue(compare.key, 0, 0, 0)]
     names = {CompareTarget.CREATE: "create_revision", CompareTarget.MOD: "mod_revision"}
     for kv in kvs:
         found = getattr(kv, names.get(compare.target, compare.target.name.lower()))

@@ -4,7 +4,7 @@ from random import Random
 from typing import TypeVar
 
 from raftimpl.store.requests import (
-    Compact,
+    Compaction,
     Compare,
     CompareResult,
     CompareTarget,
@@ -116,11 +116,11 @@ class RandomRequests:
             makers.append(lambda: self.txn(depth + 1))
         return tuple(self.random.choice(makers)() for _ in range(self.random.choice([0, 1, 1, 2, 3])))
 
-    def compact(self) -> Compact:
+    def compact(self) -> Compaction:
         oldest = self.store.compact_revision
         newest = self.store.revision
         near = self.random.randint(oldest - 1, newest + 1)
-        return Compact(self.some(near, 0.3, self.random.randint(oldest, (oldest + newest) // 2 + 1)))
+        return Compaction(self.some(near, 0.3, self.random.randint(oldest, (oldest + newest) // 2 + 1)))
 
     def grant(self) -> LeaseGrant:
         ttl = 9_000_000_001 if self.chance(0.1) else self.random.choice(LONG)

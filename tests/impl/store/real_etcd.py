@@ -14,14 +14,13 @@ from typing import Any
 
 from raftimpl.store.errors import Code, RequestError
 from raftimpl.store.requests import (
-    Compact,
+    Compaction,
     Compare,
     CompareTarget,
     DeleteRange,
     DeleteRangeResponse,
     EmptyResponse,
-    Event,
-    KeyValue,
+    KeyEvent,
     LeaseGrant,
     LeaseKeepAlive,
     LeaseResponse,
@@ -33,6 +32,7 @@ from raftimpl.store.requests import (
     Range,
     RangeResponse,
     Response,
+    StoredKeyValue,
     Txn,
     TxnResponse,
     Write,
@@ -76,7 +76,7 @@ class Etcd:
     def leases(self) -> list[int]:
         return sorted(int(each["ID"]) for each in self.post("/v3/lease/leases", {}).get("leases", []))
 
-    def events(self, from_revision: int, to_revision: int) -> Iterator[Event]:
+    def events(self, from_revision: int, to_revision: int) -> Iterator[KeyEvent]:
         """Yield all changes from one revision to another, received by a watch."""
         everything = {"key": text(b"\0"), "range_end": text(b"\0"), "start_revision": from_revision, "prev_kv": True}
         with self.open("/v3/watch", {"create_request": everything}) as stream:
@@ -166,15 +166,15 @@ def revision_of(response: Json) -> int:
     return int(response.get("header", {}).get("revision", 0))
 
 
-def key_value_of(response: Json) -> KeyValue:
+def key_value_of(response: Json) -> StoredKeyValue:
     numbers = (int(response.get(name, 0)) for name in ("create_revision", "mod_revision", "version"))
     value = base64.b64decode(response.get("value", ""))
-    return KeyValue(base64.b64decode(response["key"]), *numbers, value, int(response.get("lease", 0)))
+    return StoredKeyValue(base64.b64decode(response["key"]), *numbers, value, int(response.get("lease", 0)))
 
 
-def event_of(response: Json) -> Event:
+def event_of(response: Json) -> KeyEvent:
     before = response.get("prev_kv")
-    return Event(
+    return KeyEvent(
         key_value_of(response["kv"]), response.get("type") == "DELETE", key_value_of(before) if before else None
     )
 
@@ -223,7 +223,7 @@ FORMS: dict[type, tuple[str, Callable[[Any], Json], Callable[[Json], Response]]]
     Put: ("/v3/kv/put", fields, put_of),
     DeleteRange: ("/v3/kv/deleterange", fields, deletion_of),
     Txn: ("/v3/kv/txn", txn_body, txn_of),
-    Compact: ("/v3/kv/compaction", fields, lambda response: EmptyResponse(revision_of(response))),
+    Compaction: ("/v3/kv/compaction", fields, lambda response: EmptyResponse(revision_of(response))),
     LeaseGrant: ("/v3/lease/grant", lambda request: {"ID": request.id, "TTL": request.ttl}, grant_of),
     LeaseRevoke: (
         "/v3/lease/revoke",

@@ -7,9 +7,9 @@ from raftimpl.store.requests import (
     CompareResult,
     CompareTarget,
     DeleteRange,
-    KeyValue,
     Put,
     Range,
+    StoredKeyValue,
     Txn,
 )
 from raftimpl.store.store import Store
@@ -28,10 +28,10 @@ def carry_out(store: Store, operation: keyvalue.Operation) -> keyvalue.Operation
     """Execute an operation; return the store's response as a result of the specification."""
     response: Any
     match operation:
-        case keyvalue.Put(key, document):
+        case keyvalue.PutDocument(key, document):
             response = store.apply(Put(key.encode(), document.encode(), prev_kv=True))
             return keyvalue.OperationResult(True, documents(response.prev_kv))
-        case keyvalue.Delete(key):
+        case keyvalue.DeleteDocument(key):
             response = store.apply(DeleteRange(key.encode(), prev_kv=True))
             return keyvalue.OperationResult(response.deleted > 0, documents(*response.prev_kvs))
         case keyvalue.CompareAndSet(key, expected, document):
@@ -39,7 +39,7 @@ def carry_out(store: Store, operation: keyvalue.Operation) -> keyvalue.Operation
             (inner,) = response.responses
             found = documents(inner.prev_kv) if response.succeeded else documents(*inner.kvs)
             return keyvalue.OperationResult(response.succeeded, found)
-        case keyvalue.Get(key):
+        case keyvalue.GetDocument(key):
             response = store.read(Range(key.encode()))
             return keyvalue.OperationResult(response.count > 0, documents(*response.kvs))
         case keyvalue.ListPrefix(prefix):
@@ -48,6 +48,6 @@ def carry_out(store: Store, operation: keyvalue.Operation) -> keyvalue.Operation
             return keyvalue.OperationResult(True, documents(*store.read(Range(start or b"\0", end)).kvs))
 
 
-def documents(*kvs: KeyValue | None) -> tuple[tuple[str, str], ...]:
+def documents(*kvs: StoredKeyValue | None) -> tuple[tuple[str, str], ...]:
     """Return the existing keys with their documents."""
     return tuple((kv.key.decode(), kv.value.decode()) for kv in kvs if kv)

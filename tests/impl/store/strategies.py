@@ -3,7 +3,7 @@
 from hypothesis import strategies as st
 
 from raftimpl.store.requests import (
-    Compact,
+    Compaction,
     Compare,
     CompareResult,
     CompareTarget,
@@ -66,7 +66,7 @@ WRITES = st.one_of(
     DELETIONS,
     transactions(RANGES, PUTS, PUTS, DELETIONS),
     transactions(PUTS, DELETIONS),
-    st.builds(Compact, st.integers(-1, 20)),
+    st.builds(Compaction, st.integers(-1, 20)),
     st.builds(LeaseGrant, st.integers(0, 2), st.sampled_from([-5, 1, 2, 60, 9_000_000_000, 9_000_000_001])),
     st.builds(LeaseRevoke, st.integers(1, 2)),
     st.builds(LeaseKeepAlive, st.integers(1, 2)),

@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raftimpl.store.errors import RequestError
-from raftimpl.store.requests import Compact, Event, Range, Write
+from raftimpl.store.requests import Compaction, KeyEvent, Range, Write
 from raftimpl.store.store import Store
 from tests.conftest import cases
 from tests.impl.store.helpers import all_at, answer, from_snapshot, snapshot_of, store_after
@@ -45,7 +45,7 @@ def test_every_response_equals_that_of_the_model(requests: list[Write]) -> None:
 def test_a_compaction_does_not_change_later_revisions(requests: list[Write], revision: int) -> None:
     store = store_after(*requests)
     compacted = store_after(*requests)
-    if isinstance(answer(compacted.apply, Compact(revision)), RequestError):
+    if isinstance(answer(compacted.apply, Compaction(revision)), RequestError):
         assert snapshot_of(store) == snapshot_of(compacted)
         return
     assert compacted.size <= store.size
@@ -69,7 +69,7 @@ def test_changes_from_any_revision_lead_to_the_current_state(requests: list[Writ
             assert tuple(state[key] for key in sorted(state)) == all_at(store, revision)
 
 
-def batches(store: Store, revision: int, most: int) -> list[list[tuple[int, list[Event]]]]:
+def batches(store: Store, revision: int, most: int) -> list[list[tuple[int, list[KeyEvent]]]]:
     result = []
     while revision <= store.revision:
         batch = list(store.changes(revision, most))
@@ -81,7 +81,7 @@ def batches(store: Store, revision: int, most: int) -> list[list[tuple[int, list
     return result
 
 
-def repeat(state: dict[bytes, Any], revision: int, event: Event) -> None:
+def repeat(state: dict[bytes, Any], revision: int, event: KeyEvent) -> None:
     key = event.kv.key
     assert event.kv.mod_revision == revision
     assert event.prev_kv == state.get(key)
@@ -120,7 +120,7 @@ def test_the_hash_up_to_a_revision_equals_that_of_the_store_at_that_time(
     revision = store.revision
     hashed = store.hash()
     for request in later:
-        if not isinstance(request, Compact):
+        if not isinstance(request, Compaction):
             answer(store.apply, request)
     if revision > store.compact_revision:
         assert store.hash(revision) == hashed

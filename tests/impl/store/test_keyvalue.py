@@ -11,10 +11,10 @@ from tests.impl.store.specification import carry_out, documents
 KEYS = st.sampled_from(["a", "ab", "b", "\N{GREEK SMALL LETTER ALPHA}"])
 DOCUMENTS = st.sampled_from(['"1"', "2", "null"])
 OPERATIONS = st.one_of(
-    st.builds(keyvalue.Put, KEYS, DOCUMENTS),
-    st.builds(keyvalue.Delete, KEYS),
+    st.builds(keyvalue.PutDocument, KEYS, DOCUMENTS),
+    st.builds(keyvalue.DeleteDocument, KEYS),
     st.builds(keyvalue.CompareAndSet, KEYS, st.none() | DOCUMENTS, DOCUMENTS),
-    st.builds(keyvalue.Get, KEYS),
+    st.builds(keyvalue.GetDocument, KEYS),
     st.builds(keyvalue.ListPrefix, st.sampled_from(["", "a", "b", "c"])),
 )
 
@@ -28,7 +28,7 @@ def test_results_are_those_of_the_specification(operations: list[keyvalue.Operat
         revision = store.revision
         specified, result = keyvalue.apply(specified, operation)
         assert carry_out(store, operation) == result
-        is_read = isinstance(operation, keyvalue.Get | keyvalue.ListPrefix)
+        is_read = isinstance(operation, keyvalue.GetDocument | keyvalue.ListPrefix)
         assert store.revision == revision + (result.succeeded and not is_read)
         history[store.revision] = specified
     for revision, contents in history.items():

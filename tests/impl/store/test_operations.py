@@ -7,11 +7,10 @@ import pytest
 from raftimpl.store import errors
 from raftimpl.store.contents import Lease
 from raftimpl.store.requests import (
-    Compact,
+    Compaction,
     DeleteRange,
     DeleteRangeResponse,
     EmptyResponse,
-    KeyValue,
     LeaseExpire,
     LeaseGrant,
     LeaseKeepAlive,
@@ -23,6 +22,7 @@ from raftimpl.store.requests import (
     RangeResponse,
     SortOrder,
     SortTarget,
+    StoredKeyValue,
     Txn,
     TxnResponse,
     Write,
@@ -39,23 +39,23 @@ ANSWERS: dict[str, tuple[tuple[Write, ...], Write | Range, object]] = {
     # Put
     "the first put makes revision 2": ((), A1, PutResponse(2)),
     "a put tells what was there only if asked": ((A1,), A2, PutResponse(3)),
-    "what was there": ((A1,), Put(b"a", b"2", prev_kv=True), PutResponse(3, KeyValue(b"a", 2, 2, 1, b"1"))),
+    "what was there": ((A1,), Put(b"a", b"2", prev_kv=True), PutResponse(3, StoredKeyValue(b"a", 2, 2, 1, b"1"))),
     "nothing was there": ((), Put(b"a", b"2", prev_kv=True), PutResponse(2)),
-    "a put counts versions": ((A1, A2), Range(b"a"), RangeResponse(3, (KeyValue(b"a", 2, 3, 2, b"2"),), count=1)),
+    "a put counts versions": ((A1, A2), Range(b"a"), RangeResponse(3, (StoredKeyValue(b"a", 2, 3, 2, b"2"),), count=1)),
     "a key that comes again begins anew": (
         (A1, A2, DeleteRange(b"a"), A1),
         Range(b"a"),
-        RangeResponse(5, (KeyValue(b"a", 5, 5, 1, b"1"),), count=1),
+        RangeResponse(5, (StoredKeyValue(b"a", 5, 5, 1, b"1"),), count=1),
     ),
     "a value that is kept": (
         (LeaseGrant(7, 60), A1, Put(b"a", lease=7, ignore_value=True)),
         Range(b"a"),
-        RangeResponse(3, (KeyValue(b"a", 2, 3, 2, b"1", 7),), count=1),
+        RangeResponse(3, (StoredKeyValue(b"a", 2, 3, 2, b"1", 7),), count=1),
     ),
     "a lease that is kept": (
         (LeaseGrant(7, 60), Put(b"a", b"1", 7), Put(b"a", b"2", ignore_lease=True)),
         Range(b"a"),
-        RangeResponse(3, (KeyValue(b"a", 2, 3, 2, b"2", 7),), count=1),
+        RangeResponse(3, (StoredKeyValue(b"a", 2, 3, 2, b"2", 7),), count=1),
     ),
     "a value that is not there": ((), Put(b"a", ignore_value=True), errors.key_not_found()),
     "a lease that is not there": ((), Put(b"a", ignore_lease=True), errors.key_not_found()),
@@ -69,7 +69,7 @@ ANSWERS: dict[str, tuple[tuple[Write, ...], Write | Range, object]] = {
     "what was deleted": (
         (A1, B1),
         DeleteRange(b"a", b"b", prev_kv=True),
-        DeleteRangeResponse(4, 1, (KeyValue(b"a", 2, 2, 1, b"1"),)),
+        DeleteRangeResponse(4, 1, (StoredKeyValue(b"a", 2, 2, 1, b"1"),)),
     ),
     "deleting without a key": ((A1,), DeleteRange(b""), errors.empty_key()),
     "a range that ends before it begins": ((A1, B1), DeleteRange(b"b", b"a"), DeleteRangeResponse(3)),
@@ -79,47 +79,47 @@ ANSWERS: dict[str, tuple[tuple[Write, ...], Write | Range, object]] = {
     "a key at an earlier revision": (
         (A1, A2),
         Range(b"a", revision=2),
-        RangeResponse(3, (KeyValue(b"a", 2, 2, 1, b"1"),), count=1),
+        RangeResponse(3, (StoredKeyValue(b"a", 2, 2, 1, b"1"),), count=1),
     ),
     "a key before it was there": ((A1, B1), Range(b"b", revision=2), RangeResponse(3)),
     "a deleted key while it was there": (
         (A1, ALL),
         Range(b"a", revision=2),
-        RangeResponse(3, (KeyValue(b"a", 2, 2, 1, b"1"),), count=1),
+        RangeResponse(3, (StoredKeyValue(b"a", 2, 2, 1, b"1"),), count=1),
     ),
     "a negative revision is the newest": (
         (A1,),
         Range(b"a", revision=-1),
-        RangeResponse(2, (KeyValue(b"a", 2, 2, 1, b"1"),), count=1),
+        RangeResponse(2, (StoredKeyValue(b"a", 2, 2, 1, b"1"),), count=1),
     ),
     "a future revision": ((A1,), Range(b"a", revision=3), errors.future_revision()),
-    "a compacted revision": ((A1, A2, Compact(3)), Range(b"a", revision=2), errors.compacted()),
+    "a compacted revision": ((A1, A2, Compaction(3)), Range(b"a", revision=2), errors.compacted()),
     "the revision that was compacted": (
-        (A1, A2, Compact(3)),
+        (A1, A2, Compaction(3)),
         Range(b"a", revision=3),
-        RangeResponse(3, (KeyValue(b"a", 2, 3, 2, b"2"),), count=1),
+        RangeResponse(3, (StoredKeyValue(b"a", 2, 3, 2, b"2"),), count=1),
     ),
-    "keys alone": ((A1,), Range(b"a", keys_only=True), RangeResponse(2, (KeyValue(b"a", 2, 2, 1),), count=1)),
+    "keys alone": ((A1,), Range(b"a", keys_only=True), RangeResponse(2, (StoredKeyValue(b"a", 2, 2, 1),), count=1)),
     "keys alone keep their leases": (
         (LeaseGrant(7, 60), Put(b"a", b"1", 7)),
         Range(b"a", keys_only=True),
-        RangeResponse(2, (KeyValue(b"a", 2, 2, 1, b"", 7),), count=1),
+        RangeResponse(2, (StoredKeyValue(b"a", 2, 2, 1, b"", 7),), count=1),
     ),
     "the count of one key alone": ((A1,), Range(b"a", count_only=True), RangeResponse(2, (), False, 1)),
     "a limit that reaches beyond the range": (
         (A1, B1),
         Range(b"a", b"b", limit=5),
-        RangeResponse(3, (KeyValue(b"a", 2, 2, 1, b"1"),), False, 1),
+        RangeResponse(3, (StoredKeyValue(b"a", 2, 2, 1, b"1"),), False, 1),
     ),
     "the count alone": ((A1, B1), Range(b"a", b"\0", count_only=True), RangeResponse(3, (), False, 2)),
     # Compact
-    "a compaction": ((A1, A2), Compact(2), EmptyResponse(3)),
-    "a compaction at the newest": ((A1, A2), Compact(3), EmptyResponse(3)),
-    "a compaction in the future": ((A1, A2), Compact(4), errors.future_revision()),
-    "a compaction once more": ((A1, A2, Compact(2)), Compact(2), errors.compacted()),
-    "a compaction at 0 the first time": ((), Compact(0), EmptyResponse(1)),
-    "a compaction at 0 the second time": ((Compact(0),), Compact(0), errors.compacted()),
-    "a negative compaction": ((), Compact(-1), errors.compacted()),
+    "a compaction": ((A1, A2), Compaction(2), EmptyResponse(3)),
+    "a compaction at the newest": ((A1, A2), Compaction(3), EmptyResponse(3)),
+    "a compaction in the future": ((A1, A2), Compaction(4), errors.future_revision()),
+    "a compaction once more": ((A1, A2, Compaction(2)), Compaction(2), errors.compacted()),
+    "a compaction at 0 the first time": ((), Compaction(0), EmptyResponse(1)),
+    "a compaction at 0 the second time": ((Compaction(0),), Compaction(0), errors.compacted()),
+    "a negative compaction": ((), Compaction(-1), errors.compacted()),
     # Leases
     "a lease": ((A1,), LeaseGrant(7, 60), LeaseResponse(2, 7, 60)),
     "a lease that is too short": ((), LeaseGrant(7, 1), LeaseResponse(1, 7, 2)),
@@ -167,13 +167,14 @@ ANSWERS: dict[str, tuple[tuple[Write, ...], Write | Range, object]] = {
         (),
         Txn(success=(Range(b"a"), A1, Range(b"a"))),
         TxnResponse(
-            2, True, (RangeResponse(1), PutResponse(2), RangeResponse(2, (KeyValue(b"a", 2, 2, 1, b"1"),), count=1))
+            2, True,
+            (RangeResponse(1), PutResponse(2), RangeResponse(2, (StoredKeyValue(b"a", 2, 2, 1, b"1"),), count=1)),
         ),
     ),
     "a range at an earlier revision sees no puts before it": (
         (A1,),
         Txn(success=(A2, Range(b"a", b"\0", revision=2))),
-        TxnResponse(3, True, (PutResponse(3), RangeResponse(3, (KeyValue(b"a", 2, 2, 1, b"1"),), count=1))),
+        TxnResponse(3, True, (PutResponse(3), RangeResponse(3, (StoredKeyValue(b"a", 2, 2, 1, b"1"),), count=1))),
     ),
     "an inner transaction has no revision": (
         (),
@@ -226,12 +227,12 @@ REFUSED = {
 @pytest.mark.parametrize("name", REFUSED)
 def test_a_transaction_that_is_refused_changes_nothing(name: str) -> None:
     request, refusal = REFUSED[name]
-    store = store_after(LeaseGrant(9, 60), A1, A2, Put(b"c", b"1", 9), Compact(3))
+    store = store_after(LeaseGrant(9, 60), A1, A2, Put(b"c", b"1", 9), Compaction(3))
     before = snapshot_of(store), store.size, keys_of(store, 9)
     assert ask(store, request) == refusal
     assert (snapshot_of(store), store.size, keys_of(store, 9)) == before
     assert ask(store, Put(b"c", b"2")) == PutResponse(5)
-    assert all_at(store, 4) == (KeyValue(b"a", 2, 3, 2, b"2"), KeyValue(b"c", 4, 4, 1, b"1", 9))
+    assert all_at(store, 4) == (StoredKeyValue(b"a", 2, 3, 2, b"2"), StoredKeyValue(b"c", 4, 4, 1, b"1", 9))
 
 
 # Ranges, sorted and bounded
@@ -327,7 +328,7 @@ def test_revoking_deletes_the_keys_in_order_at_one_revision() -> None:
     ((revision, events),) = store.changes(5, 10)
     assert revision == 5
     assert [(event.kv, event.is_deletion, event.prev_kv.mod_revision) for event in events if event.prev_kv] == [
-        (KeyValue(key, 0, 5, 0), True, put_at) for key, put_at in ((b"a", 3), (b"b", 4), (b"c", 2))
+        (StoredKeyValue(key, 0, 5, 0), True, put_at) for key, put_at in ((b"a", 3), (b"b", 4), (b"c", 2))
     ]
 
 
@@ -345,7 +346,7 @@ def test_changes_are_returned_as_complete_revisions() -> None:
 
 
 def test_the_changes_of_the_compact_revision_remain_readable() -> None:
-    store = store_after(A1, B1, ALL, A1, Compact(4))
+    store = store_after(A1, B1, ALL, A1, Compaction(4))
     assert [revision for revision, _ in store.changes(4, 10)] == [4, 5]
     assert [event.is_deletion for event in store.changes(4, 1)[0][1]] == [True, True]
     with pytest.raises(errors.RequestError, match="has been compacted"):
@@ -354,16 +355,16 @@ def test_the_changes_of_the_compact_revision_remain_readable() -> None:
 
 def test_compacted_versions_take_no_memory() -> None:
     store = store_after(*[A1] * 50, *[B1] * 50, ALL)
-    store.apply(Compact(store.revision))
+    store.apply(Compaction(store.revision))
     store.apply(Put(b"c", b"1"))
-    store.apply(Compact(store.revision))
+    store.apply(Compaction(store.revision))
     fresh = store_after(Put(b"c", b"1"))
     assert store.size == fresh.size
     assert len(snapshot_of(store)) <= len(snapshot_of(fresh)) + 8
 
 
 def test_the_hash_is_refused_for_the_same_revisions_as_in_etcd() -> None:
-    store = store_after(A1, A2, B1, Compact(2))
+    store = store_after(A1, A2, B1, Compaction(2))
     assert store.hash(0) == store.hash(4) != store.hash(3) != store.hash(2)
     for revision, refusal in ((1, "has been compacted"), (5, "is a future revision")):
         with pytest.raises(errors.RequestError, match=refusal):

@@ -9,22 +9,31 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raftimpl.core.types import MalformedInputError
-from raftimpl.store.requests import Compact, DeleteRange, KeyValue, LeaseGrant, LeaseRevoke, Put, Txn
-from raftimpl.store.snapshots import FORMAT, PIECE_BYTES, Base, Changes, End, SnapshotHeader, Written, encode_frame
+from raftimpl.store.requests import Compaction, DeleteRange, LeaseGrant, LeaseRevoke, Put, StoredKeyValue, Txn
+from raftimpl.store.snapshots import (
+    FORMAT,
+    PIECE_BYTES,
+    Base,
+    End,
+    RevisionChanges,
+    SnapshotHeader,
+    Written,
+    encode_frame,
+)
 from raftimpl.store.store import Store
 from tests.conftest import cases
 from tests.impl.store.helpers import from_snapshot, snapshot_of, store_after
 
 EXAMPLE = snapshot_of(
     store_after(LeaseGrant(1, 60), LeaseGrant(2, 60), *(Put(b"%d" % n, b"x" * n, 1 + n % 2) for n in range(9)),
-                LeaseRevoke(2), Compact(5), Txn(success=(Put(b"a"), DeleteRange(b"1"))))
+                LeaseRevoke(2), Compaction(5), Txn(success=(Put(b"a"), DeleteRange(b"1"))))
 )  # fmt: skip
 
 HEADER = SnapshotHeader(FORMAT, 5, -1, ((1, 60, 1),), 2)
-A = KeyValue(b"a", 2, 4, 2, b"1", 1)
-B = KeyValue(b"b", 3, 3, 1, b"1")
+A = StoredKeyValue(b"a", 2, 4, 2, b"1", 1)
+B = StoredKeyValue(b"b", 3, 3, 1, b"1")
 BASE = Base((A, B))
-PUT = Changes(((Written(b"c", b"2", 0),),))
+PUT = RevisionChanges(((Written(b"c", b"2", 0),),))
 END = End(5)
 
 BROKEN: dict[str, tuple[Iterable[msgspec.Struct], str]] = {
@@ -38,8 +47,8 @@ BROKEN: dict[str, tuple[Iterable[msgspec.Struct], str]] = {
     "keys out of order": ((HEADER, Base((B, A)), PUT, END), "out of order"),
     "a key twice": ((HEADER, Base((A,)), Base((A,)), PUT, END), "out of order"),
     "a base after changes": ((HEADER, PUT, BASE, END), "out of order"),
-    "a revision without changes": ((HEADER, BASE, Changes(((),)), END), "no changes at revision 5"),
-    "a deletion of nothing": ((HEADER, BASE, Changes(((b"z",),)), END), "KeyError"),
+    "a revision without changes": ((HEADER, BASE, RevisionChanges(((),)), END), "no changes at revision 5"),
+    "a deletion of nothing": ((HEADER, BASE, RevisionChanges(((b"z",),)), END), "KeyError"),
     "a lease twice": (
         (SnapshotHeader(FORMAT, 5, -1, ((1, 60, 1), (1, 60, 2)), 2), BASE, PUT, END),
         "lease already exists",
@@ -106,9 +115,9 @@ def test_pieces_have_a_limited_size() -> None:
 
 def test_a_snapshot_does_not_change_with_the_store() -> None:
     """The store has existing and deleted keys, with and without history."""
-    store = store_after(Put(b"a"), Put(b"b"), Put(b"c"), Compact(4), Put(b"d"), Put(b"c"), DeleteRange(b"b"))
+    store = store_after(Put(b"a"), Put(b"b"), Put(b"c"), Compaction(4), Put(b"d"), Put(b"c"), DeleteRange(b"b"))
     expected = snapshot_of(store)
     snapshot = store.to_snapshot()
-    for request in (Put(b"a", b"2"), Put(b"e"), DeleteRange(b"d"), LeaseGrant(1, 60), Compact(10)):
+    for request in (Put(b"a", b"2"), Put(b"e"), DeleteRange(b"d"), LeaseGrant(1, 60), Compaction(10)):
         store.apply(request)
     assert b"".join(snapshot.chunks()) == expected != snapshot_of(store)

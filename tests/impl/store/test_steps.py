@@ -12,7 +12,7 @@ from raftimpl.steps import Steps, result_of
 from raftimpl.store import contents, errors, operations
 from raftimpl.store.errors import RequestError
 from raftimpl.store.requests import (
-    Compact,
+    Compaction,
     Compare,
     CompareResult,
     CompareTarget,
@@ -72,7 +72,7 @@ def test_a_read_of_a_compacted_revision_starts_again_unless_it_named_it() -> Non
         steps = store.read_in_steps(Range(b"0", b"\0", revision=revision))
         next(steps)
         store.apply(DeleteRange(b"001", b"\0"))
-        store.apply(Compact(store.revision))
+        store.apply(Compaction(store.revision))
         found = answer(result_of, steps)
         assert getattr(found, "count", found) == expected
 
@@ -132,7 +132,7 @@ LEASED = [LeaseGrant(1, 60), Put(b"a", lease=1), Put(b"b", lease=1)]
 ALL_READS = [Range(b"a", b"z"), Txn((Compare(CompareResult.EQUAL, CompareTarget.VERSION, b"a", 1),))]
 
 
-@example([*LEASED, LeaseRevoke(1), Put(b"c"), Compact(5), Put(b"a"), DeleteRange(b"a", b"z")], ALL_READS)
+@example([*LEASED, LeaseRevoke(1), Put(b"c"), Compaction(5), Put(b"a"), DeleteRange(b"a", b"z")], ALL_READS)
 @example([*LEASED, Txn(success=(DeleteRange(b"a", b"c"), Put(b"d", lease=1)))], ALL_READS)
 @given(st.lists(WRITES, min_size=10, max_size=30), st.lists(READS, max_size=4))
 def test_unfinished_writes_and_uncollected_garbage_are_invisible(
@@ -168,7 +168,7 @@ def test_no_step_deletes_or_frees_many_keys(deletion: Write) -> None:
     store = store_after(LeaseGrant(1, 60), *(Put(b"%d" % number, lease=1) for number in range(2_000)))
     keys = [2_000, *(len(store._contents.keys) for _ in store.apply_in_steps(deletion)), 0]
     store.apply(Put(b"z"))
-    result_of(store.apply_in_steps(Compact(store.revision)))
+    result_of(store.apply_in_steps(Compaction(store.revision)))
     deleted = [2_000, *(len(store._contents.deleted) for _ in store.collect_garbage()), 0]
     for counts in (keys, deleted):
         assert max(before - after for before, after in pairwise(counts)) <= contents.STEP

@@ -153,7 +153,7 @@ class Etcd(Model):
         documents = {document for document, _ in seen}
 
         def written(operation: Operation) -> list[Hashable]:
-            return [each.document for each in request_of(operation).success if isinstance(each, spec.Put)]
+            return [each.document for each in request_of(operation).success if isinstance(each, spec.PutDocument)]
 
         calls = with_unseen_alike(calls, ["put"], lambda value: written(Operation("put", "any", value))[0] in documents)
         initial = [record.document for _, record in (self._initial.records if self._initial else ())]
@@ -222,7 +222,7 @@ class Etcd(Model):
             before = dict(store.records)
             documents, answer = spec.apply({key: record.document for key, record in before.items()}, wanted)
             executed.append(ExecutedOperation(wanted, answer, before))
-            if not isinstance(wanted, spec.Get | spec.ListPrefix) and answer.succeeded:
+            if not isinstance(wanted, spec.GetDocument | spec.ListPrefix) and answer.succeeded:
                 store = self._written(before, wanted.key, documents, revision)
         return store, executed
 
@@ -281,7 +281,7 @@ def matches(executed: ExecutedOperation, recorded: Any) -> bool:
     """Return whether a recorded result is possible. Omitted fields are."""
     wanted, answer, before = executed
     match wanted:
-        case spec.Get(key):
+        case spec.GetDocument(key):
             return record_matches(before.get(key), recorded)
         case spec.ListPrefix():
             keys = [key for key, _ in answer.documents]
@@ -306,7 +306,7 @@ def record_in(call: ClientCall) -> Any:
 
 def shows_state(wanted: spec.Operation, recorded: Any) -> bool:
     """Return whether a result is more than the acknowledgement of a put or a delete."""
-    if not isinstance(wanted, spec.Put | spec.Delete):
+    if not isinstance(wanted, spec.PutDocument | spec.DeleteDocument):
         return True
     if isinstance(recorded, DeleteResult) and recorded.deleted is not UNSET:
         return True

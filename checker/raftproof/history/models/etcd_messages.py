@@ -189,7 +189,7 @@ def require_own_fields(branch: Sequence[spec.Operation], responses: Sequence[Inn
     if len(branch) != len(responses):
         return  # a wrong result, not an invalid one
     for wanted, response in zip(branch, responses, strict=True):
-        function = type(wanted).__name__.lower()
+        function = {spec.GetDocument: "get", spec.PutDocument: "put", spec.DeleteDocument: "delete"}[type(wanted)]
         own = {"get": RecordResult, "put": PutResult, "delete": DeleteResult}[function].__struct_fields__
         for name in InnerResult.__struct_fields__:
             if name not in own and getattr(response, name, UNSET) is not UNSET:
@@ -216,11 +216,11 @@ def single_of(function: str, key: Hashable, value: Any) -> spec.Operation:
         raise ValueError(f"expected no value of {function}, not {text_of(value)}")
     match function:
         case "get":
-            return spec.Get(key)
+            return spec.GetDocument(key)
         case "put":
-            return spec.Put(key, converted(value, Document))
+            return spec.PutDocument(key, converted(value, Document))
         case "delete":
-            return spec.Delete(key)
+            return spec.DeleteDocument(key)
         case "list":
             return spec.ListPrefix(key)
     if not (isinstance(value, tuple) and len(value) == 2):

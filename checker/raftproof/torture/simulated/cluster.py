@@ -15,7 +15,7 @@ from raftimpl.node.errors import ConfigurationError, DiskError, RemovedError
 from raftimpl.node.replica import Replica
 from raftimpl.server.backend import NodeBackend
 from raftimpl.server.config.options import ServerOptions
-from raftimpl.server.process import Build, Server
+from raftimpl.server.process import Build, StartedServer
 from raftimpl.store.errors import RequestError
 from raftimpl.store.requests import Range, Write
 from raftproof.torture.checks import TortureViolation, poll_until_gone
@@ -91,7 +91,7 @@ class VirtualCluster:
         directory = type("Directory", (SimulatedDataDir, build.directory), {})
         self.build = build._replace(transport=transport, directory=directory, listener=VirtualListener)
         self._all: list[VirtualServer] = []
-        self._started: list[Server] = []
+        self._started: list[StartedServer] = []
         self._lost_power: set[VirtualServer] = set()
         self._watches: dict[VirtualServer, WatchClient] = {}
         self._faults: dict[asyncio.Task[None], Fault] = {}
@@ -136,7 +136,7 @@ class VirtualCluster:
         if server in self.active and len(self.active) > 1:
             self.active.remove(server)
 
-    def _on_start(self, server: VirtualServer, started: Server) -> None:
+    def _on_start(self, server: VirtualServer, started: StartedServer) -> None:
         before = server.latest.backend.store.revision if server.latest else 0
         now = started.backend.store.revision
         if now < before and server not in self._lost_power:
@@ -222,7 +222,7 @@ class VirtualCluster:
     def _is_removed(self, server: VirtualServer) -> bool:
         return server.latest is not None and server.latest.driver.state.id in self.committed.removed
 
-    def _best_informed(self) -> Server:
+    def _best_informed(self) -> StartedServer:
         return max(self._started, key=lambda server: server.driver.replica.applied_index)
 
     def _take_image(self) -> ClusterImage:

@@ -18,12 +18,12 @@ from msgspec.structs import replace
 
 from raftimpl.core.types import Configuration, Role
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.services.maintenance import Maintenance
+from raftimpl.etcd.services.maintenance import MaintenanceService
 from raftimpl.logs import logger
 from raftimpl.server.backend import NodeBackend
 from raftimpl.server.backups import read_backup, restore
 from raftimpl.server.config.options import ServerOptions
-from raftimpl.server.process import Build, Server
+from raftimpl.server.process import Build, StartedServer
 from raftimpl.store.requests import Put
 from raftimpl.store.store import Store
 from raftproof.raft.process import has_majorities
@@ -72,7 +72,7 @@ class Backup(NamedTuple):
 
 
 def cluster_image(
-    informed: Server,
+    informed: StartedServer,
     servers: Iterable[VirtualServer],
     leader: VirtualServer | None,
     acknowledged: Sequence[CompletedOperation],
@@ -99,7 +99,7 @@ def cluster_image(
 
 
 async def save_snapshot(backend: NodeBackend) -> bytes:
-    return b"".join([response.blob async for response in Maintenance(backend).snapshot(rpc.SnapshotRequest())])
+    return b"".join([response.blob async for response in MaintenanceService(backend).snapshot(rpc.SnapshotRequest())])
 
 
 class DisasterChecks:

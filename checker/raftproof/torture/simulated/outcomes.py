@@ -6,7 +6,7 @@ from typing import BinaryIO
 
 from raftimpl.codec import ENCODER
 from raftimpl.core.types import ClientRequest, Input, ServerState, Step
-from raftimpl.node.driver.recorder import Recorder
+from raftimpl.node.driver.recorder import StepRecorder
 from raftimpl.store.requests import Put, Txn, Write
 from raftimpl.store.store import Store
 from raftproof.torture.checks import TortureViolation, changes_at
@@ -60,7 +60,7 @@ class AbandonedWrites:
                 yield TortureViolation(CHECK, f"{subject}, and {read}, but it took effect at revision {revision}")
 
 
-class ProposalRecorder(Recorder):
+class ProposalRecorder(StepRecorder):
     """Also shows each proposal of a server to the check."""
 
     def __init__(self, file: BinaryIO, abandoned: AbandonedWrites) -> None:

@@ -15,12 +15,12 @@ from msgspec.structs import replace
 from structlog.contextvars import bind_contextvars, merge_contextvars
 
 from raftimpl.core.checks import MAX_SERVER_ID
-from raftimpl.node.driver.recorder import Recorder
+from raftimpl.node.driver.recorder import StepRecorder
 from raftimpl.node.errors import DiskError, RequestFailedError
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.server.backend import NodeBackend
 from raftimpl.server.config.options import ServerOptions, configuration_of, url_of
-from raftimpl.server.process import Build, Server, started
+from raftimpl.server.process import Build, StartedServer, started
 from raftimpl.store import errors
 from raftimpl.store.errors import RequestError
 from raftproof.torture.simulated.disk import ProcessSystem, VirtualDisk
@@ -140,9 +140,9 @@ class VirtualServer(VirtualHost):
         self.options = options
         self.limits = LIMITS
         self.trace = TraceFile()
-        self.recorder: Recorder | None = None
-        self.latest: Server | None = None
-        self.on_start: Callable[[Server], None] = lambda _: None
+        self.recorder: StepRecorder | None = None
+        self.latest: StartedServer | None = None
+        self.on_start: Callable[[StartedServer], None] = lambda _: None
         self._build = build
 
     @property
@@ -168,7 +168,7 @@ class VirtualServer(VirtualHost):
         async with started(configuration, self._build, system, lambda _: self.recorder) as server:
             await self._serve(server)
 
-    async def _serve(self, server: Server) -> None:
+    async def _serve(self, server: StartedServer) -> None:
         server.driver.stops_at_contradictions = True
         self.on_start(server)
         self.latest = server

@@ -9,7 +9,7 @@ from raftimpl.etcd.proto import mvcc_pb2 as mvcc
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.watch.hub import WatchHub
 from raftimpl.etcd.watch.range_tree import FROM_KEY
-from raftimpl.etcd.watch.service import Watch
+from raftimpl.etcd.watch.service import WatchService
 from raftimpl.server.backend import NodeBackend
 from raftimpl.store.store import Store
 from raftproof.torture.checks import TortureViolation
@@ -35,7 +35,7 @@ class WatchClient:
 
     async def receive(self) -> None:
         hub = WatchHub(self._backend)
-        responses = Watch(self._backend, hub).watch(all_keys())
+        responses = WatchService(self._backend, hub).watch(all_keys())
         try:
             async for response in responses:
                 self.received += map(change_of, response.events)

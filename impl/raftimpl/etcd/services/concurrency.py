@@ -17,9 +17,9 @@ from raftimpl.etcd.proto import lock_pb2
 from raftimpl.etcd.proto import mvcc_pb2 as mvcc
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import header, one_by_one
-from raftimpl.etcd.services.kv import KV, LARGE_READ_KEYS
-from raftimpl.etcd.services.lease import Lease
-from raftimpl.etcd.watch.service import Watch
+from raftimpl.etcd.services.kv import LARGE_READ_KEYS, KVService
+from raftimpl.etcd.services.lease import LeaseService
+from raftimpl.etcd.watch.service import WatchService
 from raftimpl.net.failures import report_failure
 from raftimpl.store.errors import Code, RequestError
 from raftimpl.store.requests import Range, RangeResponse, SortOrder, SortTarget
@@ -36,7 +36,7 @@ Ticket = election.LeaderKey
 class KeyQueues:
     """The common part of both services."""
 
-    def __init__(self, backend: Backend, kv: KV, watch: Watch) -> None:
+    def __init__(self, backend: Backend, kv: KVService, watch: WatchService) -> None:
         self._backend = backend
         self._kv = kv
         self._watch = watch
@@ -49,7 +49,7 @@ class KeyQueues:
         Raises RequestError, with the text `expired` if the key was deleted in the meantime.
         """
         await turn()
-        lease = lease or (await Lease(self._backend).grant(rpc.LeaseGrantRequest(TTL=DEFAULT_TTL_S))).ID
+        lease = lease or (await LeaseService(self._backend).grant(rpc.LeaseGrantRequest(TTL=DEFAULT_TTL_S))).ID
         ticket = Ticket(name=name, key=b"%b/%x" % (name, lease), lease=lease)
         read = rpc.RequestOp(request_range=rpc.RangeRequest(key=ticket.key))
         entering = asyncio.ensure_future(self._if_current(ticket, put(ticket, value), read))
@@ -127,7 +127,7 @@ class KeyQueues:
         return header(self._backend, revision)
 
 
-class Lock(KeyQueues):
+class LockService(KeyQueues):
     """Locks that are held until they are unlocked or their lease ends."""
 
     async def lock(self, message: lock_pb2.LockRequest) -> lock_pb2.LockResponse:
@@ -140,7 +140,7 @@ class Lock(KeyQueues):
         return lock_pb2.UnlockResponse(header=response.header)
 
 
-class Election(KeyQueues):
+class ElectionService(KeyQueues):
     """Elections among clients: locks whose holder publishes a value. They are unrelated to Raft's elections."""
 
     async def campaign(self, message: election.CampaignRequest) -> election.CampaignResponse:

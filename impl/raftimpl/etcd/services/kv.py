@@ -13,7 +13,7 @@ from raftimpl.steps import Steps, result_of
 from raftimpl.store.checks import check, is_read_only
 from raftimpl.store.errors import Code, RequestError
 from raftimpl.store.operations import KEYS_PER_OPERATION
-from raftimpl.store.requests import Compact, DeleteRange, Put, Range, Response, Txn
+from raftimpl.store.requests import Compaction, DeleteRange, Put, Range, Response, Txn
 
 LARGE_READ_KEYS = 300
 """A read of more keys is large. A connection gets one large response at a time."""
@@ -30,7 +30,7 @@ KEY_S = 1e-6
 """Upper bound of the time in seconds to process one key."""
 
 
-class KV:
+class KVService:
     """Reads use this server's store; writes are replicated."""
 
     def __init__(self, backend: Backend, options: ApiOptions = DEFAULTS) -> None:
@@ -102,7 +102,7 @@ class KV:
 
     async def compact(self, message: rpc.CompactionRequest) -> rpc.CompactionResponse:
         """Compact old revisions. They stop counting for the quota before the response, `physical` or not."""
-        response = await self._backend.write(Compact(message.revision))
+        response = await self._backend.write(Compaction(message.revision))
         return rpc.CompactionResponse(header=header(self._backend, response.revision))
 
 

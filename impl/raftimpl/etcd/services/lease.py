@@ -30,7 +30,7 @@ STARTS_PER_TURN = 10
 """Renewals of a stream to start before other requests are served. The first one is followed by a turn, too."""
 
 
-class Lease:
+class LeaseService:
     """Grants and revokes leases through the log. The leader measures their time."""
 
     def __init__(self, backend: Backend) -> None:

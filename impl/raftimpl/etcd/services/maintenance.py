@@ -33,7 +33,7 @@ STALE_BACKUP = (
 )
 
 
-class Cluster:
+class ClusterService:
     """Lists and changes the members. As in etcd, the headers have no revision."""
 
     def __init__(self, backend: Backend) -> None:
@@ -75,7 +75,7 @@ class Cluster:
         return rpc.MemberPromoteResponse(header=header(self._backend, 0), members=self._members())
 
 
-class Auth:
+class AuthService:
     """Tells clients that they need no password. The other methods of this service are not supported."""
 
     def __init__(self, backend: Backend) -> None:
@@ -85,7 +85,7 @@ class Auth:
         return rpc.AuthStatusResponse(header=header(self._backend, self._backend.store.revision), authRevision=1)
 
 
-class Maintenance:
+class MaintenanceService:
     """Operations on this server."""
 
     def __init__(self, backend: Backend) -> None:

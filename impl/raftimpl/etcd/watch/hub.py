@@ -10,7 +10,7 @@ from raftimpl.etcd.fairness import Pace, in_slices
 from raftimpl.etcd.watch.index import Watcher, WatchIndex, indexed
 from raftimpl.net.failures import report_failure
 from raftimpl.store.errors import RequestError
-from raftimpl.store.requests import Event
+from raftimpl.store.requests import KeyEvent
 
 EVENTS_PER_TURN = 1000
 """Approximate number of events to read from the store before others are served."""
@@ -84,14 +84,14 @@ class WatchHub:
                     await self._notify(revision, events)
                 await asyncio.sleep(0)
 
-    async def _next_changes(self) -> Sequence[tuple[int, Sequence[Event]]]:
+    async def _next_changes(self) -> Sequence[tuple[int, Sequence[KeyEvent]]]:
         try:
             return self._backend.store.changes(self.revision + 1, EVENTS_PER_TURN)
         except RequestError:
             await self._leave_behind()
             return ()
 
-    async def _notify(self, revision: int, events: Sequence[Event]) -> None:
+    async def _notify(self, revision: int, events: Sequence[KeyEvent]) -> None:
         """Send a revision's events to the watches. Watches that start later do not get them."""
         self.revision = revision
         batch = await in_slices(indexed(events))

@@ -12,7 +12,7 @@ from raftimpl.etcd.fairness import Pace
 from raftimpl.etcd.watch.range_tree import FROM_KEY, RangeTree
 from raftimpl.steps import Steps
 from raftimpl.store.contents import STEP
-from raftimpl.store.requests import Event
+from raftimpl.store.requests import KeyEvent
 
 EVENT_BYTES = 200
 """Approximate size of an event without its key and values."""
@@ -45,7 +45,7 @@ class Watcher:
     was_notified: bool = False
     """Whether anything was sent since the last progress notification."""
 
-    def wanted(self, events: Sequence[Event]) -> Sequence[Event]:
+    def wanted(self, events: Sequence[KeyEvent]) -> Sequence[KeyEvent]:
         """Return the events that have not been sent yet and pass the filters."""
         if events and events[0].kv.mod_revision < self.next_revision:
             events = [event for event in events if event.kv.mod_revision >= self.next_revision]
@@ -94,7 +94,7 @@ class WatchIndex:
             found += watchers
         return found
 
-    async def matching_any(self, events: Sequence[Event], pace: Pace) -> dict[Watcher, None]:
+    async def matching_any(self, events: Sequence[KeyEvent], pace: Pace) -> dict[Watcher, None]:
         """Return the watches of any of the events. Watches added in the meantime may be missing."""
         found: dict[Watcher, None] = {}
         for event in events:
@@ -107,13 +107,13 @@ class WatchIndex:
 class EventBatch(NamedTuple):
     """Events in chronological order. `order` has their positions sorted by key, to find those of a watch fast."""
 
-    events: Sequence[Event]
+    events: Sequence[KeyEvent]
     order: Sequence[int]
 
     def key_at(self, position: int) -> bytes:
         return self.events[position].kv.key
 
-    def of(self, watcher: Watcher) -> Steps[tuple[Sequence[Event], int]]:
+    def of(self, watcher: Watcher) -> Steps[tuple[Sequence[KeyEvent], int]]:
         """Return the events to send to a watch, and their size in bytes. At least one event must be in its range."""
         if len(self.events) == 1:
             return watcher.wanted(self.events), size_of(self.events[0])
@@ -123,7 +123,7 @@ class EventBatch(NamedTuple):
         else:
             last = bisect_left(self.order, watcher.range_end or watcher.key + b"\0", key=self.key_at)
         positions = sorted(self.order[first:last])
-        wanted: list[Event] = []
+        wanted: list[KeyEvent] = []
         size = 0
         for start in range(0, len(positions), STEP):
             if start:
@@ -134,7 +134,7 @@ class EventBatch(NamedTuple):
         return wanted, size
 
 
-def indexed(events: Sequence[Event]) -> Steps[EventBatch]:
+def indexed(events: Sequence[KeyEvent]) -> Steps[EventBatch]:
     """Return a batch of events. Large revisions are deletions in the order of their keys, so sorting them is fast."""
     keys: list[bytes] = []
     for start in range(0, len(events), STEP):
@@ -144,7 +144,7 @@ def indexed(events: Sequence[Event]) -> Steps[EventBatch]:
     return EventBatch(events, sorted(range(len(keys)), key=keys.__getitem__))
 
 
-def size_of(event: Event) -> int:
+def size_of(event: KeyEvent) -> int:
     """Return the approximate size of an event in bytes."""
     before = len(event.prev_kv.value) if event.prev_kv else 0
     return len(event.kv.key) + len(event.kv.value) + before + EVENT_BYTES

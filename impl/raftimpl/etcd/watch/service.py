@@ -23,7 +23,7 @@ MAX_FILTERS = 100
 """Maximum number of filters of a watch; a request has space for a million."""
 
 
-class Watch:
+class WatchService:
     """Serves streams that contain any number of watches."""
 
     def __init__(

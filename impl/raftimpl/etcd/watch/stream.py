@@ -22,7 +22,7 @@ from raftimpl.etcd.watch.hub import EVENTS_PER_TURN, WATCHES_AT_ONCE, WatchHub
 from raftimpl.etcd.watch.index import EventBatch, Watcher, WatchIndex, indexed, size_of
 from raftimpl.http2.budgets import SharedBudgets
 from raftimpl.steps import Steps
-from raftimpl.store.requests import Event
+from raftimpl.store.requests import KeyEvent
 
 MAX_QUEUE_BYTES = 2 * 1024 * 1024
 """Size at which the queue is full; the last response may exceed it."""
@@ -45,7 +45,7 @@ class QueuedResponse(NamedTuple):
 
     message: rpc.WatchResponse
     size: int = RESPONSE_BYTES
-    events: Sequence[Event] = ()
+    events: Sequence[KeyEvent] = ()
     prev_kv_after: float = inf
     """Events after this revision have their previous version."""
     fragment_bytes: float = inf
@@ -242,7 +242,7 @@ class WatchStream:
         if events and self._watchers.get(watcher.id) is watcher:  # it may have been cancelled
             self._send_events(watcher, revision, events, size)
 
-    def _send_events(self, watcher: Watcher, revision: int, events: Sequence[Event], size: int) -> None:
+    def _send_events(self, watcher: Watcher, revision: int, events: Sequence[KeyEvent], size: int) -> None:
         watcher.was_notified = True
         self._min_progress = max(self._min_progress, events[-1].kv.mod_revision)
         compacted = self._backend.store.compact_revision  # the versions that this revision has replaced are gone
@@ -301,7 +301,7 @@ class WatchStream:
                 self.send(watcher.id, 0, canceled=True, compact_revision=compact_revision)
 
 
-def within_size(changes: Iterable[tuple[int, Sequence[Event]]]) -> Iterator[tuple[int, Sequence[Event]]]:
+def within_size(changes: Iterable[tuple[int, Sequence[KeyEvent]]]) -> Iterator[tuple[int, Sequence[KeyEvent]]]:
     """Yield revisions until their events fill the queue."""
     size = 0
     for revision, events in changes:

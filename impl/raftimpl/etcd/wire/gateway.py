@@ -8,7 +8,7 @@ from itertools import chain
 from google.protobuf.message import Message
 
 from raftimpl.etcd.fairness import Pace, turn
-from raftimpl.etcd.service import CallKind, Leadership, Method, no_authentication, one_by_one
+from raftimpl.etcd.service import ApiMethod, CallKind, LeaderMonitor, no_authentication, one_by_one
 from raftimpl.etcd.wire.http_server import HttpRequest, HttpResponse, plain
 from raftimpl.etcd.wire.json_codec import InvalidJsonError, all_from_json, from_json, pieces, written
 from raftimpl.store.errors import Code, RequestError
@@ -75,10 +75,10 @@ REQUIRE_LEADER_HEADER = "grpc-metadata-hasleader"
 class Gateway:
     """Calls the methods of the API for JSON clients."""
 
-    def __init__(self, methods: Sequence[Method], leadership: Leadership) -> None:
+    def __init__(self, methods: Sequence[ApiMethod], leader_monitor: LeaderMonitor) -> None:
         by_name = {f"{method.service.partition('.')[2]}/{method.name}": method for method in methods}
         self._routes = {path: by_name[name] for path, name in ROUTES.items()}
-        self._leadership = leadership
+        self._leader_monitor = leader_monitor
 
     async def __call__(self, request: HttpRequest) -> HttpResponse | None:
         """Answer a request. Return None if the path does not belong to the gateway."""
@@ -99,7 +99,7 @@ class Gateway:
             return plain(HTTPStatus.METHOD_NOT_ALLOWED)
         return await (self._unary(method, request) if method.kind is CallKind.UNARY else self._stream(method, request))
 
-    async def _unary(self, method: Method, request: HttpRequest) -> HttpResponse:
+    async def _unary(self, method: ApiMethod, request: HttpRequest) -> HttpResponse:
         try:
             text = text_of(request.body)
             if len(text) > LARGE_TEXT_CHARACTERS:
@@ -115,7 +115,7 @@ class Gateway:
         method.count(0)
         return HttpResponse(HTTPStatus.OK, await body_of(response), JSON, FROM_GRPC)
 
-    async def _stream(self, method: Method, request: HttpRequest) -> HttpResponse:
+    async def _stream(self, method: ApiMethod, request: HttpRequest) -> HttpResponse:
         try:
             messages = all_from_json(method.request, text_of(request.body))
             first = next(messages, None)
@@ -128,10 +128,10 @@ class Gateway:
         else:
             responses = method.handler(one_by_one(chain([first], messages) if first else ()))
         if request.headers.get(REQUIRE_LEADER_HEADER) == "true":
-            responses = self._leadership.guard(responses)
+            responses = self._leader_monitor.guard(responses)
         return HttpResponse(HTTPStatus.OK, self._lines(method, responses), JSON, FROM_GRPC)
 
-    async def _lines(self, method: Method, responses: AsyncGenerator[Message, None]) -> AsyncGenerator[bytes, None]:
+    async def _lines(self, method: ApiMethod, responses: AsyncGenerator[Message, None]) -> AsyncGenerator[bytes, None]:
         try:
             async with aclosing(responses):
                 async for response in responses:

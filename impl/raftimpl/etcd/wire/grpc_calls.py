@@ -13,7 +13,7 @@ from urllib.parse import quote
 from google.protobuf.message import DecodeError, Message
 
 from raftimpl.etcd.fairness import CONNECTION, wait_for_capacity
-from raftimpl.etcd.service import CallKind, Leadership, Method, no_authentication, not_supported
+from raftimpl.etcd.service import ApiMethod, CallKind, LeaderMonitor, no_authentication, not_supported
 from raftimpl.http2.headers import Headers, encode
 from raftimpl.http2.protocol import Stream
 from raftimpl.http2.transport import Http2Connection, StreamHandler
@@ -39,7 +39,7 @@ UNITS = {b"H": 3600.0, b"M": 60.0, b"S": 1.0, b"m": 1e-3, b"u": 1e-6, b"n": 1e-9
 class MessageReader:
     """Splits received bytes into messages, and decodes them on demand to save memory."""
 
-    def __init__(self, method: Method) -> None:
+    def __init__(self, method: ApiMethod) -> None:
         self._method = method
         self._data: bytes | bytearray = b""
         self._position = 0
@@ -97,12 +97,17 @@ class GrpcCall(StreamHandler):
     """A call with one request and one response, and the common part of all calls."""
 
     def __init__(
-        self, connection: Http2Connection, stream: Stream, headers: Headers, method: Method, leadership: Leadership
+        self,
+        connection: Http2Connection,
+        stream: Stream,
+        headers: Headers,
+        method: ApiMethod,
+        leader_monitor: LeaderMonitor,
     ) -> None:
         """Start the call. Raises RequestError for invalid headers."""
         super().__init__(connection, stream)
         self._method = method
-        self._leadership = leadership
+        self._leader_monitor = leader_monitor
         self._reader = MessageReader(method)
         self._needs_leader = headers.get(b"hasleader") == b"true"
         self._has_ended = False
@@ -148,7 +153,7 @@ class GrpcCall(StreamHandler):
 
     async def _respond(self, request: Any) -> None:
         if self._needs_leader:
-            self._leadership.require()
+            self._leader_monitor.require()
         await wait_for_capacity()
         data = self._encoded(await self._method.handler(request))
         if self._ends_with(0):
@@ -195,7 +200,7 @@ class StreamCall(GrpcCall):
     async def _respond(self, request: Any) -> None:
         responses: AsyncGenerator[Message, None] = self._method.handler(request)
         if self._needs_leader:
-            responses = self._leadership.guard(responses)
+            responses = self._leader_monitor.guard(responses)
         async with aclosing(responses):
             async for response in responses:
                 if not self.stream.is_answering:
@@ -218,9 +223,14 @@ class BidiStreamCall(StreamCall):
     """
 
     def __init__(
-        self, connection: Http2Connection, stream: Stream, headers: Headers, method: Method, leadership: Leadership
+        self,
+        connection: Http2Connection,
+        stream: Stream,
+        headers: Headers,
+        method: ApiMethod,
+        leader_monitor: LeaderMonitor,
     ) -> None:
-        super().__init__(connection, stream, headers, method, leadership)
+        super().__init__(connection, stream, headers, method, leader_monitor)
         stream.has_deadline = False
         self._is_complete = False
         self._wakeup = asyncio.Event()

@@ -326,7 +326,7 @@ class HttpConnection(asyncio.Protocol):
             await self._wait_for_input()
 
 
-class PageRequest(StreamHandler):
+class Http2PageHandler(StreamHandler):
     """A request over HTTP/2, which most clients prefer with TLS. A task answers it once it is complete."""
 
     def __init__(self, connection: Http2Connection, stream: Stream, headers: Headers, application: Application) -> None:

@@ -27,7 +27,7 @@ from raftimpl.node.driver.message_checks import is_useful
 from raftimpl.node.driver.pacing import BatchRetry, BatchTimer, CatchUpThrottle
 from raftimpl.node.driver.pending_changes import PendingChanges, change_in, request_for
 from raftimpl.node.driver.pending_requests import PendingReads, PendingWrites, first_read_id
-from raftimpl.node.driver.recorder import Recorder
+from raftimpl.node.driver.recorder import StepRecorder
 from raftimpl.node.driver.snapshotter import Snapshotter, load_replica, replica_from_disk
 from raftimpl.node.driver.timers import Timers
 from raftimpl.node.driver.work_queue import WorkQueue
@@ -81,7 +81,7 @@ class Driver:
         timing: Timing,
         limits: Limits,
         random: Random | None = None,
-        recorder: Recorder | None = None,
+        recorder: StepRecorder | None = None,
         members: Iterable[Member] = (),
     ) -> None:
         loop = asyncio.get_running_loop()

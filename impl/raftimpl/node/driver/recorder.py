@@ -30,7 +30,7 @@ class Line(msgspec.Struct, frozen=True):
     step: msgspec.Raw
 
 
-class Recorder:
+class StepRecorder:
     """Writes a node's steps to a file. `names` are those of all servers; `clock` is the time of the last line."""
 
     def __init__(self, file: BinaryIO, names: Sequence[str], clock: int = 0) -> None:
@@ -69,14 +69,14 @@ class Recorder:
         self._file.close()
 
 
-def open_recorder(path: Path, names: Sequence[str]) -> Recorder:
+def open_recorder(path: Path, names: Sequence[str]) -> StepRecorder:
     """Continue a trace file, or create one. An incomplete last line is removed.
 
     Raises OSError, or msgspec.DecodeError if the file is not a trace; it is not changed then.
     """
     file = path.open("a+b")
     try:
-        return Recorder(file, names, truncate_incomplete_line(file))
+        return StepRecorder(file, names, truncate_incomplete_line(file))
     except BaseException:
         file.close()
         raise

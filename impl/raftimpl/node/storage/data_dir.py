@@ -438,7 +438,7 @@ def restore_directory(
         checksum = name.decode().partition("-")[2]
         members = members_of(checksum)
         snapshot = Snapshot(RESTORED_INDEX, RESTORED_TERM, name)
-        hard = wal.HardState(RESTORED_TERM, None, snapshot, RESTORED_INDEX)
+        hard = wal.WalHardState(RESTORED_TERM, None, snapshot, RESTORED_INDEX)
         create_directory(files, path, members, hard)
         return members
 
@@ -463,13 +463,13 @@ def require_no_data(files: Files, path: Path) -> None:
     files.sync_parents(path / WAL)
 
 
-def create_directory(files: Files, path: Path, members: Members, hard: wal.HardState = wal.EMPTY_STATE) -> None:
+def create_directory(files: Files, path: Path, members: Members, hard: wal.WalHardState = wal.EMPTY_STATE) -> None:
     """Create the files of a data directory, the identity last. `hard` is the state with which the log begins."""
     create_files(files, path, members, hard)
     write_identity(files, path, members)
 
 
-def create_files(files: Files, path: Path, members: Members, hard: wal.HardState) -> None:
+def create_files(files: Files, path: Path, members: Members, hard: wal.WalHardState) -> None:
     """Create all files of a data directory but the identity."""
     wal.create_log(files, path / WAL, path / SYNCED, members.identity, hard)
     files.replace_json(path / EPOCHS, Epochs())

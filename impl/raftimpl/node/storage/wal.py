@@ -153,7 +153,7 @@ class Identity(Value, frozen=True):
     member: int
 
 
-class HardState(Value, frozen=True):
+class WalHardState(Value, frozen=True):
     """The durable state without the entries."""
 
     current_term: int = 0
@@ -161,7 +161,7 @@ class HardState(Value, frozen=True):
     snapshot: Snapshot = Snapshot()
     last_index: int = 0
 
-    def after(self, write: Persist) -> "HardState":
+    def after(self, write: Persist) -> "WalHardState":
         """Return the state after a write. Raises InvariantViolationError if the write does not follow the log."""
         snapshot = write.snapshot or self.snapshot
         covered = snapshot.last_included_index
@@ -174,10 +174,10 @@ class HardState(Value, frozen=True):
                 f"entries from index {write.first_index} do not follow a log from {covered + 1} to {self.last_index}"
             )
         last_index = write.first_index - 1 + len(write.entries)
-        return HardState(write.current_term, write.voted_for, snapshot, last_index)
+        return WalHardState(write.current_term, write.voted_for, snapshot, last_index)
 
 
-EMPTY_STATE = HardState()
+EMPTY_STATE = WalHardState()
 
 
 class SegmentHeader(Value, frozen=True):
@@ -191,7 +191,7 @@ class SegmentHeader(Value, frozen=True):
     segment: int
     first_record: int
     previous_checksum: Annotated[int, msgspec.Meta(ge=0, lt=1 << 32)]
-    hard: HardState
+    hard: WalHardState
 
     def encoded(self) -> bytes:
         record, _ = encode_record(RecordKind.SEGMENT_HEADER, ENCODER.encode(self), previous=0)
@@ -202,10 +202,10 @@ PERSIST_DECODER: msgspec.msgpack.Decoder[Persist] = msgspec.msgpack.Decoder(Pers
 SEGMENT_HEADER_DECODER: msgspec.msgpack.Decoder[SegmentHeader] = msgspec.msgpack.Decoder(SegmentHeader)
 
 
-class Replay:
+class LogReplay:
     """Applies the writes of a log, in order, to a durable state."""
 
-    def __init__(self, hard: HardState) -> None:
+    def __init__(self, hard: WalHardState) -> None:
         missing = (MISSING_ENTRY,) * (hard.last_index - hard.snapshot.last_included_index)
         self.hard = hard
         self._state = DurableState(hard.current_term, hard.voted_for, Log(missing, hard.snapshot))
@@ -287,7 +287,7 @@ class RecoveredLog:
             raise damaged(segment_path(directory, synced.segment), 0, "the segment is missing")
         if synced.segment < numbers[0]:
             raise self._wrong_position(segment_path(directory, numbers[0]))
-        self._replay = Replay(HardState())
+        self._replay = LogReplay(WalHardState())
         for number in numbers:
             data = self._read_segment(number, segment_path(directory, number), is_last=number == numbers[-1])
         self.hard = self._replay.hard
@@ -358,7 +358,7 @@ class RecoveredLog:
         if not self.segments:
             if not 0 <= header.hard.last_index - header.hard.snapshot.last_included_index <= MAX_ENTRIES:
                 raise self._invalid_header(number, path, f"inconsistent segment header: {header.hard}")
-            self._replay = Replay(header.hard)
+            self._replay = LogReplay(header.hard)
             self.end = Position(header.first_record - 1, 0, 0, header.previous_checksum)
         record = self.end.record
         checksum = self.end.checksum
@@ -400,10 +400,12 @@ class RecordBatch(NamedTuple):
     records: tuple[bytes, ...]
     record: int
     checksum: int
-    hard: HardState
+    hard: WalHardState
 
 
-def create_log(files: Files, directory: Path, synced: Path, identity: Identity, hard: HardState = EMPTY_STATE) -> None:
+def create_log(
+    files: Files, directory: Path, synced: Path, identity: Identity, hard: WalHardState = EMPTY_STATE
+) -> None:
     """Create a log without records, durably. Replaces an unfinished one. `hard` is the state at its beginning."""
     header = SegmentHeader(FORMAT, identity, 1, 1, 0, hard).encoded()
     files.replace(segment_path(directory, 1), header)

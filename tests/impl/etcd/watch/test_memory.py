@@ -7,7 +7,7 @@ import pytest
 from raftimpl.etcd import conversion
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.watch.hub import WatchHub
-from raftimpl.etcd.watch.service import Watch
+from raftimpl.etcd.watch.service import WatchService
 from raftimpl.etcd.wire.gateway import one_by_one
 from raftimpl.http2 import budgets
 from raftimpl.store.requests import Put
@@ -28,7 +28,7 @@ def test_events_are_not_copied_beyond_the_budget(monkeypatch: pytest.MonkeyPatch
     async def scenario() -> None:
         backend = LocalBackend()
         shared = budgets.SharedBudgets(list)
-        service = Watch(backend, WatchHub(backend), budgets=shared)
+        service = WatchService(backend, WatchHub(backend), budgets=shared)
         reads = asyncio.Event()
         revisions = [[] for _ in range(WATCHES)]
 

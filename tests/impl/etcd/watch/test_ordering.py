@@ -14,9 +14,9 @@ from raftimpl.etcd.watch import hub as watch_hub
 from raftimpl.etcd.watch import stream as watch_stream
 from raftimpl.etcd.watch.hub import WatchHub
 from raftimpl.etcd.watch.index import Watcher, WatchIndex
-from raftimpl.etcd.watch.service import Watch
+from raftimpl.etcd.watch.service import WatchService
 from raftimpl.etcd.watch.stream import WatchStream
-from raftimpl.store.requests import DeleteRange, Event, Put, Txn, Write
+from raftimpl.store.requests import DeleteRange, KeyEvent, Put, Txn, Write
 from tests.impl.etcd.api_server import eventually, lines_executed
 from tests.impl.etcd.local_backend import LocalBackend
 
@@ -54,7 +54,7 @@ class Client:
         options = ApiOptions(progress_interval_s=progress_interval_s)
         self.backend = backend
         self.requests: asyncio.Queue[rpc.WatchRequest] = asyncio.Queue()
-        self.responses = Watch(backend, WatchHub(backend), options).watch(self._requests())
+        self.responses = WatchService(backend, WatchHub(backend), options).watch(self._requests())
         self.heard: dict[int, list[tuple[int, bytes, int]]] = {}
         self.asked: list[tuple[Ask, int]] = []
         self.progress = 0
@@ -101,7 +101,7 @@ class Client:
         await self.responses.aclose()
 
 
-def wanted(ask: Ask, first: int, history: list[Event]) -> list[tuple[int, bytes, int]]:
+def wanted(ask: Ask, first: int, history: list[KeyEvent]) -> list[tuple[int, bytes, int]]:
     """Return what a watch has to be told, by looking at every event."""
     return [
         (event.kv.mod_revision, event.kv.key, int(event.is_deletion))

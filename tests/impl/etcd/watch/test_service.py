@@ -10,7 +10,7 @@ import pytest
 
 from raftimpl.etcd.proto import mvcc_pb2 as mvcc
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.service import DEFAULTS, Leadership
+from raftimpl.etcd.service import DEFAULTS, LeaderMonitor
 from raftimpl.etcd.watch import stream as watch_stream
 from tests.impl.etcd.api_server import Served, eventually, run
 from tests.impl.etcd.local_backend import MEMBER, LocalBackend
@@ -373,7 +373,7 @@ def test_a_leader_is_lost_when_it_is_missing_for_as_long_as_elections_take(monke
         backend.leader = seen.pop(0)
 
     monkeypatch.setattr(asyncio, "sleep", look)
-    asyncio.run(Leadership(backend).lost())
+    asyncio.run(LeaderMonitor(backend).lost())
     assert seen == [1]
     assert waited == [1.0] * 10
 

@@ -19,7 +19,7 @@ from raftimpl.server.backend import NodeBackend
 from raftimpl.store.machine import StoreMachine
 from raftimpl.store.requests import Response, Write
 from raftproof.torture.simulated.virtual_time import run
-from tests.impl.node.driver.virtual_io import VirtualDisk, VirtualNetwork, VirtualTransport
+from tests.impl.node.driver.virtual_io import MemoryDisk, MessageNetwork, MessageTransport
 
 T = TypeVar("T")
 
@@ -63,18 +63,18 @@ class Nodes:
 
     def __init__(self, servers: int, limits: Limits, seed: int, pre_vote: bool) -> None:
         self.random = Random(seed)
-        self.network = VirtualNetwork(self.random)
+        self.network = MessageNetwork(self.random)
         self.limits = limits
         self.cluster = Raft(servers, pre_vote=pre_vote)
         self.members = [Member(server, server + 1, f"s{server}", (f"http://s{server}:1",)) for server in range(servers)]
         self.up: dict[int, StoreDriver] = {}
         self.tasks: dict[int, asyncio.Task[None]] = {}
         for server in range(servers):
-            self.network.disks[server] = VirtualDisk(self.random)
+            self.network.disks[server] = MemoryDisk(self.random)
 
     def start(self, server: int) -> StoreDriver:
         disk = self.network.disks[server].open()
-        transport = VirtualTransport(self.network, server)
+        transport = MessageTransport(self.network, server)
         node = StoreDriver(
             self.cluster, server, StoreMachine, disk, transport, TIMING, self.limits, self.random, members=self.members
         )

@@ -29,7 +29,7 @@ from raftimpl.store.requests import (
 )
 from raftimpl.store.store import Store
 from tests.impl.node.driver.cluster import TIMING, Nodes, StoreDriver, in_virtual_time, nodes
-from tests.impl.node.driver.virtual_io import NetworkConditions
+from tests.impl.node.driver.virtual_io import MessageConditions
 
 KEY = b"name"
 
@@ -153,7 +153,7 @@ async def test_a_pending_write_is_applied_once_when_the_leader_crashes() -> None
 async def test_batches_that_overtake_each_other_apply_each_write_once() -> None:
     async with nodes(limits=Limits(batch_requests=1)) as world:
         follower = await world.follower()
-        world.network.conditions = NetworkConditions(loss=0.05, duplication=0.2, max_delay_s=0.02)
+        world.network.conditions = MessageConditions(loss=0.05, duplication=0.2, max_delay_s=0.02)
         answers = await asyncio.gather(*(follower.write(Put(KEY)) for _ in range(30)))
         assert sorted(answer.revision for answer in answers) == list(range(2, 32))
         _, batches = follower.replica.sessions[follower.state.id]

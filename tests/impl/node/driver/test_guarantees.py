@@ -8,14 +8,23 @@ import pytest
 
 from raftimpl.core.types import AppendEntries, ClientRequest, Entry, ForwardedRequest, InvariantViolationError, Role
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.services.kv import KV
-from raftimpl.etcd.services.lease import MAX_RENEWALS, Lease
-from raftimpl.etcd.services.maintenance import Maintenance
+from raftimpl.etcd.services.kv import KVService
+from raftimpl.etcd.services.lease import MAX_RENEWALS, LeaseService
+from raftimpl.etcd.services.maintenance import MaintenanceService
 from raftimpl.node.limits import Limits
 from raftimpl.node.records import Batch
 from raftimpl.server.backend import NodeBackend
 from raftimpl.store.errors import RequestError
-from raftimpl.store.requests import Compare, CompareResult, CompareTarget, KeyValue, LeaseGrant, Put, Txn, TxnResponse
+from raftimpl.store.requests import (
+    Compare,
+    CompareResult,
+    CompareTarget,
+    LeaseGrant,
+    Put,
+    StoredKeyValue,
+    Txn,
+    TxnResponse,
+)
 from tests.impl.node.driver.cluster import Nodes, in_virtual_time, nodes
 from tests.impl.node.replicas import encode_batch
 from tests.impl.store.helpers import all_at
@@ -66,7 +75,7 @@ async def test_serializable_reads_are_answered_from_the_local_store() -> None:
         await behind.write(Put(KEY, b"old"))
         world.isolate(behind.state.id)
         await leader.write(Put(KEY, b"new"))
-        api = KV(backend(world, behind.state.id))
+        api = KVService(backend(world, behind.state.id))
         began = asyncio.get_running_loop().time()
         linearizable = asyncio.create_task(api.range(rpc.RangeRequest(key=KEY)))
         local = await api.range(rpc.RangeRequest(key=KEY, serializable=True))
@@ -116,7 +125,10 @@ async def test_documents_under_different_keys_are_independent() -> None:
             await world.up[server].write(Put(key, value))
         for node in world.up.values():
             await node.confirm_read()
-            assert all_at(node.machine.store) == (KeyValue(b"a", 2, 2, 1, b"1"), KeyValue(b"b", 3, 4, 2, b"3"))
+            assert all_at(node.machine.store) == (
+                StoredKeyValue(b"a", 2, 2, 1, b"1"),
+                StoredKeyValue(b"b", 3, 4, 2, b"3"),
+            )
 
 
 @in_virtual_time
@@ -148,7 +160,7 @@ async def test_without_a_known_leader_requests_time_out() -> None:
     async with nodes() as world:
         isolate_all(world)
         node = world.up[0]
-        status = await Maintenance(backend(world, 0)).status(rpc.StatusRequest())
+        status = await MaintenanceService(backend(world, 0)).status(rpc.StatusRequest())
         assert (status.leader, list(status.errors)) == (0, ["etcdserver: no leader"])
         for request in (node.write(Put(KEY, b"refused")), node.backend.confirm_read()):
             began = asyncio.get_running_loop().time()
@@ -286,7 +298,9 @@ async def test_many_renewals_of_one_stream_share_few_entries() -> None:
         await node.write(LeaseGrant(7, 100))
         ids = [7, 8, *range(100, 100 + 2 * MAX_RENEWALS), 7]
         before = node.replica.applied_index
-        answers = [(each.ID, each.TTL) async for each in Lease(backend(world, node.state.id)).keep_alive(requests())]
+        answers = [
+            (each.ID, each.TTL) async for each in LeaseService(backend(world, node.state.id)).keep_alive(requests())
+        ]
         assert answers == [(id, 100 if id == 7 else 0) for id in ids]
         assert node.replica.applied_index - before < 20
 

@@ -10,7 +10,7 @@ from raftimpl.core.types import AppendEntries, ForwardedRequest, Message
 from raftimpl.node import AlreadyAppliedError, Limits, OutcomeUnknownError
 from raftimpl.store.requests import Put
 from tests.impl.node.driver.cluster import TIMING, Nodes, StoreDriver, in_virtual_time, nodes
-from tests.impl.node.driver.virtual_io import NetworkConditions
+from tests.impl.node.driver.virtual_io import MessageConditions
 from tests.impl.store.helpers import all_at
 
 
@@ -136,7 +136,7 @@ async def test_reads_are_answered_while_clients_keep_cancelling() -> None:
 
     async with nodes() as world:
         node = await settled_follower(world)
-        world.network.conditions = NetworkConditions(min_delay_s=0.02, max_delay_s=0.02)
+        world.network.conditions = MessageConditions(min_delay_s=0.02, max_delay_s=0.02)
         cancelling = asyncio.create_task(keep_cancelling())
         await asyncio.sleep(0.1)
         assert await node.measure_read() < TIMING.election_timeout / 2
@@ -161,7 +161,7 @@ def test_retries_with_a_request_id_are_applied_once_under_faults(seed: int) -> N
     @in_virtual_time
     async def scenario() -> None:
         async with nodes(limits=Limits(snapshot_entries=5, catch_up_entries=1, retained_entries=1), seed=seed) as world:
-            world.network.conditions = NetworkConditions(loss=0.1, duplication=0.2, max_delay_s=0.02)
+            world.network.conditions = MessageConditions(loss=0.1, duplication=0.2, max_delay_s=0.02)
             clients = asyncio.gather(*(client(world, name) for name in range(3)))
             while not clients.done():
                 server = world.random.randrange(3)
@@ -170,7 +170,7 @@ def test_retries_with_a_request_id_are_applied_once_under_faults(seed: int) -> N
                 world.start(server)
                 await asyncio.sleep(2)
             assert sum(await clients) > 50
-            world.network.conditions = NetworkConditions()
+            world.network.conditions = MessageConditions()
             for node in world.up.values():
                 while await node.measure_read() is None:
                     pass

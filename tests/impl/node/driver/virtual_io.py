@@ -20,7 +20,7 @@ MAX_SYNC_S = 0.005
 
 
 @dataclass
-class VirtualDisk:
+class MemoryDisk:
     """The disk of a server, which survives crashes. `open` is called at every start, `crash` at every end."""
 
     random: Random
@@ -35,7 +35,7 @@ class VirtualDisk:
     _appended: list[Persist] = field(default_factory=list)
     _crashed: asyncio.Event = field(default_factory=asyncio.Event)
 
-    def open(self) -> "VirtualDisk":
+    def open(self) -> "MemoryDisk":
         """Count a start of the server."""
         self.incarnation += 1
         return self
@@ -109,7 +109,7 @@ class VirtualDisk:
 
 
 @dataclass
-class NetworkConditions:
+class MessageConditions:
     """Probabilities of loss and duplication, and the range of delays in seconds."""
 
     loss: float = 0.0
@@ -118,14 +118,14 @@ class NetworkConditions:
     max_delay_s: float = 0.002
 
 
-class VirtualNetwork:
+class MessageNetwork:
     """Delivers messages between the servers that are up."""
 
     def __init__(self, random: Random) -> None:
         self.random = random
-        self.conditions = NetworkConditions()
+        self.conditions = MessageConditions()
         self.cut: set[Link] = set()
-        self.disks: dict[int, VirtualDisk] = {}
+        self.disks: dict[int, MemoryDisk] = {}
         self._nodes: dict[int, Driver] = {}
         self.delivered = 0
         self.refused: list[tuple[int, int, str]] = []
@@ -191,12 +191,12 @@ class VirtualNetwork:
         return True
 
 
-class VirtualTransport:
+class MessageTransport:
     """The network access of one server."""
 
     guests = ()
 
-    def __init__(self, network: VirtualNetwork, server: int) -> None:
+    def __init__(self, network: MessageNetwork, server: int) -> None:
         self._network = network
         self._server = server
 

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from raftimpl.core.types import Entry, InvariantViolationError, Persist, Snapshot
 from raftimpl.node.errors import DiskError
 from raftimpl.node.storage.files import Files
-from raftimpl.node.storage.wal import Identity, Replay, WriteAheadLog, create_log, damaged
+from raftimpl.node.storage.wal import Identity, LogReplay, WriteAheadLog, create_log, damaged
 from raftproof.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
 from tests.impl.node.storage.writes import folded, next_write, some_writes
 
@@ -330,7 +330,7 @@ def test_a_write_that_leaves_a_gap_is_refused(write: Persist) -> None:
 @given(randoms, st.integers(0, 30))
 def test_replay_equals_applying_each_write(random: Random, count: int) -> None:
     """Also, the hard state equals the state without its entries."""
-    replay = Replay(opened(empty_log()).hard)
+    replay = LogReplay(opened(empty_log()).hard)
     writes = some_writes(random, count)
     for write in writes:
         replay.apply(write)
