@@ -26,7 +26,7 @@ T = TypeVar("T")
 
 
 class TortureViolation(NamedTuple):
-    """A check that did not pass."""
+    """A violation that a check has found, or could not exclude."""
 
     check: str
     """The name of the check, as in docs/guides/torture.md."""

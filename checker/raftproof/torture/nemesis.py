@@ -6,7 +6,7 @@ A schedule is drawn before the run. So a failing run can be repeated with only i
 from collections.abc import Awaitable, Callable, Mapping
 from itertools import product
 from random import Random
-from typing import Any, NamedTuple
+from typing import Generic, NamedTuple, TypeVar
 
 Link = tuple[int, int]
 """The sender and the receiver."""
@@ -65,25 +65,28 @@ class Fault(NamedTuple):
         return {*product(group, rest), *product(rest, group)}
 
 
-class FaultKind(NamedTuple):
-    """A kind of faults."""
+Target = TypeVar("Target", contravariant=True)
+
+
+class FaultKind(NamedTuple, Generic[Target]):
+    """A kind of faults, for clusters of the type `Target`."""
 
     weight: int
     """Its relative frequency in schedules."""
-    inject: Callable[[Any, Fault], Awaitable[None]]
+    inject: Callable[[Target, Fault], Awaitable[None]]
     """Takes the cluster and a fault. It starts the fault, waits for its duration, and ends it."""
 
 
-FaultKinds = Mapping[str, FaultKind]
+FaultKinds = Mapping[str, FaultKind[Target]]
 
 
-def schedule(seed: str, servers: int, seconds: float, faults: int, kinds: FaultKinds) -> tuple[Fault, ...]:
+def schedule(seed: str, servers: int, seconds: float, faults: int, kinds: FaultKinds[Target]) -> tuple[Fault, ...]:
     """Return random faults within `seconds`, in order of time."""
     random = Random(f"{seed}/faults")
     times = sorted(random.uniform(EARLIEST_START_S, seconds) for _ in range(faults))
     weights = [kind.weight for kind in kinds.values()]
     drawn = []
-    for at in times:
+    for at in times:  # the order of these draws fixes the schedule of every seed
         victim = random.randrange(servers)
         other = random.choice([server for server in range(servers) if server != victim] or [victim])
         aims_at_leader = random.random() < 0.5

@@ -152,7 +152,7 @@ def torture(plan: TorturePlan, directory: Path, max_violations: int | None = Non
 
 def with_fewest_faults(plan: TorturePlan, directory: Path) -> TortureRun:
     """Repeat a simulated violation with as few of the first faults as possible, found by bisection."""
-    too_few = -1
+    too_few = -1  # fewer faults may fail where more pass, so the result need not be the minimum
     enough = len(plan.schedule)
     while too_few + 1 < enough:
         tried = (too_few + enough) // 2
@@ -241,9 +241,7 @@ async def recovery_violations(
         await cluster.heal()
     elif lagging := await heal_under_load(cluster, client):
         after = f"after {cluster.catch_up_timeout_s:.0f} s of writes without faults"
-        cluster.violations.append(
-            TortureViolation("catch-up", f"{after}, {', '.join(lagging)}")
-        )  # before its consequences
+        cluster.report("catch-up", f"{after}, {', '.join(lagging)}")  # before its consequences
     timeout_s = cluster.recovery_timeout_s
     for server in range(cluster.servers):
         if await poll_until_gone(partial(client.fails_to_write, server), timeout_s):

@@ -56,7 +56,7 @@ class RealCluster(GatewayClient):
     recovery_timeout_s = 60.0
     """Long, because the machine may be busy."""
 
-    def __init__(self, directory: Path, servers: int, mutant: str | None, kinds: FaultKinds) -> None:
+    def __init__(self, directory: Path, servers: int, mutant: str | None, kinds: FaultKinds["RealCluster"]) -> None:
         self.directory = directory
         self._mutant = mutant
         self._kinds = kinds
@@ -71,6 +71,7 @@ class RealCluster(GatewayClient):
         self._replacements = [0] * servers
         """How often each server was replaced by a new member."""
         self.is_replacing = False
+        """Two replacements at once could leave too few voters."""
         self.processes: dict[int, Process] = {}
         """The process of each server that is up."""
         self.violations: list[TortureViolation] = []
@@ -80,7 +81,11 @@ class RealCluster(GatewayClient):
         self._locked: set[int] = set()
         """Servers whose files a fault is changing. Other faults must not start or kill them."""
         self._starting = [asyncio.Lock() for _ in range(servers)]
+        """A process enters `processes` only after an await. Meanwhile, no other fault may start a second one."""
         self._watching: set[asyncio.Task[None]] = set()
+
+    def report(self, check: str, text: str) -> None:
+        self.violations.append(TortureViolation(check, text))
 
     async def begin(self) -> None:
         """Start the proxies and all servers, and wait for a leader."""
@@ -89,7 +94,7 @@ class RealCluster(GatewayClient):
         for server in range(self.servers):
             await self.start(server)
         if await poll_until_gone(self.lacks_leader, self.recovery_timeout_s):
-            self.violations.append(TortureViolation("liveness", "there is no leader after the start of the cluster"))
+            self.report("liveness", "there is no leader after the start of the cluster")
 
     async def end(self) -> list[Replica]:
         """Kill all servers; return the replicas that result from their snapshots and whole logs."""
@@ -204,7 +209,7 @@ class RealCluster(GatewayClient):
             self.counts["stopped by the disk"] += 1
             return
         text = f"s{server} stopped with exit code {code}: {tail_of(self.log_of(server))}"
-        self.violations.append(TortureViolation("servers", text))
+        self.report("servers", text)
 
     async def kill(self, server: int) -> None:
         """Kill a server (kill -9), unless its files are locked by `keep_down`."""

@@ -9,7 +9,6 @@ from contextlib import suppress
 from pathlib import Path
 from random import Random
 
-from raftproof.torture.checks import TortureViolation
 from raftproof.torture.nemesis import Fault, FaultKind, FaultKinds
 from raftproof.torture.processes.cluster import RealCluster, tail_of
 
@@ -126,7 +125,7 @@ async def expect_refusal(cluster: RealCluster, server: int, damaged: Path, offse
     log = tail_of(cluster.log_of(server))
     if not has_exited or damaged.name not in log:
         text = f"byte {offset} of {damaged} was damaged, and the server did not report it: {log}"
-        cluster.violations.append(TortureViolation("damaged logs", text))
+        cluster.report("damaged logs", text)
     cluster.counts["damage refused"] += int(has_exited)
     await cluster.force_kill(server)
 
@@ -156,7 +155,7 @@ def flip_bit(path: Path, offset: int) -> None:
         file.write(bytes([value ^ 0x20]))
 
 
-FAULT_KINDS: FaultKinds = {
+FAULT_KINDS: FaultKinds[RealCluster] = {
     "kill": FaultKind(4, kill),
     "kill all": FaultKind(1, kill),
     "pause": FaultKind(3, pause),

@@ -1,7 +1,6 @@
 """A simulated cluster: its machines, a supervisor that restarts their servers, and the checks during a run."""
 
 import asyncio
-from collections import Counter
 from collections.abc import Collection, Sequence
 from functools import partial
 from itertools import islice
@@ -20,11 +19,12 @@ from raftimpl.store.errors import RequestError
 from raftimpl.store.requests import Range, Write
 from raftproof.torture.checks import TortureViolation, poll_until_gone
 from raftproof.torture.nemesis import Fault, FaultKinds
+from raftproof.torture.simulated.base_cluster import SimulatedCluster
 from raftproof.torture.simulated.disasters import Backup, ClusterImage, DisasterChecks, cluster_image
-from raftproof.torture.simulated.disk import MAX_SYNC_S, SimulatedDataDir
+from raftproof.torture.simulated.disk import SimulatedDataDir
 from raftproof.torture.simulated.network import SimulatedTransport, VirtualListener, VirtualNetwork
 from raftproof.torture.simulated.outcomes import AbandonedWrites, ProposalRecorder
-from raftproof.torture.simulated.server import NAMES, VirtualServer, initial_member_options
+from raftproof.torture.simulated.server import NAMES, VirtualHost, VirtualServer, initial_member_options
 from raftproof.torture.simulated.watches import WatchClient
 from raftproof.torture.workload import HistoryRecorder
 
@@ -57,7 +57,7 @@ class StoredChange(NamedTuple):
     image: ClusterImage
 
 
-class VirtualCluster:
+class VirtualCluster(SimulatedCluster):
     """The servers of a run. Clients and faults name them by their position in `active`, which operators change."""
 
     max_pause_s = 0.2
@@ -67,14 +67,17 @@ class VirtualCluster:
 
     names = NAMES
 
-    def __init__(self, seed: str, servers: int, build: Build, history: HistoryRecorder, kinds: FaultKinds) -> None:
+    def __init__(
+        self, seed: str, servers: int, build: Build, history: HistoryRecorder, kinds: FaultKinds["VirtualCluster"]
+    ) -> None:
+        self.random = Random(
+            f"{seed}/cluster"
+        )  # each part has its own, so that a change in one leaves the others alone
+        super().__init__(VirtualNetwork(Random(f"{seed}/network"), self.random.choice(DISTANCES_S)))
         self.initial_size = servers
         self.history = history
-        self.random = Random(f"{seed}/cluster")
-        self.network = VirtualNetwork(Random(f"{seed}/network"), self.random.choice(DISTANCES_S))
         self.options = {name: self.random.random() < 0.5 for name in ("pre_vote", "strict_reconfig_check")}
         self.violations: list[TortureViolation] = []
-        self.counts: Counter[str] = Counter()
         self.backups: list[Backup] = []
         self.active: list[VirtualServer] = []
         self.switched_off: set[VirtualServer] = set()
@@ -86,19 +89,24 @@ class VirtualCluster:
         self._seed = seed
         self._kinds = kinds
         self.appended_change = asyncio.Event()
+        """Lets a fault crash the leader between storing a membership change and sending it."""
         # A mutant may replace the transport too, so the simulated one is mixed into that of the build.
         transport = type("Transport", (SimulatedTransport, build.transport), {"appended_change": self.appended_change})
         directory = type("Directory", (SimulatedDataDir, build.directory), {})
         self.build = build._replace(transport=transport, directory=directory, listener=VirtualListener)
-        self._all: list[VirtualServer] = []
-        self._started: list[StartedServer] = []
-        self._lost_power: set[VirtualServer] = set()
+        self._all: list[VirtualServer] = []  # with the retired ones, whose steps belong to the trace
+        self._started: list[StartedServer] = []  # with the killed ones: only they may know the latest commit
+        self._lost_power: set[VirtualHost] = set()  # since their last start: they may restart with an older revision
         self._watches: dict[VirtualServer, WatchClient] = {}
         self._faults: dict[asyncio.Task[None], Fault] = {}
-        self._disagreements: dict[frozenset[Configuration], ClusterImage] = {}
+        self._abandoned = AbandonedWrites()
+        # Images for the disasters, which `end` checks
+        self._disagreements: dict[frozenset[Configuration], ClusterImage] = {}  # the latest of each disagreement
         self._images: list[ClusterImage] = []
         self._stored_changes: dict[tuple[int, int], StoredChange] = {}  # by term and index
-        self._abandoned = AbandonedWrites()
+
+    def report(self, check: str, text: str) -> None:
+        self.violations.append(TortureViolation(check, text))
 
     # Start and stop
 
@@ -117,17 +125,14 @@ class VirtualCluster:
         self.active.append(server)
         return server
 
-    def start(self, server: VirtualServer) -> None:
-        if server not in self.switched_off:
-            server.start()
+    def start(self, host: VirtualHost) -> None:
+        if host not in self.switched_off:
+            host.start()
 
-    def crash(self, server: VirtualServer, loses_power: bool = True) -> None:
-        if server.process:
-            self.counts["crashes"] += 1
-            if loses_power:
-                self._lost_power.add(server)
-                server.lose_power()
-            server.kill()
+    def crash(self, host: VirtualHost, loses_power: bool = True) -> None:
+        if host.process and loses_power:
+            self._lost_power.add(host)
+        super().crash(host, loses_power)
 
     def retire(self, server: VirtualServer) -> None:
         """Switch off the machine of a removed member."""
@@ -140,9 +145,7 @@ class VirtualCluster:
         before = server.latest.backend.store.revision if server.latest else 0
         now = started.backend.store.revision
         if now < before and server not in self._lost_power:
-            self.violations.append(
-                TortureViolation("restarts", f"{server.name} had revision {before}, and restarts with {now}")
-            )
+            self.report("restarts", f"{server.name} had revision {before}, and restarts with {now}")
         self._lost_power.discard(server)
         self._started.append(started)
         self._watches[server] = WatchClient(started.backend)
@@ -160,7 +163,7 @@ class VirtualCluster:
             server.clock.true_loop.call_later(RESTART_DELAY_S, self.start, server)
         else:
             self.switched_off.add(server)
-            self.violations.append(TortureViolation("servers", f"server {server.name} stopped: {error!r}"))
+            self.report("servers", f"server {server.name} stopped: {error!r}")
 
     async def end(self) -> list[Replica]:
         """Stop all servers, and judge the disasters. Return the replicas of the servers that were up."""
@@ -168,17 +171,14 @@ class VirtualCluster:
             self.violations += await poll_until_gone(
                 partial(self._watches[server].violations, server.name), self.recovery_timeout_s
             )
-        await poll_until_gone(
-            self.different_indexes, self.recovery_timeout_s
-        )  # a new server may have been promoted just now
+        # A new server may have been promoted just now.
+        await poll_until_gone(self.different_indexes, self.recovery_timeout_s)
         replicas = [driver.replica for driver in self._drivers().values()]
         if len({b"".join(replica.to_snapshot()) for replica in replicas}) > 1:
-            self.violations.append(TortureViolation("stores", "the snapshots of the state machines differ at the end"))
+            self.report("stores", "the snapshots of the state machines differ at the end")
         unwanted = self.committed.removed - self.may_be_removed
         if unwanted:
-            self.violations.append(
-                TortureViolation("members", f"servers {sorted(unwanted)} were removed by refused requests")
-            )
+            self.report("members", f"servers {sorted(unwanted)} were removed by refused requests")
         self.counts["abandoned writes"] += len(self._abandoned.writes)
         self.violations += islice(self._abandoned.violations(self._best_informed().backend.store), 1)
         last = self._take_image()
@@ -195,10 +195,6 @@ class VirtualCluster:
         return replicas
 
     # State of the servers
-
-    @property
-    def servers(self) -> int:
-        return len(self.active)
 
     def _drivers(self) -> dict[VirtualServer, Driver]:
         return {server: server.latest.driver for server in self.active if server.latest and server.is_serving}
@@ -322,28 +318,21 @@ class VirtualCluster:
             self._stored_changes[key] = StoredChange(changes_voters, self._take_image())
 
     async def heal(self) -> None:
-        """End all faults, and let the operators finish. A machine that is slow to restore stays so."""
+        """End all faults, and let the operators finish."""
         logger.warning("the faults end")
         self._images.append(self._take_image())
-        self.network.heal()
-        for server in self.active:
-            server.disk.max_sync_s = MAX_SYNC_S
-            server.disk.is_full = False
-            server.disk.before_next_sync = None
-            self.start(server)
+        self.end_faults()
         if self._faults:
             await asyncio.wait(self._faults, timeout=OPERATORS_TIMEOUT_S)
         for task, fault in self._faults.items():
             if task.cancel():
-                self.violations.append(TortureViolation("liveness", f"an operator does not succeed: {fault}"))
+                self.report("liveness", f"an operator does not succeed: {fault}")
             else:
                 task.result()
         await asyncio.sleep(self.request_timeout_s)  # abandoned requests may still take effect
         learners = await poll_until_gone(self._waiting_learners, self.catch_up_timeout_s)
         if learners:
-            self.violations.append(
-                TortureViolation("members", f"servers {learners} were added as voters, but remain learners")
-            )
+            self.report("members", f"servers {learners} were added as voters, but remain learners")
         for server in list(self.active):
             if self._is_removed(server):
                 self.retire(server)  # it cannot know that if all servers that it knows are gone

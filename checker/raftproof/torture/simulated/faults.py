@@ -1,8 +1,8 @@
 """The faults of a simulated cluster. Each is a coroutine that starts the fault, waits, and ends it.
 
-To add a fault, write its coroutine and list it in FAULT_KINDS, at the end of this file. A fault may still be active
-when the faults of a run end, so `VirtualCluster.heal` must reset any setting that it changes. See "Add a fault" in
-docs/guides/torture.md.
+To add a fault, write its coroutine and list it in a table at the end of this file. A fault may still be active
+when the faults of a run end, so `SimulatedCluster.end_faults` must reset any setting that it changes. See "Add a fault"
+in docs/guides/torture.md.
 """
 
 import asyncio
@@ -11,11 +11,12 @@ from contextlib import suppress
 from raftproof.torture.checks import POLL_INTERVAL_S
 from raftproof.torture.nemesis import Fault, FaultKind, FaultKinds
 from raftproof.torture.simulated import operators
+from raftproof.torture.simulated.base_cluster import SimulatedCluster
 from raftproof.torture.simulated.cluster import VirtualCluster
 from raftproof.torture.simulated.disk import MAX_SYNC_S
 from raftproof.torture.simulated.foreign import foreign_server
 from raftproof.torture.simulated.network import JITTER_S
-from raftproof.torture.simulated.server import VirtualServer
+from raftproof.torture.simulated.server import VirtualHost
 
 POWER_LOSS_ABOVE = 0.3
 """A crash with a greater `amount` is a loss of power. The others only kill the process."""
@@ -37,35 +38,35 @@ MAX_DELAY_S = 0.4
 # The network
 
 
-async def loss(cluster: VirtualCluster, fault: Fault) -> None:
+async def loss(cluster: SimulatedCluster, fault: Fault) -> None:
     conditions = cluster.network.conditions
     conditions.loss = MAX_LOSS * fault.amount
     await asyncio.sleep(fault.seconds)
     conditions.loss = 0.0
 
 
-async def duplication(cluster: VirtualCluster, fault: Fault) -> None:
+async def duplication(cluster: SimulatedCluster, fault: Fault) -> None:
     conditions = cluster.network.conditions
     conditions.duplication = fault.amount
     await asyncio.sleep(fault.seconds)
     conditions.duplication = 0.0
 
 
-async def reordering(cluster: VirtualCluster, fault: Fault) -> None:
+async def reordering(cluster: SimulatedCluster, fault: Fault) -> None:
     conditions = cluster.network.conditions
     conditions.reordering_s = MAX_DELAY_S * fault.amount
     await asyncio.sleep(fault.seconds)
     conditions.reordering_s = 0.0
 
 
-async def delay(cluster: VirtualCluster, fault: Fault) -> None:
+async def delay(cluster: SimulatedCluster, fault: Fault) -> None:
     conditions = cluster.network.conditions
     conditions.jitter_s = MAX_DELAY_S * fault.amount
     await asyncio.sleep(fault.seconds)
     conditions.jitter_s = JITTER_S
 
 
-async def cut(cluster: VirtualCluster, fault: Fault) -> None:
+async def cut(cluster: SimulatedCluster, fault: Fault) -> None:
     """Cut links. At the end, they are restored, also those of an overlapping cut."""
     hosts = [server.host_name for server in cluster.active]
     links = {(hosts[sender], hosts[receiver]) for sender, receiver in fault.links(cluster.servers)}
@@ -74,7 +75,7 @@ async def cut(cluster: VirtualCluster, fault: Fault) -> None:
     cluster.network.cut -= links
 
 
-async def narrow_link(cluster: VirtualCluster, fault: Fault) -> None:
+async def narrow_link(cluster: SimulatedCluster, fault: Fault) -> None:
     """Limit the connections of a server to about the rate that its messages need."""
     host = cluster.active[fault.victim].host_name
     cluster.network.bytes_per_s[host] = 2_000 + 20_000 * fault.amount
@@ -82,7 +83,7 @@ async def narrow_link(cluster: VirtualCluster, fault: Fault) -> None:
     cluster.network.bytes_per_s.pop(host, None)
 
 
-async def broken_connections(cluster: VirtualCluster, fault: Fault) -> None:
+async def broken_connections(cluster: SimulatedCluster, fault: Fault) -> None:
     process = cluster.active[fault.victim].process
     if process:
         process.close_sockets()
@@ -91,11 +92,11 @@ async def broken_connections(cluster: VirtualCluster, fault: Fault) -> None:
 # Processes and disks
 
 
-async def crash(cluster: VirtualCluster, fault: Fault) -> None:
+async def crash(cluster: SimulatedCluster, fault: Fault) -> None:
     await keep_down(cluster, cluster.active[fault.victim], fault)
 
 
-async def keep_down(cluster: VirtualCluster, server: VirtualServer, fault: Fault) -> None:
+async def keep_down(cluster: SimulatedCluster, server: VirtualHost, fault: Fault) -> None:
     """Kill a process, or let its machine lose power; start it again later."""
     cluster.crash(server, loses_power=fault.amount > POWER_LOSS_ABOVE)
     await asyncio.sleep(fault.seconds)
@@ -103,7 +104,7 @@ async def keep_down(cluster: VirtualCluster, server: VirtualServer, fault: Fault
     cluster.start(server)
 
 
-async def crash_within_sync(cluster: VirtualCluster, fault: Fault) -> None:
+async def crash_within_sync(cluster: SimulatedCluster, fault: Fault) -> None:
     """Crash a server during its next sync; start it again later."""
     server = cluster.active[fault.victim]
     server.disk.before_next_sync = lambda: cluster.crash(server, loses_power=fault.amount > POWER_LOSS_ABOVE)
@@ -112,7 +113,7 @@ async def crash_within_sync(cluster: VirtualCluster, fault: Fault) -> None:
     cluster.start(server)
 
 
-async def clean_restart(cluster: VirtualCluster, fault: Fault) -> None:
+async def clean_restart(cluster: SimulatedCluster, fault: Fault) -> None:
     """Stop a server as SIGTERM does, and start it again."""
     server = cluster.active[fault.victim]
     process = server.process
@@ -122,7 +123,7 @@ async def clean_restart(cluster: VirtualCluster, fault: Fault) -> None:
     cluster.start(server)
 
 
-async def quick_restarts(cluster: VirtualCluster, fault: Fault) -> None:
+async def quick_restarts(cluster: SimulatedCluster, fault: Fault) -> None:
     """Crash and restart a server several times in a row."""
     server = cluster.active[fault.victim]
     for _ in range(4):
@@ -131,7 +132,7 @@ async def quick_restarts(cluster: VirtualCluster, fault: Fault) -> None:
         await asyncio.sleep(fault.seconds / 4)
 
 
-async def power_failure(cluster: VirtualCluster, fault: Fault) -> None:
+async def power_failure(cluster: SimulatedCluster, fault: Fault) -> None:
     """Crash all servers; start them again later, one after another."""
     servers = list(cluster.active)
     for server in servers:
@@ -142,7 +143,7 @@ async def power_failure(cluster: VirtualCluster, fault: Fault) -> None:
         await asyncio.sleep(0.1)
 
 
-async def pause(cluster: VirtualCluster, fault: Fault) -> None:
+async def pause(cluster: SimulatedCluster, fault: Fault) -> None:
     process = cluster.active[fault.victim].process
     if process:
         process.pause()
@@ -150,25 +151,49 @@ async def pause(cluster: VirtualCluster, fault: Fault) -> None:
         process.resume()
 
 
-async def slow_disk(cluster: VirtualCluster, fault: Fault) -> None:
+async def slow_disk(cluster: SimulatedCluster, fault: Fault) -> None:
     disk = cluster.active[fault.victim].disk
     disk.max_sync_s = MAX_SYNC_S + fault.amount / 2
     await asyncio.sleep(fault.seconds)
     disk.max_sync_s = MAX_SYNC_S
 
 
-async def slow_restore(cluster: VirtualCluster, fault: Fault) -> None:
+async def slow_restore(cluster: SimulatedCluster, fault: Fault) -> None:
     """Keep a server down until it needs a snapshot. From now on, it takes long to load one, as with a large state."""
     server = cluster.active[fault.victim]
     server.disk.restore_s = MAX_RESTORE_S * fault.amount
     await keep_down(cluster, server, fault._replace(seconds=2 + fault.seconds))
 
 
-async def full_disk(cluster: VirtualCluster, fault: Fault) -> None:
+async def full_disk(cluster: SimulatedCluster, fault: Fault) -> None:
     disk = cluster.active[fault.victim].disk
     disk.is_full = True
     await asyncio.sleep(fault.seconds)
     disk.is_full = False
+
+
+# Clocks
+
+
+async def clock_rate(cluster: SimulatedCluster, fault: Fault) -> None:
+    """Let a clock run at half to double speed."""
+    clock = cluster.active[fault.victim].clock
+    clock.set_rate(2 ** (2 * fault.amount - 1))
+    await asyncio.sleep(fault.seconds)
+    clock.set_rate(1.0)
+
+
+async def clock_jump(cluster: SimulatedCluster, fault: Fault) -> None:
+    """Set a clock forward by up to three seconds."""
+    cluster.active[fault.victim].clock.jump(3 * fault.amount)
+
+
+async def isolation_and_slow_clock(cluster: SimulatedCluster, fault: Fault) -> None:
+    """Isolate a server with a very slow clock: as leader, it notices late that it has lost leadership."""
+    clock = cluster.active[fault.victim].clock
+    clock.set_rate(0.2)
+    await cut(cluster, fault)
+    clock.set_rate(1.0)
 
 
 # Crashes together with random membership changes. A change is so short that they would rarely meet by chance.
@@ -215,31 +240,7 @@ async def missed_changes(cluster: VirtualCluster, fault: Fault) -> None:
     await operator
 
 
-# Clocks
-
-
-async def clock_rate(cluster: VirtualCluster, fault: Fault) -> None:
-    """Let a clock run at half to double speed."""
-    clock = cluster.active[fault.victim].clock
-    clock.set_rate(2 ** (2 * fault.amount - 1))
-    await asyncio.sleep(fault.seconds)
-    clock.set_rate(1.0)
-
-
-async def clock_jump(cluster: VirtualCluster, fault: Fault) -> None:
-    """Set a clock forward by up to three seconds."""
-    cluster.active[fault.victim].clock.jump(3 * fault.amount)
-
-
-async def isolation_and_slow_clock(cluster: VirtualCluster, fault: Fault) -> None:
-    """Isolate a server with a very slow clock: as leader, it notices late that it has lost leadership."""
-    clock = cluster.active[fault.victim].clock
-    clock.set_rate(0.2)
-    await cut(cluster, fault)
-    clock.set_rate(1.0)
-
-
-FAULT_KINDS: FaultKinds = {
+BASIC_FAULT_KINDS: FaultKinds[SimulatedCluster] = {
     "loss": FaultKind(2, loss),
     "duplication": FaultKind(2, duplication),
     "reordering": FaultKind(2, reordering),
@@ -263,6 +264,11 @@ FAULT_KINDS: FaultKinds = {
     "clock rate": FaultKind(1, clock_rate),
     "clock jump": FaultKind(1, clock_jump),
     "isolation and slow clock": FaultKind(2, isolation_and_slow_clock),
+}
+"""The faults that need no operators. The order of both tables matters: a seed draws from them by position."""
+
+FAULT_KINDS: FaultKinds[VirtualCluster] = {
+    **BASIC_FAULT_KINDS,
     "leadership transfer": FaultKind(2, operators.transfer),
     "addition": FaultKind(3, operators.addition),
     "removal": FaultKind(3, operators.removal),

@@ -8,7 +8,7 @@ import asyncio
 from contextlib import suppress
 
 from raftimpl.server.backend import NodeBackend
-from raftproof.torture.checks import POLL_INTERVAL_S, TortureViolation
+from raftproof.torture.checks import POLL_INTERVAL_S
 from raftproof.torture.nemesis import Fault
 from raftproof.torture.simulated.cluster import VirtualCluster
 from raftproof.torture.simulated.file_system import Inode
@@ -40,9 +40,7 @@ async def foreign_server(cluster: VirtualCluster, fault: Fault) -> None:
     cluster.counts["foreign servers"] += 1
     await asyncio.sleep(1 + fault.seconds)  # others try to connect once a second
     if foreign.error:
-        cluster.violations.append(
-            TortureViolation("servers", f"the foreign server {foreign.name} stopped: {foreign.error!r}")
-        )
+        cluster.report("servers", f"the foreign server {foreign.name} stopped: {foreign.error!r}")
     foreign.kill()
     await asyncio.sleep(POLL_INTERVAL_S)  # for it to release the address
     if server in cluster.active:

@@ -119,9 +119,9 @@ class VirtualSocket(asyncio.Transport):
         self._true_loop = process.clock.true_loop
         self._network = process.network
         self._protocol: asyncio.Protocol | None = None
-        self._sent: deque[TcpSegment] = deque()
+        self._sent: deque[TcpSegment] = deque()  # unless it is empty, the arrival of its first one is scheduled
         self._sent_bytes = 0
-        self._unread: deque[bytes] = deque()
+        self._unread: deque[bytes] = deque()  # data also arrives while the process is paused, or before it accepts
 
     def attach(self, protocol: asyncio.Protocol) -> tuple["VirtualSocket", asyncio.Protocol]:
         if self.is_closing():

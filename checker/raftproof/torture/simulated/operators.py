@@ -13,7 +13,6 @@ from raftimpl.node.records import Member
 from raftimpl.server.backend import NodeBackend, with_etcd_errors
 from raftimpl.server.config.options import ServerOptions
 from raftimpl.store import errors
-from raftproof.torture.checks import TortureViolation
 from raftproof.torture.nemesis import Fault
 from raftproof.torture.simulated.cluster import VirtualCluster
 from raftproof.torture.simulated.disasters import Backup, save_snapshot
@@ -80,9 +79,7 @@ async def list_members(cluster: VirtualCluster) -> tuple[Member, ...]:
 
 def require_voter(cluster: VirtualCluster, member: Member, observation: str) -> None:
     if member.number not in cluster.committed.all_voters | cluster.committed.removed:
-        cluster.violations.append(
-            TortureViolation("members", f"server {member.number} {observation}, but no such change is committed")
-        )
+        cluster.report("members", f"server {member.number} {observation}, but no such change is committed")
 
 
 async def add(cluster: VirtualCluster, url: str, as_learner: bool, instead_of: VirtualServer | None = None) -> None:
@@ -90,9 +87,7 @@ async def add(cluster: VirtualCluster, url: str, as_learner: bool, instead_of: V
     await retry(cluster, f"member add {url}", lambda api: api.add_member((url,), as_learner), errors.peer_url_exists())
     added = [member for member in await list_members(cluster) if member.peer_urls == (url,)]
     if len(added) != 1:
-        cluster.violations.append(
-            TortureViolation("members", f"after its addition, {len(added)} members have the URL {url}")
-        )
+        cluster.report("members", f"after its addition, {len(added)} members have the URL {url}")
         return
     [member] = added
     cluster.counts["added servers"] += 1
@@ -146,9 +141,7 @@ async def remove(cluster: VirtualCluster, server: VirtualServer, attempts: int) 
         else:
             cluster.may_be_removed.add(member.number)
         if member.number not in cluster.committed.removed:
-            cluster.violations.append(
-                TortureViolation("members", f"{server.name} was removed, but no such change is committed")
-            )
+            cluster.report("members", f"{server.name} was removed, but no such change is committed")
         cluster.counts["removed servers"] += 1
         return True
     return False

@@ -86,7 +86,7 @@ class VirtualHost:
             self.process = NetworkedProcess(self.clock, self.host_name, self._network)
             self.process.set_exception_handler(self._on_unhandled_error)
             self._stop_requested = asyncio.Event()
-            self.process.create_task(self._run(self.process), context=Context())
+            self.process.create_task(self._run(self.process), context=Context())  # without the starter's log fields
 
     def terminate(self) -> None:
         """Ask the process to stop, as SIGTERM does."""
@@ -116,9 +116,8 @@ class VirtualHost:
 
     def _on_unhandled_error(self, process: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         error = context.get("exception")
-        if error and not isinstance(
-            error, RequestError | RequestFailedError | DiskError
-        ):  # these are results of abandoned calls
+        is_of_abandoned_call = isinstance(error, RequestError | RequestFailedError | DiskError)
+        if error and not is_of_abandoned_call:
             self._end(process, error)
 
     def _end(self, process: asyncio.AbstractEventLoop, error: BaseException | None) -> None:
@@ -140,7 +139,7 @@ class VirtualServer(VirtualHost):
         self.options = options
         self.limits = LIMITS
         self.trace = TraceFile()
-        self.recorder: StepRecorder | None = None
+        self.recorder: StepRecorder | None = None  # one for all processes, so that its logical clock continues
         self.latest: StartedServer | None = None
         self.on_start: Callable[[StartedServer], None] = lambda _: None
         self._build = build

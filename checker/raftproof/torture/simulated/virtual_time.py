@@ -88,8 +88,8 @@ class ProcessLoop(asyncio.BaseEventLoop):
         self.clock = clock
         self.is_killed = False
         self._is_paused = False
-        self._is_scheduled = False
-        self._callbacks: deque[asyncio.Handle] = deque()
+        self._is_scheduled = False  # the true loop has at most one call of `_run_callbacks`
+        self._callbacks: deque[asyncio.Handle] = deque()  # during a pause, they pile up here
         self._tasks: dict[asyncio.Task[Any], None] = {}  # ordered, so that runs repeat
 
     def __del__(self) -> None:

@@ -28,7 +28,7 @@ class MachineResult:
     """The result of `torture_machine`. Its text is the report.
 
     Attributes:
-        violation: The first fault of the machine, if any. Its `check` is the kind, such as "incomplete snapshot".
+        violation: The first one, if any. Its `check` is the kind, such as "incomplete snapshot".
         seed: That of the last run, which is the one with the violation.
         commands: The commands before the violation, and its own, in words.
         counts: The runs, and their commands, faults, crashes and restored snapshots.

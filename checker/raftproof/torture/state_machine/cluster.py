@@ -1,7 +1,6 @@
 """Nodes with any state machine on simulated machines, with clients and faults."""
 
 import asyncio
-from collections import Counter
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -14,14 +13,15 @@ from raftimpl.node.bootstrap import configuration_for
 from raftproof.errors import UsageError
 from raftproof.torture.checks import TortureViolation, poll_until_gone
 from raftproof.torture.nemesis import Fault, schedule
-from raftproof.torture.simulated.disk import MAX_SYNC_S, ProcessSystem
-from raftproof.torture.simulated.faults import FAULT_KINDS
+from raftproof.torture.simulated.base_cluster import SimulatedCluster
+from raftproof.torture.simulated.disk import ProcessSystem
+from raftproof.torture.simulated.faults import BASIC_FAULT_KINDS
 from raftproof.torture.simulated.network import SimulatedTransport, VirtualListener, VirtualNetwork
 from raftproof.torture.simulated.server import LIMITS, TIMING, VirtualHost
 from raftproof.torture.state_machine.replica_checker import ObservedMachine, ReplicaChecker
 
 KINDS = {
-    name: FAULT_KINDS[name]
+    name: BASIC_FAULT_KINDS[name]
     for name in (
         *("loss", "duplication", "reordering", "delay", "broken connections", "cut", "isolation", "partition"),
         *("crash", "crash within a sync", "clean restart", "quick restarts", "power failure", "pause", "slow disk"),
@@ -61,35 +61,23 @@ class NodeHost(VirtualHost):
             self.is_serving = False
 
 
-class MachineCluster:
-    """One run. The faults use `active`, `servers`, `network`, `crash` and `start`, as those of a `VirtualCluster`."""
+class MachineCluster(SimulatedCluster):
+    """One run. The members never change."""
 
     def __init__(self, checker: ReplicaChecker, new_command: Callable[[Random], Any], servers: int, seed: str) -> None:
-        self.servers = servers
-        self.network = VirtualNetwork(Random(f"{seed}/network"))
-        self.counts: Counter[str] = Counter()
+        super().__init__(VirtualNetwork(Random(f"{seed}/network")))
         peers = {f"s{number}": f"http://s{number}:1" for number in range(servers)}
-        self.active = [NodeHost(name, peers, checker, self.network, seed) for name in peers]
+        self.active: list[NodeHost] = [NodeHost(name, peers, checker, self.network, seed) for name in peers]
         self._checker = checker
         self._new_command = new_command
         self._seed = seed
-        self._last_acknowledged = 0
+        self._last_acknowledged = 0  # the most commands that a response has shown: later requests must see as many
         self._error: BaseException | None = None
 
     def start(self, host: VirtualHost) -> None:
-        if not self._has_failed:
+        if not self._has_failed:  # a broken machine would only fail again
             host.on_error = self._on_error
             host.start()
-
-    def crash(self, host: VirtualHost, loses_power: bool = True) -> None:
-        if host.process:
-            self.counts["crashes"] += 1
-            if loses_power:
-                host.lose_power()
-            host.kill()
-
-    def note_disagreement(self) -> None:
-        """Do nothing: the members never change."""
 
     def _on_error(self, error: BaseException) -> None:
         self._error = self._error or error
@@ -158,10 +146,7 @@ class MachineCluster:
             self._checker.report("cluster", before, f"a request sees only {seen} commands; that is a bug of the node")
 
     async def _recover(self) -> None:
-        self.network.heal()
-        for host in self.active:
-            host.disk.max_sync_s = MAX_SYNC_S
-            self.start(host)
+        self.end_faults()
 
         async def lagging() -> list[str]:
             last = len(self._checker.outcomes) - 1

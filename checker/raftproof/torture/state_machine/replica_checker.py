@@ -43,7 +43,7 @@ def class_attributes(machine: object, dumper: Dumper) -> dict[str, bytes]:
 
 
 class ReplicaChecker:
-    """The outcome of each command, as the first copy to apply it has seen it. `violation` is the first deviation."""
+    """The outcome of each command, as the first copy to apply it has seen it. `violation` is the first mismatch."""
 
     def __init__(self, new_machine: NewMachine, left_out: Collection[str], invariant: Callable[[Any], object]) -> None:
         self.new_machine = new_machine
@@ -63,7 +63,7 @@ class ReplicaChecker:
             raise UsageError(str(error)) from None
 
     def report(self, check: str, count: int, text: str) -> None:
-        """Note a deviation after `count` commands."""
+        """Note a violation after `count` commands."""
         if self.violation is None:
             self.found_after = count
             where = f"command {count}, {self.outcomes[count].text}" if count else "the start"

@@ -38,7 +38,7 @@ def pickled(new_machine: NewMachine) -> bytes:
 
 
 def replay_in_subprocess(machine: bytes, left_out: Collection[str], checker: ReplicaChecker) -> None:
-    """Let another process repeat the commands of a checker, which gets its first deviation."""
+    """Let another process repeat the commands that a checker has seen. The checker gets the first violation."""
     hash_seed = "2" if os.environ.get("PYTHONHASHSEED") == "1" else "1"
     environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": os.pathsep.join(sys.path), "TZ": "FAR-13"}
     task = pickle.dumps((machine, list(left_out), checker.outcomes))
