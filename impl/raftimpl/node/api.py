@@ -87,6 +87,7 @@ class Node(Generic[Machine]):
         self.driver = driver
         self._transport = transport
         self._changes = MemberChanges(configuration, driver, transport)
+        # This task owns the resources, so an error releases them too.
         self._running = asyncio.create_task(self._run(resources))
 
     # Start and stop
@@ -193,7 +194,7 @@ class Node(Generic[Machine]):
                 members.servers,
             )
             has_moved = bootstrap.has_moved(configuration, system)
-            resources = stack.pop_all()
+            resources = stack.pop_all()  # until here, an error closes all that was opened
         node = cls(configuration, driver, transport, resources)
         if has_moved:
             resources.callback(asyncio.create_task(node._changes.publish_move(directory)).cancel)
@@ -249,7 +250,7 @@ class Node(Generic[Machine]):
 
         Raises the error that has stopped it, if any: StateMachineError, DiskError or RemovedError.
         """
-        await asyncio.wait([self._running])
+        await asyncio.wait([self._running])  # unlike a plain await, a cancelled caller does not cancel the node
         self._running.result()
 
     async def __aenter__(self) -> Self:

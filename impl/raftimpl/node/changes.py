@@ -38,7 +38,7 @@ class MemberChanges:
         driver = self._driver
         async with self._in_time():
             while True:
-                await driver.confirm_read()
+                await driver.confirm_read()  # a decision on an old view would only be dropped by the leader
                 await self._end_of_joint_consensus()
                 view = driver.membership_view
                 change = decide(view)

@@ -70,7 +70,7 @@ class NodeBackend:
 
     async def write(self, request: Write) -> Response:
         """Replicate a write. If it exceeds this server's quota, raise the alarm for the whole cluster instead."""
-        added = added_bytes(request)
+        added = added_bytes(request)  # checked before the log: quotas may differ, and applying must be deterministic
         if added and 0 < self.quota_bytes < self.store.size + added:
             if self.member_id not in self.store.alarms:
                 await self.write(Alarm(self.member_id, is_active=True))

@@ -36,7 +36,7 @@ async def compact_regularly(node: Node[StoreMachine], retention: Retention) -> N
     loop = asyncio.get_running_loop()
     interval_s = max(MIN_INTERVAL_S, min(retention.seconds / 10 or MAX_INTERVAL_S, MAX_INTERVAL_S))
     samples: deque[Sample] = deque()
-    oldest = 0
+    oldest = 0  # the revision to compact at; 0 until a sample is old enough
     while any(retention):
         samples.append(Sample(loop.time(), node.machine.store.revision))
         while samples and samples[0].time <= loop.time() - retention.seconds:

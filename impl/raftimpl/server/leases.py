@@ -51,8 +51,9 @@ class Lessor:
         self._set_deadlines(deadlines)
 
     def _set_deadlines(self, deadlines: dict[int, Deadline]) -> None:
-        self._deadlines = deadlines
+        self._deadlines = deadlines  # the latest one of each lease; a heap cannot replace an element
         self._queue = sorted(deadlines.values())  # a heap; it may also contain outdated deadlines
+        # Rebuilding only at double the size takes amortized logarithmic time.
         self._max_queue = 2 * len(deadlines) + MIN_STALE_DEADLINES
 
     def on_applied(self, answer: LeaseResponse) -> None:
@@ -96,6 +97,7 @@ class LeaseKeeper:
     def __init__(self, node: Node[StoreMachine]) -> None:
         self._node = node
         self._lessor = Lessor(asyncio.get_running_loop().time)
+        # The term and the machine while it leads; a snapshot replaces the machine.
         self._led: tuple[int, StoreMachine] | None = None
 
     def remaining(self, id: int) -> float | None:

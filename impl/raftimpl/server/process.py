@@ -155,6 +155,7 @@ async def started(
     finally:
         for task in background:
             task.cancel()
+        # `await running` below raises the error, unless the block has raised its own.
         await asyncio.gather(running, node.stop(transfer=False), return_exceptions=True)
     await running
 

@@ -96,10 +96,11 @@ class Contents:
     def __init__(self, revision: int = FIRST_REVISION) -> None:
         self.revision = revision
         self.compact_revision = NEVER_COMPACTED
-        self.size = 0
+        self.size = 0  # of all versions that are not compacted, with the uncommitted ones
         self.obsolete_size = 0
         """The part of `size` that the compact revision has replaced. It counts as free: see `set_compact_revision`."""
         self.current: dict[bytes, StoredKeyValue] = {}
+        # The keys of `current`, for ranges; a dict is faster for single keys.
         self.keys: SortedList[bytes] = SortedList()
         self.deleted: SortedList[bytes] = SortedList()
         """Deleted keys that existed at a readable revision."""
@@ -107,6 +108,7 @@ class Contents:
         """The changes of each revision; the last are those of `revision`."""
         self.leases = Leases()
         self.alarms: frozenset[int] = frozenset()
+        # Oldest first, with the uncommitted ones. A key without any is the same at all readable revisions.
         self._changes_of: dict[bytes, list[KeyEvent]] = {}
         self.uncommitted: list[KeyEvent] = []
         """The changes of the write in progress."""

@@ -124,7 +124,7 @@ class StoreSnapshot:
         self._deleted = list(contents.deleted)
         self._current = contents.current.copy()
         self._history = contents.history.copy()
-        self._uncommitted = contents.uncommitted.copy()
+        self._uncommitted = contents.uncommitted.copy()  # `current` has the write in progress; these undo it
 
     def chunks(self) -> Iterator[bytes]:
         """Yield the encoded store in pieces of about PIECE_BYTES. Equal stores have equal encodings."""

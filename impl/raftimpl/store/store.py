@@ -54,6 +54,7 @@ class Store:
         Without `with_reads`, the ranges of a transaction are not read: no client waits for the results.
         """
         check(request)
+        # Alarms are in the log, so all servers refuse the same writes.
         if self._contents.alarms and added_bytes(request):
             raise errors.no_space()
         try:

@@ -41,6 +41,7 @@ class KeyQueues:
         self._kv = kv
         self._watch = watch
         self._large_read = asyncio.Lock()  # otherwise, each waiter of a long queue would hold a copy of it
+        # These tasks outlive their calls, and the event loop keeps only weak references.
         self._withdrawals: set[asyncio.Task[None]] = set()
 
     async def _acquire(self, name: bytes, lease: int, value: bytes | None, expired: str) -> election.CampaignResponse:

@@ -36,7 +36,7 @@ class KVService:
     def __init__(self, backend: Backend, options: ApiOptions = DEFAULTS) -> None:
         self._options = options
         self._backend = backend
-        self._large_txn = asyncio.Lock()
+        self._large_txn = asyncio.Lock()  # held during a large transaction and the pause after it
 
     async def range(self, message: rpc.RangeRequest) -> Message:
         """Read keys. A linearizable read waits until this server is up to date."""

@@ -90,7 +90,7 @@ class MaintenanceService:
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
-        self._hashing = asyncio.Lock()
+        self._hashing = asyncio.Lock()  # one at a time, because each holds a copy of the store's maps
         self._snapshots = asyncio.Semaphore(MAX_SNAPSHOTS)
 
     def _header(self) -> rpc.ResponseHeader:

@@ -35,8 +35,9 @@ class WatchHub:
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
         self._index = WatchIndex()
+        # This task runs only while there are watches, so that writes cost nothing here without any.
         self._following: asyncio.Task[None] | None = None
-        self._waiters: deque[SyncWaiter] = deque()
+        self._waiters: deque[SyncWaiter] = deque()  # by ascending revision
         self.revision = backend.store.revision
         self._synced = self.revision
         """The last revision that all watches here have received. While one is being sent, it is behind `revision`."""

@@ -85,12 +85,12 @@ class WatchStream:
         """The watches that were created for a revision after the next one."""
         self._queue: deque[QueuedResponse] = deque()
         self._queue_bytes = 0
-        self._progress_requested = False
+        self._progress_requested = False  # several requests that wait get one response
         self._min_progress = 0
         """A progress notification must not name an earlier revision: the client has already seen this one."""
-        self._work = asyncio.Event()
-        self._fell_behind = asyncio.Event()
-        self._has_capacity = asyncio.Event()
+        self._work = asyncio.Event()  # wakes `responses`
+        self._fell_behind = asyncio.Event()  # wakes `catch_up`
+        self._has_capacity = asyncio.Event()  # set exactly while `_queue_bytes` is below MAX_QUEUE_BYTES
         self._has_capacity.set()
         self._failure: BaseException | None = None
 

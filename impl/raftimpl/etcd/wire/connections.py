@@ -41,7 +41,7 @@ class Connections:
         self.application = application
         self.accept = accept
         self.refused = 0
-        self.undetected: set[ProtocolSniffer] = set()
+        self.undetected: set[ProtocolSniffer] = set()  # they count for the limit too, because each has a descriptor
         self.http1: set[HttpConnection] = set()
         self.http2: set[Http2Connection] = set()
         self.budgets = SharedBudgets(self.known)

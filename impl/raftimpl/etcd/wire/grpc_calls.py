@@ -42,7 +42,7 @@ class MessageReader:
     def __init__(self, method: ApiMethod) -> None:
         self._method = method
         self._data: bytes | bytearray = b""
-        self._position = 0
+        self._position = 0  # of the next message; moving it saves a copy of the rest for each one
 
     def feed(self, data: bytes) -> None:
         if self._position == len(self._data):
@@ -110,7 +110,7 @@ class GrpcCall(StreamHandler):
         self._leader_monitor = leader_monitor
         self._reader = MessageReader(method)
         self._needs_leader = headers.get(b"hasleader") == b"true"
-        self._has_ended = False
+        self._has_ended = False  # a response, the deadline and the client race to end a call; only the first counts
         self._deadline: asyncio.TimerHandle | None = None
         timeout = headers.get(b"grpc-timeout")
         if timeout is not None:

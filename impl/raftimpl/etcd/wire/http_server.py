@@ -89,13 +89,13 @@ class HttpConnection(asyncio.Protocol):
         self._application = application
         self._open = open_connections
         self._shared = shared
-        self.request_bytes = 0
+        self.request_bytes = 0  # this connection's parts of the shared budgets; both return to 0 when it ends
         self.response_bytes = 0
         self._http = h11.Connection(h11.SERVER, max_incomplete_event_size=MAX_HEADER_BYTES)
         self._websocket: wsproto.WSConnection | None = None
         self._is_streaming = False
         self._is_stopping = False
-        self._has_ended = False
+        self._has_ended = False  # the client sends no more, but may still wait for a response
         self._has_input = asyncio.Event()
         self._may_write = asyncio.Event()
         self._may_write.set()

@@ -67,14 +67,14 @@ class PendingWrites:
         self._limits = limits
         self._timing = timing
         self._origin = origin
-        self._incarnation = incarnation
-        self._sequence = 0
-        self._queued: deque[ClientWrite] = deque()
-        self._queued_bytes = 0
+        self._incarnation = incarnation  # with the sequence number, it orders all batches of this server
+        self._sequence = 0  # of the last batch that was made
+        self._queued: deque[ClientWrite] = deque()  # the writes that wait for a batch, the oldest first
+        self._queued_bytes = 0  # the size of all commands in `_queued`
         self._last_batch_at = -math.inf
-        self.proposed: deque[ProposedBatch] = deque()
+        self.proposed: deque[ProposedBatch] = deque()  # by ascending sequence number
         self.on_restored(latest)
-        self._add_batch([])
+        self._add_batch([])  # the fence for earlier runs
 
     def add(self, command: msgspec.Raw, request_id: str | None = None) -> Future[Any]:
         """Add a write. Raises RequestRefusedError if too many are pending."""
@@ -158,7 +158,7 @@ class PendingWrites:
                 else:
                     write.future.set_result(result)
         again = [write for batch in overtaken for write in batch.writes]
-        self._queued.extendleft(reversed(again))
+        self._queued.extendleft(reversed(again))  # in front: `_expire_queued` expects the oldest writes there
         self._queued_bytes += sum(len(write.command) for write in again)
 
     def on_restored(self, latest: BatchNumber) -> None:
@@ -233,8 +233,8 @@ class PendingReads:
         self._loop = loop
         self._timing = timing
         self._limits = limits
-        self._first_id = first_id
-        self._next_id = first_id
+        self._first_id = first_id  # responses to earlier runs may still arrive, and must confirm nothing
+        self._next_id = first_id  # a new read gets this id, so no request that was already sent confirms it
         self._waiting: list[ClientRead] = []
         self._requested_at = -math.inf
 

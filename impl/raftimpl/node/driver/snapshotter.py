@@ -23,13 +23,13 @@ class Snapshotter:
     def __init__(self, disk: Disk, limits: Limits, latest: Snapshot) -> None:
         self._disk = disk
         self._limits = limits
-        self._saved_index = latest.last_included_index
+        self._saved_index = latest.last_included_index  # of the latest snapshot on disk, own or received
         self._bytes = 0  # in the log since the last snapshot was started
         self._earlier_bytes = 0  # in the log before that
-        self._task: asyncio.Task[bytes] | None = None
-        self._task_index = 0
-        self._ready: Compact | None = None
-        self._installed = latest
+        self._task: asyncio.Task[bytes] | None = None  # at most one snapshot is being saved, or is `_ready`
+        self._task_index = 0  # the last entry in that snapshot
+        self._ready: Compact | None = None  # saved, but the log still has its entries
+        self._installed = latest  # the log's snapshot as last seen: a change lets the disk remove older files
 
     def on_applied(self, entry: Entry, replica: Replica) -> None:
         """Start a snapshot if it is time. At other moments, the machine may be in the middle of an entry."""
@@ -63,7 +63,7 @@ class Snapshotter:
         if self._task is not None and self._task.done():
             content = self._task.result()
             self._task = None
-            if self._task_index >= self._saved_index:
+            if self._task_index >= self._saved_index:  # otherwise, a later snapshot was received meanwhile
                 self._saved_index = self._task_index
                 self._ready = Compact(self._task_index, content)
         ready = self._ready

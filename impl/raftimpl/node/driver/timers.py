@@ -44,13 +44,14 @@ class Timers:
         self._enqueue = enqueue
         self._tick = tick
         self._fail = fail
-        self._state = state
-        self._handle: TimerHandle | None = None
+        self._state = state  # a copy of the driver's, renewed by `on_step`
+        self._handle: TimerHandle | None = None  # one timer polls all deadlines, so a message only changes a number
         self._election_due = 0.0
-        self._next_check = math.inf
+        self._next_check = math.inf  # when `_check` is due; a much later call shows that this process was paused
+        # By peer. `has_answered` adds a missing one, which so gets a full timeout.
         self._last_heard: dict[int, float] = {}
-        self._leader_heard = -math.inf
-        self._leaderless_s = 0.0
+        self._leader_heard = -math.inf  # set when a message arrives: its wait in the inbox is not the leader's silence
+        self._leaderless_s = 0.0  # a sum of planned waits, not a difference of times, so pauses do not count
 
     def start(self) -> None:
         self.reset_election()

@@ -18,8 +18,8 @@ class WorkQueue:
         self._loop = loop
         self._timing = timing
         self._fail = fail
-        self._jobs: deque[Steps[None]] = deque()
-        self._pause: TimerHandle | None = None
+        self._jobs: deque[Steps[None]] = deque()  # only the first one has begun
+        self._pause: TimerHandle | None = None  # while it is set, new jobs wait for it
         self._is_stopped = False
 
     def __len__(self) -> int:

@@ -39,7 +39,7 @@ class CommitFile:
     def __init__(self, files: Files, path: Path, last_index: int) -> None:
         self._files = files
         self._path = path
-        self._file: File | None = None
+        self._file: File | None = None  # None until the first write in the directory of an earlier version
         self.is_dirty = False
         self.recovered = read_index(files, path)
         """The index when the file was opened; None in the directory of an earlier version."""
@@ -65,7 +65,7 @@ class CommitFile:
         self.is_dirty = True
 
     def sync(self) -> None:
-        self.is_dirty = False
+        self.is_dirty = False  # first, so that a write during the fsync sets it again
         if self._file is not None:
             self._file.sync_data()
 

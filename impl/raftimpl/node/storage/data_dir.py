@@ -146,7 +146,7 @@ class DataDir:
     def __init__(self, files: Files, path: Path, lock: File, identity: wal.Identity) -> None:
         """Open an existing, locked directory. All files are read and checked before anything is repaired."""
         self.path = path
-        self._files = WaitingFiles(files.system)
+        self._files = WaitingFiles(files.system)  # a running server waits for a free descriptor; a start fails at once
         self._lock = lock
         check_owner(files, path / IDENTITY, identity)
         self.is_salvaged = SALVAGED in files.names(path)
@@ -164,17 +164,18 @@ class DataDir:
             )
         self._epochs = epochs.opened_again(self._log.records, files.system.random.getrandbits(63))
         self.incarnation = self._epochs.count
-        self._epochs_lock = Lock()
+        self._epochs_lock = Lock()  # the pool `_storing` has several threads that change both files of epochs
         self.durable = self._log.recovered.durable
         self._committed = CommitFile(files, path / COMMITTED, self.durable.log.last_index)
         self.commit_index = self._committed.recovered
-        self._commit_sync: Future[None] | None = None
+        self._commit_sync: Future[None] | None = None  # at most one at a time, so a slow disk gets no backlog
         snapshot = self.durable.log.snapshot
         if snapshot.last_included_index:
             self._snapshots.verify(snapshot.content)
         with ExitStack() as unless_opened:
             unless_opened.callback(self._log.close)
             unless_opened.callback(self._committed.close)
+            # One thread, so that the log's writes and removals stay in order.
             self._syncing = unless_opened.enter_context(files.system.threads(1, "sync"))
             self._storing = unless_opened.enter_context(files.system.threads(4, "snapshots"))
             self._receiving = unless_opened.enter_context(files.system.threads(1, "receive"))
@@ -183,10 +184,11 @@ class DataDir:
             self._snapshots.keep_only(snapshot.content)
             self._log.discard()
             files.remove_temporary(path)
+            # Before any use: batch numbers and read ids must never repeat.
             files.replace_json(path / EPOCHS, self._epochs)
             self._committed.open()
             unless_opened.pop_all()
-        self._failure: BaseException | None = None
+        self._failure: BaseException | None = None  # final: after a failed fsync, a later success proves nothing
 
     @classmethod
     def create_or_open(cls, path: Path, members: Members, system: SystemCalls = SYSTEM_CALLS) -> "DataDir":

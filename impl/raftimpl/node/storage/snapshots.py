@@ -54,7 +54,8 @@ class Snapshots:
         self.directory = directory
         self._writer_numbers = itertools.count(1)
         self._removing = threading.Lock()
-        self._being_read: list[bytes] = []
+        self._being_read: list[bytes] = []  # a removed file stays readable, unless `remove_before` shrinks it
+        # Only complete and durable snapshots.
         self.names = {name for name in map(str.encode, files.names(directory)) if NAME.fullmatch(name)}
 
     def path(self, name: bytes) -> Path:

@@ -430,11 +430,12 @@ class WriteAheadLog:
         self.recovered = RecoveredLog(files, directory, identity, read_position(files, synced))
         """The content of the log when it was opened."""
         self._segments = list(self.recovered.segments)
-        self._end = self.recovered.end
+        self._end = self.recovered.end  # of the fsynced records; only the writing thread changes it
         self.hard = self.recovered.hard
         """The durable state, for other threads."""
+        # The end of all records, fsynced or not; only the appending thread changes it.
         self._appended = RecordBatch((), self._end.record, self._end.checksum, self.hard)
-        self._waiting: list[bytes] = []
+        self._waiting: list[bytes] = []  # the records since the last `take_batch`
         self._open_files: list[File] = []
 
     def repair(self) -> str:
@@ -495,6 +496,7 @@ class WriteAheadLog:
         self._segment.write(data, self._end.offset)
         self._segment.sync_data()
         self._end = Position(batch.record, self._end.segment, self._end.offset + len(data), batch.checksum)
+        # After the fsync, so it is never ahead of the durable log.
         self._synced_file.write(encode_position(self._end), 0)
         self.hard = batch.hard
 
@@ -505,6 +507,7 @@ class WriteAheadLog:
         path = segment_path(self._directory, number)
         header = SegmentHeader(FORMAT, self._identity, number, end.record + 1, end.checksum, self.hard).encoded()
         try:
+            # A temporary name, so that no crash leaves a segment without a header.
             segment = self._files.create(path.with_name(path.name + TEMPORARY_SUFFIX))
         except DiskError as error:
             if lacks_descriptor(error) and end.offset < MAX_FILE_BYTES // 2:

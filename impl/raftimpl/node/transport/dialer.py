@@ -90,8 +90,8 @@ class Dialer:
         self.names: dict[int, str] = {}
         """The names of all known servers by number, removed ones included."""
         self._own = own
-        self._me = own.me
-        self._contacts: dict[int, Member] = {}
+        self._me = own.me  # as announced in handshakes: with the URLs at which others may know this server
+        self._contacts: dict[int, Member] = {}  # the servers of the membership view; `peers` are these and the guests
         self._directory = directory
         self._client_urls = client_urls
         self._given_urls = given_urls or {}
@@ -183,7 +183,7 @@ class Dialer:
             self._require_accepted(handshake, answer, is_verified=proof is not None and answer.proof == proof.response)
         except protocol.NO_CONNECTION:
             if self.peers.get(to) is peer:
-                self.peers[to] = replace(peer, peer_urls=(*other_urls, url))
+                self.peers[to] = replace(peer, peer_urls=(*other_urls, url))  # the next attempt tries another URL
             raise
         finally:
             del self._dialing[token]

@@ -59,7 +59,7 @@ class SnapshotReceiver:
 
     def __init__(self, directory: DataDir) -> None:
         self._directory = directory
-        self._keepalives: set[asyncio.Task[None]] = set()
+        self._keepalives: set[asyncio.Task[None]] = set()  # one for each snapshot that has arrived and is being loaded
 
     @property
     def is_loading(self) -> bool:

@@ -74,7 +74,7 @@ class Acceptor:
         self._listener = listener(self._accept, "cannot accept connections from other servers")
         self.start = self._listener.start
         self._open: dict[asyncio.Task[None], None] = {}  # ordered, so that simulations repeat
-        self._unidentified: dict[asyncio.Task[None], str] = {}
+        self._unidentified: dict[asyncio.Task[None], str] = {}  # the remote host of each, the oldest first
 
     async def listen(self, addresses: Iterable[Address]) -> list[Address]:
         """Listen at these addresses; connections wait until `start`.
@@ -147,7 +147,8 @@ class TcpTransport:
         self.listen = self._acceptor.listen
         self.client_urls: dict[int, tuple[str, ...]] = {}
         """The client URLs that other servers have announced."""
-        self._links: dict[int, Link] = {}
+        self._links: dict[int, Link] = {}  # one for each of the dialer's peers: see `_connect`
+        # At most one for each peer; the core repeats no snapshot while it runs.
         self._snapshot_tasks: dict[int, asyncio.Task[None]] = {}
         self._snapshot_receiver = SnapshotReceiver(directory)
         self._incoming: dict[tuple[int, str], asyncio.Task[None]] = {}
@@ -435,7 +436,7 @@ class TcpTransport:
                 if isinstance(received.message, InstallSnapshot):
                     raise MalformedInputError("InstallSnapshot came without its snapshot")
                 self.driver.receive(sender, received.message, received.clock)
-                while not self.driver.has_capacity:
+                while not self.driver.has_capacity:  # backpressure: TCP fills up, and then the sender drops messages
                     await asyncio.sleep(MIN_RETRY_DELAY_S)
         except MalformedInputError as error:
             self._warn_invalid[sender](peer=self._names[sender], reason=str(error))
