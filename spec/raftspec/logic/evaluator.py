@@ -137,9 +137,9 @@ class FormulaEvaluator:
                 return lambda scope: scope.bindings[name]
             case Constant(value):
                 return lambda scope: value
-            case Apply(function, is_after=is_after):
+            case Application(function, is_after=is_after):
                 return self._apply(function, operands, is_after)
-            case Call(definition):
+            case DefinitionCall(definition):
                 given = [(p.name, operand) for p, operand in zip(definition.parameters, operands, strict=True)]
                 body = self.compiled(definition.body)
                 return lambda scope: body(Scope(scope.state, scope.after, {name: of(scope) for name, of in given}))
@@ -149,7 +149,7 @@ class FormulaEvaluator:
 
     def _apply(self, function: Function, operands: tuple[Compiled, ...], is_after: bool) -> Compiled:
         name = function.name
-        if function.kind is Kind.CONSTANT:
+        if function.kind is FunctionKind.CONSTANT:
             constant = self.universe.constants[name]
             return lambda scope: constant(*[of(scope) for of in operands])
         default = self.default(function)

@@ -56,19 +56,19 @@ def action_faults(action: Action) -> Iterator[str]:
 def assignment_faults(action: Action, assignment: Assignment, parameters: set[str]) -> Iterator[str]:
     function = assignment.function
     what = f"{action.name}'s assignment to {function.name}"
-    if function.kind is Kind.CONSTANT:
+    if function.kind is FunctionKind.CONSTANT:
         yield f"{what} changes a constant"
     everywhere = [a.name for a in assignment.arguments if action.is_everywhere(a)]
     if len(set(everywhere)) < len(everywhere):
         yield f"{what} has the same variable twice: use two variables, and a condition that they are equal"
     known = parameters | set(everywhere)
     for expression in (*assignment.arguments, assignment.value, assignment.where):
-        yield from expression_faults(what, expression, known, may_read_ghosts=function.kind is Kind.GHOST)
+        yield from expression_faults(what, expression, known, may_read_ghosts=function.kind is FunctionKind.GHOST)
 
 
 def proposition_faults(specification: Specification) -> Iterator[str]:
     for axiom in specification.axioms:
-        if any(function.kind is not Kind.CONSTANT for function in functions_in(axiom.formula)):
+        if any(function.kind is not FunctionKind.CONSTANT for function in functions_in(axiom.formula)):
             yield f"axiom {axiom.name!r} depends on the state: state it as an invariant, and prove it"
     for proposition in (*specification.axioms, *specification.invariants, *specification.safety):
         yield from expression_faults(f"proposition {proposition.name!r}", proposition.formula, set())
@@ -120,10 +120,10 @@ def expression_faults(
     """Yield errors for unbound variables, forbidden ghost functions and forbidden after-states."""
     for name in sorted(free_variables(expression).keys() - known):
         yield f"{what}: the variable {name} is not bound"
-    ghosts = {function.name for function in functions_in(expression) if function.kind is Kind.GHOST}
+    ghosts = {function.name for function in functions_in(expression) if function.kind is FunctionKind.GHOST}
     if ghosts and not may_read_ghosts:
         yield f"{what} reads {', '.join(sorted(ghosts))}, a history variable of the proof"
-    if not may_speak_of_after and any(isinstance(part, Apply) and part.is_after for part in parts(expression)):
+    if not may_speak_of_after and any(isinstance(part, Application) and part.is_after for part in parts(expression)):
         yield f"{what} refers to the state after a step"
     for definition in definitions_in(expression):
         unknown = free_variables(definition.body).keys() - {parameter.name for parameter in definition.parameters}

@@ -39,8 +39,8 @@ def test_the_option_accepts_former_names(given: str, name: str) -> None:
 
 
 def test_a_counterexample_with_a_former_name_replays(tmp_path: Path) -> None:
-    mutant = mutant_named("never-persist-vote")
-    bounds = Bounds(servers=2, terms=1, writes=0, crashes=1)
+    mutant = mutant_named("step-aside-clears-vote")
+    bounds = Bounds(servers=2, terms=1, writes=0, quorum_timeouts=1)
     checked = [property_named("One Vote per Term", bounds)]
     found = check(raft_system(bounds, mutant.variant), checked, mode="reference").counterexample
     assert found is not None

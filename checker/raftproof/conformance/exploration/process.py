@@ -24,7 +24,7 @@ from raftproof.oracle.inference import PRE_VOTES, Content
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import CrashWithin, ModelNode, changed, command, joint_changes, members_in
 from raftproof.raft.properties.views import is_leader
-from raftproof.raft.system import NOTHING, ActionLabel, AppliedAt, ClientReadAnswer, Committed
+from raftproof.raft.system import NOTHING, ActionLabel, AppliedAt, Committed, ModelReadAnswer
 from raftspec import properties
 
 LibraryInput = LockstepEvent | CrashWithin | Deliver
@@ -383,7 +383,7 @@ def notice_of(
         changes=int(do in ("change", "change_voters")),
         elected=elected,
         applied=tuple(applied),
-        answered=tuple(ClientReadAnswer(number_of(answer.read), answer.applied) for answer in answers),
+        answered=tuple(ModelReadAnswer(number_of(answer.read), answer.applied) for answer in answers),
     )
 
 
