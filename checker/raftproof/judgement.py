@@ -4,7 +4,7 @@ An accept covers everything that was read; nothing is skipped. The answer is inc
 was reached or the recording has too little data.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, fields
 from typing import Any
 
@@ -71,6 +71,24 @@ class Deviation:
 
 
 @dataclass(frozen=True)
+class Details:
+    """Further facts of a judgement. Each judge has a subclass, whose fields are the keys of `details` in JSON.
+
+    Programs read the fields. The sentences are made only in `lines`, so rewording one changes no behaviour.
+    """
+
+    def lines(self) -> Iterator[str]:
+        """Yield its part of a report."""
+        yield from ()
+
+
+def titled(title: str, items: Iterable[str]) -> Iterator[str]:
+    """Yield the lines of a list in a report."""
+    yield f"{title}:"
+    yield from (f"  {item}" for item in items)
+
+
+@dataclass(frozen=True)
 class Judgement:
     """The answer about one trace, history or adapter. `verdict` has it in a word, `str()` as a report.
 
@@ -82,7 +100,7 @@ class Judgement:
         assumptions: What the answer depends on, besides the recording.
         violation: The first event that violates a property, if there is one.
         inconclusive_reason: The reason if the answer is inconclusive; otherwise "".
-        details: Further facts for the report, in order. A tuple gets a line for each item.
+        details: Further facts, which depend on the judge.
         seconds: How long it took.
         deviations: The deviations from the specification that violate no property.
     """
@@ -94,7 +112,7 @@ class Judgement:
     assumptions: tuple[str, ...] = ()
     violation: Violation | None = None
     inconclusive_reason: str = ""
-    details: Mapping[str, Any] = field(default_factory=dict)
+    details: Details = Details()
     seconds: float = 0.0
     deviations: tuple[Deviation, ...] = ()
 
@@ -145,12 +163,7 @@ class Judgement:
             yield UNSAFE_MEANS
         yield f"checked against {self.against}"
         yield from (f"assuming {assumption}" for assumption in self.assumptions)
-        for name, value in self.details.items():
-            if isinstance(value, tuple):
-                yield f"{name}:"
-                yield from (f"  {item}" for item in value)
-            else:
-                yield f"{name}: {value}"
+        yield from self.details.lines()
 
 
 def document_of(judgement: Judgement) -> dict[str, Any]:

@@ -1,11 +1,10 @@
 """The texts in the report about a history: the violation, and the details below it."""
 
-from collections.abc import Iterator, Sequence
-from typing import Any
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
 from raftproof.history.events import (
     ClientCall,
-    ClientHistory,
     process_text,
 )
 from raftproof.history.explanation import (
@@ -15,7 +14,7 @@ from raftproof.history.models.base import INVARIANTS, Anomaly, Model
 from raftproof.history.parts import HistoryPart
 from raftproof.history.result import HistoryJudgement, JudgedPart
 from raftproof.history.values import short_text, text_of
-from raftproof.judgement import Violation
+from raftproof.judgement import Details, Violation, titled
 
 MAX_STATES = 5
 MAX_KEYS = 5
@@ -23,9 +22,6 @@ MAX_OPERATIONS = 20
 """Maximum lengths of the lists in a report."""
 
 NOT_MINIMAL = "the contradiction is certain, but the search for a smaller one stopped at its limit"
-
-Detail = tuple[str, Any]
-"""A name and a value for `Judgement.details`."""
 
 
 def search_violation(explanation: HistoryExplanation, model: Model, advice: str) -> Violation:
@@ -80,66 +76,158 @@ def keys_text(part: HistoryPart) -> str:
     return f"{noun} {', '.join(names)}"
 
 
-def details(judgement: HistoryJudgement) -> Iterator[Detail]:
-    """Yield the evidence for a violation, then figures that show what was judged."""
-    if judgement.anomaly:
-        yield "operations of the anomaly", call_lines(judgement.anomaly.calls)
-        if judgement.anomaly.cycles:
-            yield "dependencies", tuple(cycle_lines(judgement.anomaly))
-    if judgement.explanation:
-        yield from explanation_details(judgement.explanation)
+@dataclass(frozen=True)
+class AnomalyDetails:
+    """The operations of an anomaly, and the cycles of dependencies between them."""
+
+    operations: tuple[str, ...]
+    dependencies: tuple[str, ...]
+
+    def lines(self) -> Iterator[str]:
+        yield from titled("operations of the anomaly", self.operations)
+        if self.dependencies:
+            yield from titled("dependencies", self.dependencies)
+
+
+@dataclass(frozen=True)
+class ContradictionDetails:
+    """The evidence that a history has no linearization.
+
+    Attributes:
+        is_first: Whether no earlier event is impossible. False if a limit was reached before that was known.
+        configurations: How many the search has tried; None if no search was needed.
+        outcomes: The outcomes that contradict each other.
+        is_minimal: Whether it is known that none of them can be left out.
+        longest_order_length: The number of operations in the longest order that was found.
+        longest_order: The last of these operations.
+    """
+
+    is_first: bool
+    configurations: int | None
+    outcomes: tuple[str, ...]
+    is_minimal: bool
+    longest_order_length: int
+    longest_order: tuple[str, ...]
+
+    def lines(self) -> Iterator[str]:
+        if self.is_first:
+            tried = "the writes and their reads cannot be ordered"
+            if self.configurations is not None:
+                tried = f"all {self.configurations:,} configurations were tried"
+            before = "the history up to the event before it has a linearization"
+            yield f"first impossible event: {before}; with it, {tried}"
+        else:
+            yield "impossible at the latest here: a limit was reached before an earlier event could be excluded"
+        if self.outcomes:
+            title = "outcomes that contradict each other, for any outcomes of the other operations"
+            yield from titled(title, self.outcomes)
+            yield "can one of these be left out: " + ("no" if self.is_minimal else f"perhaps: {NOT_MINIMAL}")
+        earlier = ["..."] if self.longest_order_length > len(self.longest_order) else []
+        title = f"longest order before it ({self.longest_order_length} operations)"
+        yield from titled(title, [*earlier, *self.longest_order])
+
+
+@dataclass(frozen=True)
+class HistoryDetails(Details):
+    """The evidence for a violation, and statistics that show what was judged.
+
+    Attributes:
+        anomaly: The evidence if an invariant or an isolation level is violated.
+        contradiction: The evidence if there is no linearization.
+        operations: The number of all operations.
+        keys: The number of keys that were searched.
+        judged_together: Why the keys could not be judged apart; "" if they could.
+        groups: The number of groups of keys that were searched separately.
+        largest_group: The number of operations in the largest of them.
+        inconclusive_groups: The groups whose search has reached a limit.
+        configurations: Those of all searches together.
+        unknown: The operations whose outcome is unknown.
+        unfinished: Those of them without a completion.
+        failed: The operations that had no effect.
+        refused: The operations that failed for a reason that shows the state.
+        stale_reads: The reads that may return any earlier state.
+        other_lines: The lines of a log that are not events of clients.
+        other_processes: The events of each process that is not a client.
+    """
+
+    anomaly: AnomalyDetails | None
+    contradiction: ContradictionDetails | None
+    operations: int
+    keys: int
+    judged_together: str
+    groups: int
+    largest_group: int
+    inconclusive_groups: int
+    configurations: int
+    unknown: int
+    unfinished: int
+    failed: int
+    refused: int
+    stale_reads: int
+    other_lines: int
+    other_processes: Mapping[str, int]
+
+    def lines(self) -> Iterator[str]:
+        if self.anomaly:
+            yield from self.anomaly.lines()
+        if self.contradiction:
+            yield from self.contradiction.lines()
+        yield f"operations: {self.operations}"
+        if self.keys:
+            yield f"keys: {self.keys}"
+        if self.judged_together:
+            yield f"judged together: {self.judged_together}"
+        elif self.groups > 1:
+            yield f"judged apart: {self.groups} groups of keys, of at most {self.largest_group} operations"
+        unfinished = f", {self.unfinished} of them without a completion" if self.unfinished else ""
+        yield f"unknown outcome: {self.unknown}{unfinished}"
+        yield f"failed (no effect): {self.failed}"
+        unless_zero = {
+            "refused for a reason that shows the state, so judged as a result": self.refused,
+            "reads that may return any earlier state": self.stale_reads,
+            "lines that are not events of clients": self.other_lines,
+            **{f"events of {name}, which is not a client": count for name, count in self.other_processes.items()},
+            "keys that are inconclusive": self.inconclusive_groups if self.contradiction else 0,
+        }
+        yield from (f"{title}: {count}" for title, count in unless_zero.items() if count)
+        if self.groups:
+            yield f"configurations: {self.configurations}"
+
+
+def details(judgement: HistoryJudgement) -> HistoryDetails:
     history = judgement.history
-    yield "operations", len(history.calls) + len(history.failed)
-    yield from key_details(judgement)
-    yield from outcome_details(history)
-    inconclusive = sum(found.linearizable is None for _, found in judgement.parts)
-    if inconclusive and judgement.explanation:
-        yield "keys that are inconclusive", inconclusive
-    if judgement.parts:
-        yield "configurations", sum(found.configurations for _, found in judgement.parts)
+    anomaly = judgement.anomaly
+    parts = judgement.parts
+    return HistoryDetails(
+        anomaly=AnomalyDetails(call_lines(anomaly.calls), tuple(cycle_lines(anomaly))) if anomaly else None,
+        contradiction=contradiction_details(judgement.explanation) if judgement.explanation else None,
+        operations=len(history.calls) + len(history.failed),
+        keys=len({key for part, _ in parts for key in part.keys} - {None}),
+        judged_together=judgement.model.together,
+        groups=len(parts),
+        largest_group=max((len(part.calls) for part, _ in parts), default=0),
+        inconclusive_groups=sum(found.linearizable is None for _, found in parts),
+        configurations=sum(found.configurations for _, found in parts),
+        unknown=sum(call.completed is None for call in history.calls),
+        unfinished=history.unfinished,
+        failed=len(history.failed),
+        refused=history.refused,
+        stale_reads=sum(call.is_stale for call in history.calls),
+        other_lines=history.other_lines,
+        other_processes=dict(history.other_processes),
+    )
 
 
-def key_details(judgement: HistoryJudgement) -> Iterator[Detail]:
-    parts = [part for part, _ in judgement.parts]
-    keys = {key for part in parts for key in part.keys} - {None}
-    if keys:
-        yield "keys", len(keys)
-    if judgement.model.together:
-        yield "judged together", judgement.model.together
-    elif len(parts) > 1:
-        largest = max(len(part.calls) for part in parts)
-        yield "judged apart", f"{len(parts)} groups of keys, of at most {largest} operations"
-
-
-def outcome_details(history: ClientHistory) -> Iterator[Detail]:
-    unknown = sum(call.completed is None for call in history.calls)
-    unfinished = f", {history.unfinished} of them without a completion" if history.unfinished else ""
-    yield "unknown outcome", f"{unknown}{unfinished}"
-    yield "failed (no effect)", len(history.failed)
-    if history.refused:
-        yield "refused for a reason that shows the state, so judged as a result", history.refused
-    stale = sum(call.is_stale for call in history.calls)
-    if stale:
-        yield "reads that may return any earlier state", stale
-    yield from history.notes.items()
-
-
-def explanation_details(explanation: HistoryExplanation) -> Iterator[Detail]:
-    if explanation.is_first:
-        tried = f"with it, all {explanation.found.configurations:,} configurations were tried"
-        if not explanation.found.is_searched:
-            tried = "with it, the writes and their reads cannot be ordered"
-        yield "first impossible event", f"the history up to the event before it has a linearization; {tried}"
-    else:
-        yield "impossible at the latest here", "a limit was reached before an earlier event could be excluded"
-    if explanation.needed:
-        yield "outcomes that contradict each other, for any outcomes of the other operations", needed_lines(explanation)
-        yield "can one of these be left out", "no" if explanation.is_minimal else f"perhaps: {NOT_MINIMAL}"
-    order = explanation.found.order
-    lines = [call_line(call) for call in order[-MAX_OPERATIONS:]]
-    if len(order) > MAX_OPERATIONS:
-        lines.insert(0, "...")
-    yield f"longest order before it ({len(order)} operations)", tuple(lines)
+def contradiction_details(explanation: HistoryExplanation) -> ContradictionDetails:
+    found = explanation.found
+    return ContradictionDetails(
+        is_first=explanation.is_first,
+        configurations=found.configurations if found.is_searched else None,
+        outcomes=needed_lines(explanation),
+        is_minimal=explanation.is_minimal,
+        longest_order_length=len(found.order),
+        longest_order=tuple(call_line(call) for call in found.order[-MAX_OPERATIONS:]),
+    )
 
 
 def needed_lines(explanation: HistoryExplanation) -> tuple[str, ...]:

@@ -172,7 +172,8 @@ class ClientHistory:
         refused: How many of the `calls` have the reason of a failure as their result.
         unfinished: How many operations have no completion.
         events: The number of events.
-        notes: How many lines of other kinds the file has, by their description.
+        other_lines: How many lines of a log are not events of clients.
+        other_processes: The number of events of each process that is not a client, such as :nemesis.
         initial: The initial value of the store in the form of its model, or UNKNOWN.
         independent: Whether Jepsen's values are pairs [key value]; None lets the reader decide.
         assumptions: What the reader had to guess.
@@ -185,7 +186,8 @@ class ClientHistory:
     refused: int = 0
     unfinished: int = 0
     events: int = 0
-    notes: Counter[str] = field(default_factory=Counter)
+    other_lines: int = 0
+    other_processes: Counter[str] = field(default_factory=Counter)
     initial: Any = UNKNOWN
     independent: bool | None = None
     assumptions: list[str] = field(default_factory=list)

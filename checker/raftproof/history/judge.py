@@ -118,7 +118,7 @@ def judge_history(
     loaded = load(source, format, model, initial, independent)
     judge = HistoryJudge(Budget(limits, progress), max_configurations, loaded.format.text)
     judgement = judge.decide(blank_judgement(loaded.history, loaded.model, consistency), shrink)
-    return replace(judgement, details=dict(details(judgement)), seconds=time.monotonic() - start)
+    return replace(judgement, details=details(judgement), seconds=time.monotonic() - start)
 
 
 def blank_judgement(history: ClientHistory, model: Model, consistency: str | None) -> HistoryJudgement:

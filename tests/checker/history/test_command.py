@@ -54,7 +54,7 @@ def test_reject_with_pictures_and_json(tmp_path: Path, capsys: pytest.CaptureFix
     assert document["schema"] == "raftproof/1"
     assert document["verdict"] == "reject"
     assert document["violation"]["where"].startswith("line 6")
-    assert document["details"]["outcomes that contradict each other, for any outcomes of the other operations"]
+    assert document["details"]["contradiction"]["outcomes"]
     assert "<svg" in svg.read_text(encoding="utf-8")
 
 
@@ -105,7 +105,7 @@ def test_a_limit_makes_it_inconclusive() -> None:
     judgement = judge_history(hard_history(), model="keyvalue", max_configurations=20_000)
     assert judgement.verdict == "inconclusive"
     assert judgement.inconclusive_reason == 'stopped at max_configurations=20000 at key "k"'
-    assert 20_000 <= judgement.details["configurations"] <= 20_002
+    assert 20_000 <= judgement.details.configurations <= 20_002
     judgement = judge_history(hard_history(), model="keyvalue", max_seconds=0.2)
     assert judgement.verdict == "inconclusive"
     assert judgement.inconclusive_reason == 'stopped at max_seconds=0.2 at key "k"'

@@ -33,4 +33,4 @@ def test_the_verdict_is_known(name: str) -> None:
     path: Path = DATA / name
     judgement = judge_history(path, format=name.split("-")[0])
     assert judgement.verdict == VERDICTS[name]
-    assert judgement.details["configurations"] < 1000
+    assert judgement.details.configurations < 1000

@@ -62,22 +62,22 @@ def test_an_accept_names_its_model_and_assumptions() -> None:
     judgement = judge("independent-keys.edn")
     assert judgement.checked == 4
     assert "register" in judgement.against
-    assert judgement.details["keys"] == 2
-    assert judgement.details["unknown outcome"] == "1"
-    assert judgement.details["events of :nemesis, which is no client"] == 1
+    assert judgement.details.keys == 2
+    assert judgement.details.unknown == 1
+    assert judgement.details.other_processes == {":nemesis": 1}
     assert any("lines" in assumption for assumption in judgement.assumptions)
 
 
 def test_reads_that_may_be_stale_are_counted() -> None:
     judgement = judge("etcd-serializable-read-is-stale.jsonl")
     assert judgement.checked == 4
-    assert judgement.details["reads that may return any earlier state"] == 1
+    assert judgement.details.stale_reads == 1
 
 
 def test_failed_operations_are_counted() -> None:
     judgement = judge("timed-out-read-says-nothing.log")
     assert judgement.checked == 2
-    assert judgement.details["failed (no effect)"] == 1
+    assert judgement.details.failed == 1
 
 
 def test_a_reject_tells_states_and_contradiction() -> None:
@@ -93,8 +93,8 @@ def test_a_reject_tells_states_and_contradiction() -> None:
 
 
 def test_revisions_keep_keys_together() -> None:
-    assert "revisions" in judge("etcd-revisions.jsonl").details["judged together"]
-    assert "judged together" not in judge("etcd-two-creations.jsonl").details
+    assert "revisions" in judge("etcd-revisions.jsonl").details.judged_together
+    assert not judge("etcd-two-creations.jsonl").details.judged_together
 
 
 def test_a_model_may_be_given_instead_of_a_name() -> None:

@@ -76,10 +76,10 @@ def test_unseen_writes_change_no_answer(kind: str) -> None:
 def test_at_a_limit_the_impossible_operation_is_shown_with_the_nearest(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(history_judge, "MAX_EXPLANATION_STEPS", 1)
     judgement = judge_history(with_stale_read("writes", seed=1), model="register")
-    lines = judgement.details["outcomes that contradict each other, for any outcomes of the other operations"]
+    lines = judgement.details.contradiction.outcomes
     assert lines[0] == "(401 operations; only the impossible one and the 19 nearest to it are listed)"
     assert lines[-1] == f"{judgement.impossible} (line 0-), which is impossible"
-    assert "the contradiction is certain" in judgement.details["can one of these be left out"]
+    assert "can one of these be left out: perhaps: the contradiction is certain" in str(judgement)
 
     svg = ElementTree.fromstring(picture(judgement))
     assert int(svg.attrib["height"]) <= 800

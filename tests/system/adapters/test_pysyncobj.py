@@ -189,7 +189,7 @@ def test_it_is_right_without_them() -> None:
 def test_the_old_version_is_rejected_with_a_short_schedule(seed: int) -> None:
     judgement = judge_lockstep(command(OLD), steps=2000, seed=seed, runs=20)
     assert judgement.verdict == "reject"
-    assert len([name for name in judgement.details if name.startswith("  ")]) < 25, str(judgement)
+    assert len(judgement.details.findings[0].schedule.requests) < 25, str(judgement)
 
 
 @pytest.mark.parametrize("options", [(), ("--journal",)], ids=["memory", "journal"])

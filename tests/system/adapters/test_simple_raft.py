@@ -23,7 +23,7 @@ def test_an_injected_fault_is_rejected() -> None:
 
 def test_a_cluster_with_bounded_logs_does_not_recover() -> None:
     judgement = judge_lockstep(adapter("simple_raft", "--bounded"), steps=400, seed=1)
-    assert judgement.details["recoveries"] == "0 (the reference: 1)"
+    assert "\nrecoveries: 0 (the reference: 1)" in str(judgement)
 
 
 @pytest.mark.parametrize(("options", "writes"), [((), 10), (("--bounded",), 2)])

@@ -134,7 +134,7 @@ def lockstep(
             judgement = judge_seeds(judge, range(first_seed, first_seed + seeds), for_seeds, save, print_headline)
         else:
             judgement = judge_with_progress(judge, first_seed, save, is_suite=not random)
-    draw_schedules(judgement, save)
+    draw_schedules(judgement)
     return print_judgement(judgement, json)
 
 
@@ -161,8 +161,8 @@ def judge_with_progress(judge: SeedJudge, seed: int, save: Path | None, is_suite
         return judge(seed=seed, save=save, progress=progress)
 
 
-def draw_schedules(judgement: Judgement, save: Path | None) -> None:
-    for file in saved_files(judgement, save) if save else ():
+def draw_schedules(judgement: Judgement) -> None:
+    for file in saved_files(judgement):
         if file.is_file():
             write_file(Path(f"{file}.html"), html(Page(narrate_schedule(read_schedule(file)))))
 

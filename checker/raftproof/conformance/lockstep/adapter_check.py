@@ -7,7 +7,8 @@ import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import NamedTuple
+from functools import partial
+from typing import Literal, NamedTuple
 
 from raftproof.conformance.errors import InconclusiveError, UnknownStateError
 from raftproof.conformance.lockstep.protocol import (
@@ -22,7 +23,7 @@ from raftproof.conformance.lockstep.recovery import deliver_all, recovers
 from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.conformance.lockstep.scheduler import MAX_CRASH_AFTER
 from raftproof.conformance.lockstep.sent_messages import SentMessage
-from raftproof.judgement import Judgement, Violation
+from raftproof.judgement import Details, Judgement, Violation
 from raftproof.model import Network
 from raftproof.oracle.steps import AppendEntries, TraceStep
 
@@ -286,13 +287,43 @@ QUESTIONS = (
 )
 
 
+@dataclass(frozen=True)
+class QuestionResult:
+    """The answer to one of QUESTIONS. `name` is that of its script."""
+
+    name: str
+    question: str
+    answer: Literal["yes", "no", "not_asked", "not_applicable"]
+    reason: str = ""
+    advice: str = ""
+
+    def __str__(self) -> str:
+        texts = {
+            "yes": "yes",
+            "no": f"NO: {self.reason}\n    advice: {self.advice}",
+            "not_asked": f"NOT ASKED: {self.reason}",
+            "not_applicable": f"does not apply: {self.reason}",
+        }
+        return f"{self.question} {texts[self.answer]}"
+
+
+@dataclass(frozen=True)
+class AdapterCheckDetails(Details):
+    """The result of each question."""
+
+    questions: tuple[QuestionResult, ...]
+
+    def lines(self) -> Iterator[str]:
+        return (f"  {result}" for result in self.questions)
+
+
 class AdapterJudgement(Judgement):
-    """`checked` counts the passed questions, `details` has the result of each, `rejection` the first failure."""
+    """`checked` counts the passed questions, `details` has the result of each, `violation` the first failure."""
 
     def _lines(self) -> Iterator[str]:
-        passed = f"{self.checked} of {len(self.details)} questions passed"
+        passed = f"{self.checked} of {len(QUESTIONS)} questions passed"
         yield f"{self.verdict.upper()}: {self.subject}: {passed} ({self.seconds:.1f} s)"
-        yield from (f"  {question} {result}" for question, result in self.details.items())
+        yield from self.details.lines()
 
 
 def check_adapter(adapter: Adapter, network: Network | None = None, allow: Collection[str] = ()) -> Judgement:
@@ -309,22 +340,23 @@ def check_adapter(adapter: Adapter, network: Network | None = None, allow: Colle
         return Judgement(
             adapter.name, 0, "questions", "the protocol", inconclusive_reason=why, seconds=time.monotonic() - started
         )
-    results: dict[str, str] = {}
+    results = []
     rejection = None
     why = ""
     for number, (script, text, advice) in enumerate(QUESTIONS, 1):
+        result = partial(QuestionResult, script.__name__, text)
         try:
             script(scripts)
-            results[text] = "yes"
+            results.append(result("yes"))
         except FAILURES as error:
-            results[text] = f"NO: {error}\n    advice: {advice}"
+            results.append(result("no", str(error), advice))
             rejection = rejection or Violation(f"question {number}", text, "Adapter", str(error))
         except InconclusiveError as error:
-            results[text] = f"NOT ASKED: {error}"
+            results.append(result("not_asked", str(error)))
             why = why or str(error)
         except NotApplicableError as error:
-            results[text] = f"does not apply: {error}"
-    passed = list(results.values()).count("yes")
+            results.append(result("not_applicable", str(error)))
+    passed = sum(each.answer == "yes" for each in results)
     seconds = time.monotonic() - started
     return AdapterJudgement(
         adapter.name,
@@ -333,6 +365,6 @@ def check_adapter(adapter: Adapter, network: Network | None = None, allow: Colle
         "the protocol",
         violation=rejection,
         inconclusive_reason=why,
-        details=results,
+        details=AdapterCheckDetails(tuple(results)),
         seconds=seconds,
     )

@@ -14,8 +14,9 @@ from pathlib import Path
 from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.lockstep.activity import FIGURES, RARE_FIGURES
 from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterProcess
+from raftproof.conformance.lockstep.details import ComparedCount, LockstepDetails, RequestCounts
 from raftproof.conformance.lockstep.driver import LockstepOutcome, LockstepPlan, ProgressCallback, differs, drive
-from raftproof.conformance.lockstep.findings import distinct_findings, finding_of, findings_in_words, schedule_in_words
+from raftproof.conformance.lockstep.findings import distinct_findings, finding_of, schedule_in_words, with_findings
 from raftproof.conformance.lockstep.harm_search import HarmSearch
 from raftproof.conformance.lockstep.protocol import Adapter
 from raftproof.conformance.lockstep.recovery import NEEDED_TO_RECOVER
@@ -25,9 +26,8 @@ from raftproof.conformance.lockstep.schedules import SavedSchedule, read_schedul
 from raftproof.conformance.trace.conditions import allowed_conditions
 from raftproof.conformance.trace.network import network_named
 from raftproof.conformance.trace.validator import TraceValidator
-from raftproof.judgement import Judgement
+from raftproof.judgement import Details, Judgement
 from raftproof.model import Network
-from raftproof.wording import counted
 
 REQUESTS_NEEDED: Mapping[str, tuple[str, ...]] = {
     "writes taken": ("propose",),
@@ -124,23 +124,23 @@ def judge_adapter(
         reference = drive(ReferenceAdapter(), reference_plan)
         missing = missing_figure(outcome, reference, RARE_FIGURES)
         if missing and differs(outcome.differences):
-            details["not covered"] = missing
+            details = replace(details, not_covered=missing)
         else:
             why = why or missing
-        details |= figure_details(outcome, reference)
+        details = replace(details, statistics=figure_details(outcome, reference))
 
+    shortest = None
     if not outcome.rejected and outcome.schedules and not outcome.why:
         search = HarmSearch(adapter, plan, outcome, is_over)
         search.search()
-        details["search for a violation"] = f"{search.requests:,} further requests"
+        details = replace(details, search_requests=search.requests)
         if not outcome.rejected and not differs(outcome.differences):
             why = why or search.why
         shortest = search.first_difference()
-        if not outcome.rejected and shortest is not None:
-            details |= findings_in_words([finding_of(shortest, "lead to the first difference")], adapter.name, save)
 
     findings = distinct_findings(adapter, plan, outcome.rejected, is_over)
-    details |= findings_in_words(findings, adapter.name, save)
+    deviating = [] if shortest is None or findings else [finding_of(shortest, "lead to the first difference")]
+    details = with_findings(details, findings or deviating, adapter.name, save)
     return Judgement(
         subject=f"{run.implementation} in lockstep, seed {plan.seed}",
         checked=outcome.checked,
@@ -155,17 +155,14 @@ def judge_adapter(
     )
 
 
-def request_details(outcome: LockstepOutcome) -> dict[str, str]:
-    recovery = f"and {outcome.recovery_requests:,} more to recover"
-    details = {"requests": f"{outcome.random_requests:,} in {counted(outcome.runs, 'run')}, {recovery}"}
-    for do, reason in outcome.unsupported.items():
-        details[f"left out, because it is not supported: {do}"] = reason
-    return details
+def request_details(outcome: LockstepOutcome) -> LockstepDetails:
+    requests = RequestCounts(outcome.runs, outcome.random_requests, outcome.recovery_requests)
+    return LockstepDetails(requests, dict(outcome.unsupported))
 
 
-def figure_details(outcome: LockstepOutcome, reference: LockstepOutcome) -> dict[str, str]:
+def figure_details(outcome: LockstepOutcome, reference: LockstepOutcome) -> dict[str, ComparedCount]:
     return {
-        figure: f"{outcome.figures[figure]:,} (the reference: {reference.figures[figure]:,})"
+        figure.replace(" ", "_"): ComparedCount(outcome.figures[figure], reference.figures[figure])
         for figure in FIGURES
         if reference.figures[figure]
     }
@@ -275,7 +272,7 @@ def replay_adapter(
         assumptions=run.validator.assumptions,
         violation=run.rejection,
         inconclusive_reason=why,
-        details=schedule_in_words(run, "lead to this") if is_found else {},
+        details=schedule_in_words(run, "lead to this") if is_found else Details(),
         seconds=time.monotonic() - started,
         deviations=tuple(run.validator.differences.values()),
     )

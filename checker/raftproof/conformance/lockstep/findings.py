@@ -7,31 +7,26 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import zip_longest
 from pathlib import Path
-from typing import Any
 
+from raftproof.conformance.lockstep.details import FindingDetails, LockstepDetails, ScheduleDetails, details_of
 from raftproof.conformance.lockstep.driver import LockstepPlan, RejectedRun
 from raftproof.conformance.lockstep.protocol import Adapter
 from raftproof.conformance.lockstep.run import Kind, LockstepRun
 from raftproof.conformance.lockstep.schedules import SavedSchedule, ScheduleShrinker, schedule_of, write_schedule
 from raftproof.judgement import Judgement, Violation
-from raftproof.wording import counted
-
-# The numbers of requests that a report shows at the two ends of a long schedule.
-SHOWN_FIRST = 10
-SHOWN_LAST = 30
 
 
 @dataclass(frozen=True)
 class Finding:
     """A schedule that ends with a rejection, as plain values.
 
-    `details` are the lines of the report about it.
+    `details` has the schedule in words.
     """
 
     rejection: Violation
     kind: Kind
     schedule: SavedSchedule
-    details: dict[str, str]
+    details: ScheduleDetails
 
     def within(self, part: str) -> "Finding":
         """Return the finding with a place that also names a part of the suite."""
@@ -70,13 +65,11 @@ def in_turns(rejected: Iterable[RejectedRun]) -> Iterator[RejectedRun]:
 def shrunk_finding(shrinker: ScheduleShrinker, rejected: RejectedRun) -> Finding:
     found, place, _ = rejected
     run = shrinker.shrink(found.events)
-    details = {"found": f"{place}; shrunk in {counted(shrinker.runs, 'run')}"}
-    if run is None:
-        details["repeated"] = "no, the same requests did not break the rule again: the adapter is not deterministic"
     length = "perhaps not all are necessary" if shrinker.is_exhausted else "none of them can be left out"
     finding = finding_of(run or found, f"break the rule; {length}")
     where = f"{place}; request {len(finding.schedule.events):,} of the shortest schedule"
-    return replace(finding, rejection=replace(finding.rejection, where=where), details=details | finding.details)
+    details = replace(finding.details, found_in=place, shrink_runs=shrinker.runs, is_repeatable=run is not None)
+    return replace(finding, rejection=replace(finding.rejection, where=where), details=details)
 
 
 def shortest_of_each_kind(findings: Iterable[Finding]) -> list[Finding]:
@@ -97,51 +90,28 @@ def adds_to(kind: Kind, other: Kind) -> bool:
     return set(other.causes) <= set(kind.causes) and set(other.needs) <= set(kind.needs)
 
 
-def findings_in_words(findings: Sequence[Finding], command: str, save: Path | None) -> dict[str, Any]:
-    """Save the schedules if there is a file for them. Return the first one in words, and a summary of the others."""
-    if not findings:
-        return {}
-    first, *others = findings
-    details: dict[str, Any] = kind_in_words(first.kind) if others else {}
-    details |= first.details
-    for number, finding in enumerate(others, 2):
-        details[f"finding {number} of {len(findings)}"] = summary(finding)
-    if save:
-        for number, finding in enumerate(findings, 1):
-            write_schedule(finding.schedule, file_of_finding(save, number))
-        files = f"{save}, and the others as {file_of_finding(save, 2).name} and so on" if others else save
-        again = shlex.join(["raftproof", "judge", "lockstep", "--replay", str(save), "--adapter", command])
-        details["saved"] = f"{files}; to run it again: {again}"
-    elif others:
-        details["their schedules"] = "--save FILE writes and draws them"
-    return details
+def with_findings(
+    details: LockstepDetails, findings: Sequence[Finding], command: str, save: Path | None
+) -> LockstepDetails:
+    """Add the findings to the details. Save their schedules, if there is a file for them."""
+    listed = tuple(FindingDetails(each.rejection, each.kind.causes, each.kind.needs, each.details) for each in findings)
+    if not (save and findings):
+        return replace(details, findings=listed)
+    files = [file_of_finding(save, number) for number in range(1, len(findings) + 1)]
+    for finding, file in zip(findings, files, strict=True):
+        write_schedule(finding.schedule, file)
+    again = shlex.join(["raftproof", "judge", "lockstep", "--replay", str(save), "--adapter", command])
+    return replace(details, findings=listed, saved=tuple(map(str, files)), replay_command=again)
 
 
 def file_of_finding(save: Path, number: int) -> Path:
     return save if number == 1 else save.with_stem(f"{save.stem}-{number}")
 
 
-def saved_files(judgement: Judgement, save: Path) -> list[Path]:
+def saved_files(judgement: Judgement) -> list[Path]:
     """Return the files that a judgement has written."""
-    further = sum(name.startswith("finding ") for name in judgement.details)
-    return [file_of_finding(save, number) for number in range(1, 2 + further)] if "saved" in judgement.details else []
+    return [Path(file) for file in details_of(judgement).saved]
 
 
-def summary(finding: Finding) -> tuple[str, ...]:
-    found = finding.rejection
-    lines = (found.event, f"breaks {found.rule}: {found.reason}", f"found by {found.where}")
-    return (*lines, *(f"{name}: {text}" for name, text in kind_in_words(finding.kind).items()))
-
-
-def kind_in_words(kind: Kind) -> dict[str, str]:
-    return {name: ", ".join(words) for name, words in (("cause", kind.causes), ("with", kind.needs)) if words}
-
-
-def schedule_in_words(run: LockstepRun, effect: str) -> dict[str, str]:
-    """Return the schedule in words, one line for each event, without the middle of a long one."""
-    descriptions = run.descriptions
-    lines = [(f"  {number}", descriptions[event.number]) for number, event in enumerate(run.events, 1)]
-    if len(lines) > SHOWN_FIRST + 1 + SHOWN_LAST:
-        numbers = f"  {SHOWN_FIRST + 1} to {len(lines) - SHOWN_LAST}"
-        lines[SHOWN_FIRST:-SHOWN_LAST] = [(numbers, "not shown; the file of --save has all requests")]
-    return {"schedule": f"{len(run.events)} requests that {effect}", **dict(lines)}
+def schedule_in_words(run: LockstepRun, effect: str) -> ScheduleDetails:
+    return ScheduleDetails(tuple(run.descriptions[event.number] for event in run.events), effect)

@@ -1,8 +1,9 @@
 """judge_script: run one of the shipped scripts on an adapter, and give the verdict."""
 
 import time
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from raftproof.conformance.errors import InconclusiveError, NoResponseError
@@ -13,7 +14,7 @@ from raftproof.conformance.scripts import figure_8, membership
 from raftproof.conformance.scripts.cluster import SEED, ScriptedCluster
 from raftproof.conformance.trace.validator import TraceValidator
 from raftproof.errors import unknown_name
-from raftproof.judgement import Judgement, Violation
+from raftproof.judgement import Details, Judgement, Violation, titled
 
 
 class Script(NamedTuple):
@@ -28,6 +29,25 @@ SCRIPTS: Mapping[str, Script] = {
     "figure-8": Script(figure_8.SERVERS, figure_8.figure_8),
     "competing-changes": Script(membership.SERVERS, membership.competing_changes, changes_members=True),
 }
+
+
+@dataclass(frozen=True)
+class ScriptStage:
+    """A note of a script, and the state of each server at that moment."""
+
+    note: str
+    servers: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class ScriptDetails(Details):
+    """The stages that a script has reached."""
+
+    stages: tuple[ScriptStage, ...]
+
+    def lines(self) -> Iterator[str]:
+        for stage in self.stages:
+            yield from titled(stage.note, stage.servers)
 
 
 def judge_script(
@@ -92,7 +112,7 @@ def judge_script_on(adapter: Adapter, name: str, allow: Collection[str] = (), st
         assumptions=validator.assumptions,
         violation=rejection,
         inconclusive_reason="" if rejection else why,  # after a violation, a library may well fail to follow
-        details=cluster.notes,
+        details=ScriptDetails(tuple(ScriptStage(*note) for note in cluster.notes.items())),
         seconds=time.monotonic() - started,
         deviations=tuple(validator.differences.values()),
     )

@@ -6,14 +6,14 @@ from contextlib import closing
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from raftproof.budget import available_cores
 from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterProcess
 from raftproof.conformance.lockstep.api import missing_figure
+from raftproof.conformance.lockstep.details import LockstepDetails, details_of
 from raftproof.conformance.lockstep.driver import LockstepOutcome, LockstepPlan, add_difference, drive
-from raftproof.conformance.lockstep.findings import findings_in_words, shortest_of_each_kind
+from raftproof.conformance.lockstep.findings import shortest_of_each_kind, with_findings
 from raftproof.conformance.lockstep.protocol import Adapter, AdapterError
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.lockstep.run import LockstepRun
@@ -150,7 +150,7 @@ def judge_suite_on(
         return judgement
     missing = too_little(ordered, first, replace(common, spares=int("change" in can), max_seconds=None))
     if missing and judgement.verdict == "deviates":
-        return replace(judgement, details={**judgement.details, "not covered": missing})
+        return replace(judgement, details=replace(details_of(judgement), not_covered=missing))
     return replace(judgement, inconclusive_reason=missing)
 
 
@@ -199,15 +199,14 @@ def with_results(
         raise AdapterError(f"{failed.error} (in {failed.part}; --servers N tests only one size)")
     first_differences = [result.first_difference for result in results if result.first_difference]
     first_differences.sort(key=lambda finding: not finding.kind.causes)  # unsafe ones first
-    details: dict[str, Any] = findings_in_words(findings or first_differences[:1], command, save)
-    details["parts"] = tuple(f"{result.part}: {result.summary}" for result in results)
     lacking = [name for name in WANTED if name not in can]
     lacking += sorted({do for result in results for do in result.unsupported} - {*lacking})
-    if lacking:
-        details["left out, because the adapter lacks them"] = ", ".join(lacking)
-    unfollowed = [str(result.part) for result in results if result.unfollowed]
-    if unfollowed:
-        details["not covered, because the library cannot follow them"] = "; ".join(unfollowed)
+    details = LockstepDetails(
+        parts=tuple(f"{result.part}: {result.summary}" for result in results),
+        lacking=tuple(lacking),
+        unfollowed=tuple(str(result.part) for result in results if result.unfollowed),
+    )
+    details = with_findings(details, findings or first_differences[:1], command, save)
     return replace(
         judgement,
         violation=findings[0].rejection if findings else None,

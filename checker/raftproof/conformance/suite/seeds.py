@@ -8,6 +8,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
+from raftproof.conformance.lockstep.details import details_of
 from raftproof.conformance.lockstep.findings import file_of_finding, saved_files
 from raftproof.files import write_file
 from raftproof.judgement import Judgement
@@ -46,12 +47,13 @@ def judge_seeds(
             break
     worst = min(results, key=severity)
     verdicts = Counter(result.judgement.verdict for result in results)
-    details = {name: value for name, value in worst.judgement.details.items() if name != "saved"}
-    details["seeds"] = ", ".join(f"{count} {verdict}" for verdict, count in verdicts.items())
-    if save and worst.schedules:
+    saved = []
+    if save:
         for number, schedule in enumerate(worst.schedules, 1):
             write_file(file_of_finding(save, number), schedule)
-        details["saved"] = f"{save}; repeat it with --replay"
+            saved.append(str(file_of_finding(save, number)))
+    # The worker's command names its temporary file.
+    details = replace(details_of(worst.judgement), saved=tuple(saved), replay_command="", seeds=dict(verdicts))
     return replace(worst.judgement, details=details)
 
 
@@ -59,7 +61,7 @@ def judge_seed(judge: SeedJudge, seed: int) -> JudgedSeed:
     with TemporaryDirectory() as folder:
         file = Path(folder, "schedule.json")
         judgement = judge(seed=seed, save=file)
-        return JudgedSeed(judgement, [each.read_text(encoding="utf-8") for each in saved_files(judgement, file)])
+        return JudgedSeed(judgement, [each.read_text(encoding="utf-8") for each in saved_files(judgement)])
 
 
 def severity(result: JudgedSeed) -> tuple[int, bool]:

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from raftproof.conformance.errors import InconclusiveError, MalformedStepError
 from raftproof.conformance.trace.conditions import allowed_conditions, condition_of
+from raftproof.conformance.trace.details import TraceDetails
 from raftproof.conformance.trace.formats import format_of, require_no_history
 from raftproof.conformance.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.conformance.trace.observed import ObservedStep
@@ -90,9 +91,8 @@ class TraceValidator:
             self._actions.add_server(server)
 
     @property
-    def details(self) -> dict[str, Any]:
-        taken = ", ".join(f"{name} {count:,}" for name, count in sorted(self._action_counts.items()))
-        return {"servers": len(self._servers), "actions": taken or "none"}
+    def details(self) -> TraceDetails:
+        return TraceDetails(len(self._servers), dict(sorted(self._action_counts.items())))
 
     def log_of(self, server: str) -> SpecLog:
         """Return the log of a server after its last judged step."""

@@ -173,7 +173,7 @@ def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
             if not found and DAMAGED_TEXT_LINE.search(line):
                 raise lines.error(f"expected a process, a type, a function and a value, not {quoted(line)}")
             if not found or found[1].startswith(":"):
-                history.notes["lines that are no events of clients"] += 1
+                history.other_lines += 1
                 continue
             try:
                 columns: Any = edn_value("[{}]".format(" ".join(found[1].split("\t")[:4])))
@@ -325,7 +325,7 @@ def edn_event(lines: Lines, history: ClientHistory, line: int, fields: Fields) -
     if "process" in fields and type(process) is not int:
         if kind != "info" and name_of(process) != "nemesis":
             raise lines.error(f"invalid :process {text_of(process)}: expected a number, or :nemesis", line)
-        history.notes[f"events of {text_of(process)}, which is no client"] += 1
+        history.other_processes[text_of(process)] += 1
         return None
     if function is None:
         raise lines.error(f"invalid :f {text_of(fields['f'])}: expected a keyword", line)

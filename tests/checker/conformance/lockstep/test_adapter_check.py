@@ -107,12 +107,13 @@ def test_the_first_advice_is_about_the_mistake(mistake: str) -> None:
 
 @pytest.mark.parametrize("fault", ["forget-vote", "forget-term", "lose-entry-on-restart"])
 def test_each_part_of_the_disk_is_checked(fault: str) -> None:
-    assert check_adapter(lying(fault)).details[BY_SCRIPT["durable"].text].startswith("NO: ")
+    answers = {each.name: each.answer for each in check_adapter(lying(fault)).details.questions}
+    assert answers["durable"] == "no"
 
 
 def test_questions_that_need_a_working_cluster_are_not_asked() -> None:
-    results = check_adapter(Mistaken("delivers nothing")).details.values()
-    assert [result.partition(":")[0] for result in results] == ["yes", "NO"] + ["NOT ASKED"] * (len(QUESTIONS) - 2)
+    results = check_adapter(Mistaken("delivers nothing")).details.questions
+    assert [result.answer for result in results] == ["yes", "no"] + ["not_asked"] * (len(QUESTIONS) - 2)
 
 
 @pytest.mark.parametrize("is_silent", [False, True])
@@ -135,7 +136,8 @@ def test_options() -> None:
 
 def test_the_command(capsys: pytest.CaptureFixture[str]) -> None:
     assert lockstep("--check-adapter", "--json", "-") == 0
-    assert json.loads(capsys.readouterr().out)["details"] == {question.text: "yes" for question in QUESTIONS}
+    results = json.loads(capsys.readouterr().out)["details"]["questions"]
+    assert [(each["question"], each["answer"]) for each in results] == [(each.text, "yes") for each in QUESTIONS]
     assert lockstep("--check-adapter", "--replay", "found.json") == 2
     assert "cannot be combined" in capsys.readouterr().err
     for adapter, code in ((f"{PEER} --mutant forget-log", 1), ("echo hello", 2)):

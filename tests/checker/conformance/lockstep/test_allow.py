@@ -42,7 +42,7 @@ def test_a_harmless_difference_is_accepted_after_the_search() -> None:
         mutant("match-goes-back"), LockstepPlan(steps=800, seed=1, allow=("HandleAcknowledgement",))
     )
     assert judgement.is_accepted, str(judgement)
-    assert "search for a violation" in judgement.details
+    assert judgement.details.search_requests is not None
     assert "unsafe" not in str(judgement)
 
 

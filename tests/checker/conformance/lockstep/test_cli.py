@@ -22,7 +22,7 @@ def test_a_correct_adapter(capsys: pytest.CaptureFixture[str]) -> None:
     assert lockstep("--steps", "800", "--seed", "1", "--json", "-") == 0
     document = json.loads(capsys.readouterr().out)
     assert (document["verdict"], document["unit"], document["violation"]) == ("accept", "steps", None)
-    assert document["details"]["recoveries"] == "2 (the reference: 2)"
+    assert document["details"]["statistics"]["recoveries"] == {"count": 2, "reference": 2}
 
 
 def test_a_script(capsys: pytest.CaptureFixture[str]) -> None:

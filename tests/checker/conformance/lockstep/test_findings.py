@@ -77,4 +77,4 @@ def test_findings_share_the_requests_for_shrinking() -> None:
 
     # Each run is repeated to confirm it: at most with and without the events that have no effect.
     assert len(asked) <= 2 * sum(1 + len(each.run.asked) for each in outcome.rejected)
-    assert all("perhaps not all are necessary" in finding.details["schedule"] for finding in findings)
+    assert all("perhaps not all are necessary" in finding.details.effect for finding in findings)

@@ -71,7 +71,7 @@ def test_a_needed_event_without_a_visible_effect_stays_in_the_schedule() -> None
         return {"error": "boom"} if request["do"] == "timeout" and beats else ask(request)
 
     judgement = judge_adapter(Changed(fails_after_a_heartbeat), LockstepPlan(seed=1))
-    assert judgement.details["schedule"].startswith("2 requests")
+    assert len(judgement.details.findings[0].schedule.requests) == 2
 
 
 @pytest.mark.parametrize(

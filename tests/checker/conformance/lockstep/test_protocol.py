@@ -165,7 +165,8 @@ def test_a_rejection_stands_when_the_adapter_fails_afterwards() -> None:
 
     judgement = judge_adapter(Changed(change), LockstepPlan(seed=1, runs=1))
     assert judgement.verdict == "reject"
-    assert "did not break the rule again" in judgement.details["repeated"]
+    assert not judgement.details.findings[0].schedule.is_repeatable
+    assert "did not break the rule again" in str(judgement)
 
 
 def test_an_adapter_that_has_failed_is_started_anew() -> None:
@@ -286,7 +287,7 @@ def test_an_error_is_a_rejection() -> None:
     judgement = judge_adapter(Changed(answering("heartbeat", {"error": "index out of range"})), LockstepPlan(seed=1))
     assert judgement.violation is not None
     assert (judgement.violation.rule, judgement.violation.reason) == ("No Panic", "index out of range")
-    assert judgement.details["schedule"].startswith("1 requests")
+    assert len(judgement.details.findings[0].schedule.requests) == 1
 
 
 def test_unsupported_events_are_left_out_and_reported() -> None:
@@ -297,8 +298,8 @@ def test_unsupported_events_are_left_out_and_reported() -> None:
 
     judgement = judge_adapter(Changed(change), LockstepPlan(steps=800, seed=1))
     assert judgement.is_accepted
-    assert judgement.details["left out, because it is not supported: crash"] == "no disk"
-    assert judgement.details["restarts"].startswith("0 ")
+    assert judgement.details.unsupported["crash"] == "no disk"
+    assert judgement.details.statistics["restarts"].count == 0
 
 
 def test_crashes_within_steps_are_asked_only_of_who_can() -> None:

@@ -33,7 +33,7 @@ def test_a_long_schedule_is_cut_in_the_report_only() -> None:
         run.execute_at("timeout", "1")
     run.execute_at("crash", "1")
     run.execute_at("restart", "1")
-    names = [name.strip() for name in schedule_in_words(run, "lead to this")]
+    names = [line.partition(":")[0].strip() for line in schedule_in_words(run, "lead to this").lines()]
     assert names == ["schedule", *map(str, range(1, 11)), "11 to 70", *map(str, range(71, 101))]
     assert len(schedule_of(run).events) == 100
 
@@ -41,13 +41,13 @@ def test_a_long_schedule_is_cut_in_the_report_only() -> None:
 def test_the_report_has_the_requested_number_of_requests() -> None:
     asked = []
     adapter = Changed(lambda request, ask: asked.append(request["do"]) or ask(request))
-    requests = judge_adapter(adapter, LockstepPlan(steps=301, runs=2)).details["requests"]
-    assert requests == f"301 in 2 runs, and {len(asked) - asked.count('begin') - 301} more to recover"
+    report = str(judge_adapter(adapter, LockstepPlan(steps=301, runs=2)))
+    assert f"\nrequests: 301 in 2 runs, and {len(asked) - asked.count('begin') - 301} more to recover\n" in report
 
 
 def test_a_rejection_names_the_last_line_of_its_schedule() -> None:
     judgement = judge_adapter(lying("forget-term"), LockstepPlan(seed=1))
-    assert judgement.details["schedule"].startswith("2 requests")
+    assert len(judgement.details.findings[0].schedule.requests) == 2
     assert "; request 2 of the shortest schedule" in str(judgement)
 
 

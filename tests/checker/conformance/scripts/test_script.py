@@ -57,7 +57,7 @@ def test_a_cluster_runs_on_after_a_violation(judged: bool) -> None:
 def test_figure_8_accepts_the_reference() -> None:
     judgement = judge_script_on(ReferenceAdapter(), "figure-8")
     assert judgement.is_accepted, str(judgement)
-    assert [stage[:3] for stage in judgement.details] == ["(a)", "(b)", "(c)", "(d)"]
+    assert [stage.note[:3] for stage in judgement.details.stages] == ["(a)", "(b)", "(c)", "(d)"]
 
 
 @pytest.mark.parametrize("allow", [(), ("commit-of-old-terms",)])

@@ -36,7 +36,7 @@ def judged(adapter: Adapter, effort: float = 0.02, sizes: tuple[int, ...] = (3,)
 def test_the_reference_is_accepted(sizes: tuple[int, ...], effort: float) -> None:
     judgement = judged(ReferenceAdapter(), effort, sizes)
     assert judgement.is_accepted, str(judgement)
-    assert not any("cannot follow" in line for line in judgement.details["parts"])
+    assert not any("cannot follow" in line for line in judgement.details.parts)
 
 
 class TwoBugs(MUTANTS["forget-log"].variant, MUTANTS["read-locally-without-leader"].variant):  # type: ignore[misc]
@@ -65,7 +65,7 @@ def plain(request: Mapping[str, Any], ask: Ask) -> Any:
 def test_the_report_names_missing_capabilities() -> None:
     judgement = judged(Changed(plain))
     assert judgement.is_accepted, str(judgement)
-    assert judgement.details["left out, because the adapter lacks them"].startswith("change, learners, compact, read")
+    assert judgement.details.lacking[:4] == ("change", "learners", "compact", "read")
 
 
 @pytest.mark.parametrize(
@@ -103,7 +103,7 @@ def test_a_failure_in_a_script_is_not_lost(failure: Any) -> None:
 def test_a_script_that_the_library_cannot_follow_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(reference_adapter, "BATCH", 64)
     details = judged(Changed(plain), 0.001, (5,)).details
-    assert details["not covered, because the library cannot follow them"] == "script figure-8, 5 servers"
+    assert details.unfollowed == ("script figure-8, 5 servers",)
 
 
 def test_a_panic_in_an_undeclared_change_is_rejected() -> None:

@@ -12,12 +12,12 @@ the first difference from the specification is a rejection.
 from collections import Counter
 from collections.abc import Callable
 from itertools import combinations
-from typing import Any
 
 import msgspec
 from msgspec.structs import replace
 
 from raftproof.conformance.errors import InconclusiveError
+from raftproof.conformance.trace.details import EtcdTraceDetails
 from raftproof.conformance.trace.etcd.events import (
     APPLY_CHANGE,
     BECOME_FOLLOWER,
@@ -121,9 +121,8 @@ class EtcdTraceValidator:
         return None
 
     @property
-    def details(self) -> dict[str, Any]:
-        kinds = ", ".join(f"{name} {count:,}" for name, count in sorted(self._kinds.items()))
-        return {"servers": len(self._nodes), "events": kinds}
+    def details(self) -> EtcdTraceDetails:
+        return EtcdTraceDetails(len(self._nodes), dict(sorted(self._kinds.items())))
 
     def _judge(self, event: EtcdEvent, node: EtcdServer | None) -> None:
         if event.name == INIT_STATE:
