@@ -1,6 +1,7 @@
 """A simulated cluster: its machines, a supervisor that restarts their servers, and the checks during a run."""
 
 import asyncio
+import errno
 from collections.abc import Collection, Sequence
 from functools import partial
 from itertools import islice
@@ -154,7 +155,8 @@ class VirtualCluster(SimulatedCluster):
     def _on_error(self, server: VirtualServer, error: BaseException) -> None:
         """Retire or restart a server after an error that the faults explain. Any other error is a violation."""
         logger.error(str(error), server=server.name)
-        is_full = isinstance(error, DiskError) and "free some space" in str(error)
+        cause = error.__cause__
+        is_full = isinstance(error, DiskError) and isinstance(cause, OSError) and cause.errno == errno.ENOSPC
         is_refused_first_start = isinstance(error, ConfigurationError) and server.latest is None
         if isinstance(error, RemovedError) and self._is_removed(server):
             self.retire(server)
