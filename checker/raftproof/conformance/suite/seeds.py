@@ -46,7 +46,7 @@ def judge_seeds(
         if result.judgement.violation:
             break
     worst = min(results, key=severity)
-    verdicts = Counter(result.judgement.verdict for result in results)
+    verdicts: Counter[str] = Counter(result.judgement.verdict for result in results)
     saved = []
     if save:
         for number, schedule in enumerate(worst.schedules, 1):

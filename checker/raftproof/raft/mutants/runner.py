@@ -79,7 +79,7 @@ def check_mutants(mutants: Sequence[Mutant], tasks: Tasks, progress: Callable[[i
     `progress` is called with the number of finished explorations, and their total.
     """
     expects_violation = {MutantTask(each.name, each.violates): each.violates is not None for each in mutants}
-    expects_violation |= {MutantTask(each.name, NAME): each.refused is not None for each in mutants if each.violates}
+    expects_violation |= {MutantTask(each.name, NAME): each.action is not None for each in mutants if each.violates}
     # Explorations that find nothing take longest. They start first, so that the workers finish together.
     waiting = sorted(expects_violation, key=lambda task: expects_violation[task])
 
