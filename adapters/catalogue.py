@@ -1,4 +1,4 @@
-"""The description of an adapter: the file adapter.toml in its folder. There is no other list of libraries."""
+"""The description of an adapter: the file adapter.toml in its directory. There is no other list of libraries."""
 
 from pathlib import Path
 from typing import Literal, assert_never
@@ -31,12 +31,12 @@ class Description(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def library_names() -> list[str]:
-    """Return the folders of the libraries, without the templates."""
+    """Return the directories of the libraries, without the templates."""
     return sorted(path.parent.name for path in ADAPTERS.glob("*/adapter.toml"))
 
 
 def describe(name: str) -> Description:
-    """Read the description in a folder, such as "etcd_raft" or "templates/go". Raises UsageError."""
+    """Read the description in a directory, such as "etcd_raft" or "templates/go". Raises UsageError."""
     path = ADAPTERS / name / "adapter.toml"
     if not path.is_file():
         raise unknown_name("library", name, library_names())
@@ -47,7 +47,7 @@ def describe(name: str) -> Description:
 
 
 def build(name: str) -> list[str]:
-    """Build the adapter in a folder; return the command that starts it, without options.
+    """Build the adapter in a directory; return the command that starts it, without options.
 
     Raises UsageError for an unknown name, and the errors of `adapters.toolchains`.
     """
@@ -55,21 +55,21 @@ def build(name: str) -> list[str]:
     return [*build_program(ADAPTERS / name, description), *description.arguments]
 
 
-def build_program(folder: Path, description: Description) -> tuple[str, ...]:
+def build_program(directory: Path, description: Description) -> tuple[str, ...]:
     flags = description.build
     match description.toolchain:
         case "c":
-            return (str(toolchains.c_program(folder, flags)),)
+            return (str(toolchains.c_program(directory, flags)),)
         case "go":
-            return (str(toolchains.go_program(folder, folder.name, command=("build", *flags))),)
+            return (str(toolchains.go_program(directory, directory.name, command=("build", *flags))),)
         case "go-test":
-            return (str(toolchains.go_program(folder, folder.name, command=("test", "-c", *flags))),)
+            return (str(toolchains.go_program(directory, directory.name, command=("test", "-c", *flags))),)
         case "rust":
-            return (str(toolchains.rust_program(folder, flags)),)
+            return (str(toolchains.rust_program(directory, flags)),)
         case "java":
-            return toolchains.java_command(folder, "Adapter", flags)
+            return toolchains.java_command(directory, "Adapter", flags)
         case "node":
-            return toolchains.node_command(folder / "adapter.js")
+            return toolchains.node_command(directory / "adapter.js")
         case "python":
-            return toolchains.python_command(folder / "adapter.py")
+            return toolchains.python_command(directory / "adapter.py")
     assert_never(description.toolchain)

@@ -44,7 +44,7 @@ def argument_parser() -> argparse.ArgumentParser:
         formatter_class=argparse.RawDescriptionHelpFormatter,
         allow_abbrev=False,  # an abbreviation could be an option of the judge
     )
-    parser.add_argument("name", nargs="?", metavar="NAME", help="a folder of adapters/")
+    parser.add_argument("name", nargs="?", metavar="NAME", help="a directory of adapters/")
     parser.add_argument("--build", action="store_true", help="only build; print the command that starts the adapter")
     parser.add_argument("--check", action="store_true", help="explore every behaviour, with `raftproof check`")
     parser.add_argument(

@@ -41,48 +41,48 @@ class BuildError(RaftproofError):
 
 
 @cache
-def c_program(folder: Path, flags: tuple[str, ...] = ()) -> Path:
-    """Return the program of the C files in a folder."""
-    require_tools(folder, "cc")
-    program = BUILD / folder.name
-    with locked(folder):
-        compile_in(folder, ["cc", "-o", str(program), *files_in(folder, "*.c"), *flags])
+def c_program(directory: Path, flags: tuple[str, ...] = ()) -> Path:
+    """Return the program of the C files in a directory."""
+    require_tools(directory, "cc")
+    program = BUILD / directory.name
+    with locked(directory):
+        compile_in(directory, ["cc", "-o", str(program), *files_in(directory, "*.c"), *flags])
     return program
 
 
 @cache
-def go_program(folder: Path, name: str, package: str = ".", command: tuple[str, ...] = ("build",)) -> Path:
-    """Return the program of a package of the Go module in a folder. `command` has the arguments of `go`."""
-    require_tools(folder, "go")
+def go_program(directory: Path, name: str, package: str = ".", command: tuple[str, ...] = ("build",)) -> Path:
+    """Return the program of a package of the Go module in a directory. `command` has the arguments of `go`."""
+    require_tools(directory, "go")
     program = BUILD / name
     with_tests = ["-test"] if command[0] == "test" else []
-    with locked(folder):
-        download_in(folder, ["go", "list", "-deps", *with_tests, package])
-        compile_in(folder, ["go", *command, "-o", str(program), package])
+    with locked(directory):
+        download_in(directory, ["go", "list", "-deps", *with_tests, package])
+        compile_in(directory, ["go", *command, "-o", str(program), package])
     return program
 
 
 @cache
-def rust_program(folder: Path, flags: tuple[str, ...] = ()) -> Path:
-    """Return the program of the Cargo package in a folder."""
-    require_tools(folder, "cargo")
-    with locked(folder):
-        download_in(folder, ["cargo", "fetch", "--locked", "--quiet"])
-        compile_in(folder, ["cargo", "build", "--locked", "--quiet", *flags])
-    manifest = tomllib.loads((folder / "Cargo.toml").read_text(encoding="utf-8"))
+def rust_program(directory: Path, flags: tuple[str, ...] = ()) -> Path:
+    """Return the program of the Cargo package in a directory."""
+    require_tools(directory, "cargo")
+    with locked(directory):
+        download_in(directory, ["cargo", "fetch", "--locked", "--quiet"])
+        compile_in(directory, ["cargo", "build", "--locked", "--quiet", *flags])
+    manifest = tomllib.loads((directory / "Cargo.toml").read_text(encoding="utf-8"))
     return BUILD / "cargo" / "debug" / str(manifest["package"]["name"])
 
 
 @cache
-def java_command(folder: Path, main_class: str, flags: tuple[str, ...] = ()) -> tuple[str, ...]:
-    """Return the command that runs the Java files in a folder, with the dependencies of its pom.xml."""
-    require_tools(folder, "java", "javac", "mvn")
-    pom = folder / "pom.xml"
+def java_command(directory: Path, main_class: str, flags: tuple[str, ...] = ()) -> tuple[str, ...]:
+    """Return the command that runs the Java files in a directory, with the dependencies of its pom.xml."""
+    require_tools(directory, "java", "javac", "mvn")
+    pom = directory / "pom.xml"
     maven = ["mvn", "--quiet", "--batch-mode", "--file", str(pom), "dependency:copy-dependencies"]
-    with locked(folder):
-        jars = packages_folder(pom)
+    with locked(directory):
+        jars = packages_directory(pom)
         download_once(jars, [*maven, f"-DoutputDirectory={jars}"])
-        compile_in(folder, ["javac", "-cp", f"{jars}/*", "-d", str(jars), *flags, *files_in(folder, "*.java")])
+        compile_in(directory, ["javac", "-cp", f"{jars}/*", "-d", str(jars), *flags, *files_in(directory, "*.java")])
     return "java", *JVM_OPTIONS, "-cp", f"{jars}:{jars}/*", main_class
 
 
@@ -91,7 +91,7 @@ def node_command(script: Path) -> tuple[str, ...]:
     """Return the command that runs a script with the packages of the package-lock.json beside it."""
     require_tools(script.parent, "node", "npm")
     with locked(script.parent):
-        packages = packages_folder(script.with_name("package-lock.json"))
+        packages = packages_directory(script.with_name("package-lock.json"))
         for name in ("package.json", "package-lock.json"):
             shutil.copyfile(script.with_name(name), packages / name)
         download_once(packages, ["npm", "install", "--no-save", "--ignore-scripts", "--no-audit", "--no-fund"])
@@ -104,64 +104,70 @@ def python_command(script: Path, requirements: str = "requirements.txt") -> tupl
     pins = script.with_name(requirements)
     pip = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps"]
     with locked(script.parent):
-        packages = packages_folder(pins)
+        packages = packages_directory(pins)
         download_once(packages, [*pip, "--target", ".", "--requirement", str(pins)])
     return "env", f"PYTHONPATH={packages}", sys.executable, str(script)
 
 
-def require_tools(folder: Path, *tools: str) -> None:
+def require_tools(directory: Path, *tools: str) -> None:
     for tool in tools:
         if shutil.which(tool) is None:
-            raise UnavailableError(f"cannot build {folder.name}: {tool} is not installed, or not in PATH")
+            raise UnavailableError(f"cannot build {directory.name}: {tool} is not installed, or not in PATH")
 
 
 @contextmanager
-def locked(folder: Path) -> Iterator[None]:
-    """Let only one process at a time build a folder: tests run in parallel."""
+def locked(directory: Path) -> Iterator[None]:
+    """Let only one process at a time build a directory: tests run in parallel."""
     BUILD.mkdir(parents=True, exist_ok=True)
-    with (BUILD / f"{folder.name}.lock").open("w") as lock:
+    with (BUILD / f"{directory.name}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         yield
 
 
-def files_in(folder: Path, pattern: str) -> list[str]:
-    return sorted(path.name for path in folder.glob(pattern))
+def files_in(directory: Path, pattern: str) -> list[str]:
+    return sorted(path.name for path in directory.glob(pattern))
 
 
-def packages_folder(pins: Path) -> Path:
-    """Return the folder for the packages that a file pins. Other versions get another folder, so none is left over."""
-    folder = BUILD / f"{pins.parent.name}-{zlib.crc32(pins.read_bytes()):08x}"
-    folder.mkdir(exist_ok=True)
-    return folder
+def packages_directory(pins: Path) -> Path:
+    """Return the directory for the packages that a file pins. Other versions get another one, so none is left over."""
+    directory = BUILD / f"{pins.parent.name}-{zlib.crc32(pins.read_bytes()):08x}"
+    directory.mkdir(exist_ok=True)
+    return directory
 
 
 def download_once(packages: Path, command: Sequence[str]) -> None:
-    """Fill a folder of packages, unless an earlier download has finished. Later builds then need no network."""
+    """Fill a directory of packages, unless an earlier download has finished. Later builds then need no network."""
     finished = packages / ".downloaded"
     if not finished.exists():
         download_in(packages, command)
         finished.touch()
 
 
-def download_in(folder: Path, command: Sequence[str]) -> None:
-    failure = failure_of(command, folder)
+def download_in(directory: Path, command: Sequence[str]) -> None:
+    failure = failure_of(command, directory)
     if failure:
-        raise UnavailableError(f"cannot download the dependencies of {folder.name}: {failure}")
+        raise UnavailableError(f"cannot download the dependencies of {directory.name}: {failure}")
 
 
-def compile_in(folder: Path, command: Sequence[str]) -> None:
-    failure = failure_of(command, folder)
+def compile_in(directory: Path, command: Sequence[str]) -> None:
+    failure = failure_of(command, directory)
     if failure:
-        raise BuildError(f"cannot compile {folder.name}: {failure}")
+        raise BuildError(f"cannot compile {directory.name}: {failure}")
 
 
-def failure_of(command: Sequence[str], folder: Path) -> str | None:
-    """Run a command in a folder. If it fails, return the command and the end of its output."""
+def failure_of(command: Sequence[str], directory: Path) -> str | None:
+    """Run a command in a directory. If it fails, return the command and the end of its output."""
     # Go must not download another compiler. All Rust packages share the compiled dependencies.
     environment = os.environ | {"GOTOOLCHAIN": "local", "CARGO_TARGET_DIR": str(BUILD / "cargo")}
     try:
         done = subprocess.run(
-            command, cwd=folder, env=environment, capture_output=True, text=True, timeout=BUILD_TIMEOUT_S, check=False
+            command,
+            cwd=directory,
+            env=environment,
+            capture_output=True,
+            text=True,
+            timeout=BUILD_TIMEOUT_S,
+            check=False,
         )
     except subprocess.TimeoutExpired:
         return f"`{shlex.join(command)}` did not finish within {BUILD_TIMEOUT_S} s"

@@ -52,9 +52,9 @@ class LoadStatistics(NamedTuple):
 
 @contextmanager
 def running(name: str, *options: str) -> Iterator[tuple[Sequence[Member], Path]]:
-    """Run a cluster; yield its members, the leader first, and the folder of their folders."""
-    with tempfile.TemporaryDirectory() as folder, cluster(name, 3, Path(folder), *options) as system:
-        yield system.members, Path(folder)
+    """Run a cluster; yield its members, the leader first, and the parent of their data directories."""
+    with tempfile.TemporaryDirectory() as directory, cluster(name, 3, Path(directory), *options) as system:
+        yield system.members, Path(directory)
 
 
 def load(members: Sequence[Member], clients: int, puts: int, value_bytes: int = 128) -> LoadStatistics:
@@ -99,18 +99,18 @@ def middle(stats: Sequence[LoadStatistics]) -> LoadStatistics:
 
 
 def soak(minutes: int) -> None:
-    """Write the same keys with automatic compaction. Print the largest memory and folder in each tenth of the time."""
-    with running("raftproof", "--auto-compaction-retention=1m") as (members, folder):
+    """Write the same keys with automatic compaction. Print the peak memory and disk use in each tenth of the time."""
+    with running("raftproof", "--auto-compaction-retention=1m") as (members, directory):
         done = 0
         began = time.monotonic()
-        print(f"{'minutes':>7} {'puts':>10} {'memory':>12} {'folder':>12}")
+        print(f"{'minutes':>7} {'puts':>10} {'memory':>12} {'directory':>12}")
         for tenth in range(1, 11):
             memory = size = 0
             while time.monotonic() < began + tenth * minutes * 6:
                 stats = load(members, 64, KEYS)
                 done += stats.puts - stats.failed
                 memory = max(memory, *map(resident, members))
-                size = max(size, *(folder_size(folder / member.name) for member in members))
+                size = max(size, *(directory_size(directory / member.name) for member in members))
                 time.sleep(-time.monotonic() % SOAK_ROUND_S)
             print(f"{tenth * minutes / 10:7g} {done:10,} {memory >> 20:8,} MiB {size >> 20:8,} MiB", flush=True)
 
@@ -148,10 +148,10 @@ def resident(member: Member) -> int:
     return 0
 
 
-def folder_size(folder: Path) -> int:
-    """Return the bytes in a folder."""
+def directory_size(directory: Path) -> int:
+    """Return the bytes in a directory."""
     sizes = []
-    for path in folder.rglob("*"):
+    for path in directory.rglob("*"):
         try:
             sizes.append(path.stat().st_size)
         except FileNotFoundError:

@@ -75,12 +75,12 @@ def compare_on_test_data(porcupine: Path) -> None:
         print(f"| {name} | {len(files)} | {theirs:.2f} s | {ours:.2f} s |", flush=True)
 
 
-def compare_on_grid(porcupine: Path, folder: Path) -> None:
+def compare_on_grid(porcupine: Path, directory: Path) -> None:
     print("| kind | operations | clients | timeouts | valid | Porcupine | raftproof |\n|---|--:|--:|--:|---|--:|--:|")
     failures = []
     for fields in GRID:
         shape = Shape(*fields)
-        file = folder / f"history{shape.suffix}"
+        file = directory / f"history{shape.suffix}"
         file.write_text(shape.text(), encoding="utf-8")
         theirs = measure([porcupine, file], MAX_CPU_SECONDS)
         ours = measure([*RAFTPROOF, file], MAX_CPU_SECONDS)
@@ -93,8 +93,8 @@ def compare_on_grid(porcupine: Path, folder: Path) -> None:
         sys.exit(f"the answers differ: {failures}")
 
 
-def measure_transactions(folder: Path) -> None:
-    file = folder / f"history{TRANSACTIONS.suffix}"
+def measure_transactions(directory: Path) -> None:
+    file = directory / f"history{TRANSACTIONS.suffix}"
     file.write_text(TRANSACTIONS.text(), encoding="utf-8")
     ours = measure([*RAFTPROOF, "--model", TRANSACTIONS.model, file])
     if ours.answers != ["ACCEPT"]:
@@ -107,15 +107,15 @@ def main() -> None:
     if sys.argv[1:] not in ([], ["grid"], ["transactions"]):
         sys.exit(__doc__)
     if sys.argv[1:] == ["transactions"]:
-        with TemporaryDirectory() as folder:
-            measure_transactions(Path(folder))
+        with TemporaryDirectory() as directory:
+            measure_transactions(Path(directory))
         return
     if shutil.which("go") is None:
         sys.exit("this benchmark needs Go, which is not installed")
     porcupine = go_program(MODULE, "porcupine")
     if sys.argv[1:]:
-        with TemporaryDirectory() as folder:
-            compare_on_grid(porcupine, Path(folder))
+        with TemporaryDirectory() as directory:
+            compare_on_grid(porcupine, Path(directory))
     else:
         compare_on_test_data(porcupine)
 

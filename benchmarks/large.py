@@ -124,7 +124,7 @@ def main() -> None:
     options = parser.parse_args()
     for name in [options.only] if options.only else SYSTEMS:
         print(name, flush=True)
-        with tempfile.TemporaryDirectory() as folder, cluster(name, options.servers, Path(folder)) as system:
+        with tempfile.TemporaryDirectory() as directory, cluster(name, options.servers, Path(directory)) as system:
             leader = system.members[0]
             with grpc.insecure_channel(leader.client) as channel:
                 if options.unread:

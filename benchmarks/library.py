@@ -23,11 +23,13 @@ SECONDS = 4
 def measured(command: Sequence[str]) -> list[float]:
     """Return the commands a second for each number of CLIENTS."""
     ports = list(map(str, free_ports(3)))
-    with TemporaryDirectory() as folder, ExitStack() as stack:
+    with TemporaryDirectory() as directory, ExitStack() as stack:
         nodes = []
         for number in "012":
             pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL}
-            nodes.append(stack.enter_context(subprocess.Popen([*command, number, folder, *ports], text=True, **pipes)))
+            nodes.append(
+                stack.enter_context(subprocess.Popen([*command, number, directory, *ports], text=True, **pipes))
+            )
             stack.callback(nodes[-1].kill)
         for node in nodes:
             node.stdout.readline()

@@ -87,14 +87,14 @@ def behind(links: Links, system: str) -> Iterator[tuple[Sequence[Member], dict[s
     """Run a cluster whose servers reach each other through the links. Yield its members, the leader first."""
     places = systems.names_and_places(3)
     peers = {name: peer for name, _, peer in places}
-    with TemporaryDirectory() as folder:
+    with TemporaryDirectory() as directory:
         servers = {}
         for place, port in zip(places, systems.free_ports(3), strict=True):
-            server = systems.server_at(place, systems.program_of(system), peers, Path(folder))
+            server = systems.server_at(place, systems.program_of(system), peers, Path(directory))
             command = [word for word in server.command if not word.startswith("--listen-peer-urls")]
             servers[server.name] = server._replace(command=[*command, f"--listen-peer-urls=http://127.0.0.1:{port}"])
             links.forward(server.peer, port)
-        with systems.started(list(servers.values()), Path(folder)) as cluster:
+        with systems.started(list(servers.values()), Path(directory)) as cluster:
             yield cluster.members, servers
 
 

@@ -234,8 +234,8 @@ def first_doubt(likely: Collection[str]) -> str | None:
 
 
 def measure(options: argparse.Namespace, mutation: Mutation) -> dict[str, Any]:
-    with TemporaryDirectory() as folder:
-        install(mutation, Path(folder, "mutant.py"))
+    with TemporaryDirectory() as directory:
+        install(mutation, Path(directory, "mutant.py"))
         found = finding_of(mutation, MAX_CPU_S)
         row = {"name": mutation.name, "verdict": found.verdict, "where": f"{found.exploration}: {found.reason}"}
         if options.prove and found.reason in not_proved(mutation):

@@ -15,7 +15,7 @@ from pathlib import Path
 from benchmarks.explore import COMPILED, ROOT, machine
 
 VERSION = "0.31.0"
-FOLDER = Path(f"~/.cache/raftproof/stateright-{VERSION}").expanduser()
+DIRECTORY = Path(f"~/.cache/raftproof/stateright-{VERSION}").expanduser()
 RUNS = 3
 
 MODELS = [
@@ -47,13 +47,13 @@ def main() -> None:
         return
     examples = ["--example", "paxos", "--example", "2pc", "--example", "linearizable-register"]
     subprocess.run(
-        ["cargo", "install", "-q", f"stateright@{VERSION}", "--locked", "--root", FOLDER, *examples], check=True
+        ["cargo", "install", "-q", f"stateright@{VERSION}", "--locked", "--root", DIRECTORY, *examples], check=True
     )
     print("| model | states | Stateright | bfs mode | times as fast |\n| --- | --: | --: | --: | --: |")
     for name, command, module, system in MODELS:
         program, *arguments = command.split()
         ours = PROGRAM.format(module=module, system=system)
-        commands = [str(FOLDER / "bin" / program), *arguments], [sys.executable, "-c", ours]
+        commands = [str(DIRECTORY / "bin" / program), *arguments], [sys.executable, "-c", ours]
         runs = [[measure(each) for each in commands] for _ in range(RUNS)]
         counts = {states for run in runs for states, _ in run}
         assert len(counts) == 1, f"{name}: the numbers of states differ: {counts}"

@@ -92,20 +92,20 @@ class Cluster:
     """Servers whose host names are their names in the trace."""
 
     def __init__(self, names: list[str]) -> None:
-        self._folder = TemporaryDirectory()
+        self._directory = TemporaryDirectory()
         self._loop = ManualLoop()
         self._nodes: dict[str, raftos.server.Node] = {}
         self._logs: dict[str, list[Json]] = {name: [] for name in names}
         self._sent: list[tuple[Json, bytes]] = []
         self._tasks: set[asyncio.Task] = set()  # keeps waiting tasks from the garbage collector
-        raftos.configure({"log_path": self._folder.name})
+        raftos.configure({"log_path": self._directory.name})
 
     def close(self) -> None:
         for task in self._tasks:
             task.cancel()
         self._loop.run_until_idle()
         self._loop.close()
-        self._folder.cleanup()
+        self._directory.cleanup()
 
     def start(self, name: str) -> Json:
         addresses = [f"{host}:{PORT}" for host in self._logs]

@@ -38,11 +38,11 @@ def commands_per_s(counter: Counter, clients: int, seconds: int) -> float:
     return errors.count(0) / (time.monotonic() - began)
 
 
-def main(mode: str, number: str, folder: str, *ports: str) -> None:
+def main(mode: str, number: str, directory: str, *ports: str) -> None:
     addresses = [f"127.0.0.1:{port}" for port in ports]
     own = addresses.pop(int(number))
     counter = Counter(
-        own, addresses, SyncObjConf(journalFile=f"{folder}/{number}", appendEntriesUseBatch=mode != "eager")
+        own, addresses, SyncObjConf(journalFile=f"{directory}/{number}", appendEntriesUseBatch=mode != "eager")
     )
     while counter._getLeader() is None:
         time.sleep(0.1)

@@ -1,4 +1,4 @@
-"""One node of a replicated counter, for benchmarks.library. Arguments: its number, a folder, and all ports."""
+"""One node of a replicated counter, for benchmarks.library. Arguments: its number, a directory, and all ports."""
 
 import asyncio
 import sys
@@ -23,7 +23,7 @@ class Counter:
         self.value = int(snapshot)
 
 
-async def main(number: str, folder: str, *ports: str) -> None:
+async def main(number: str, directory: str, *ports: str) -> None:
     """For each line "clients seconds", the leader prints its commands a second; the others print 0."""
     peers = {str(at): f"http://127.0.0.1:{port}" for at, port in enumerate(ports)}
 
@@ -34,7 +34,7 @@ async def main(number: str, folder: str, *ports: str) -> None:
             done += 1
         return done
 
-    async with await Node.start(Counter, number, peers, f"{folder}/{number}") as node:
+    async with await Node.start(Counter, number, peers, f"{directory}/{number}") as node:
         await node.read()
         print("ready", flush=True)
         while line := await asyncio.to_thread(sys.stdin.readline):

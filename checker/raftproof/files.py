@@ -47,7 +47,7 @@ def open_without_waiting(path: str, flags: int) -> int:
 
 
 def write_file(path: Path, text: str) -> None:
-    """Write a text file and create its folders. Raises UsageError if that fails."""
+    """Write a text file and create its directories. Raises UsageError if that fails."""
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text, encoding="utf-8", errors="replace")
@@ -71,24 +71,24 @@ def try_writing(path: Path) -> None:
     try:
         path.stat()  # unlike `exists`, it reports a name that is too long
     except FileNotFoundError:
-        folder = next(parent for parent in path.parents if parent.exists())
-        TemporaryFile(dir=folder).close()
+        directory = next(parent for parent in path.parents if parent.exists())
+        TemporaryFile(dir=directory).close()
     if path.is_file() or path.is_dir():  # do not open a pipe: its reader would see the end of the file
         path.open("a", encoding="utf-8").close()
 
 
-def require_directory(folder: Path | None, option: str) -> None:
-    """Create the folder of an option. Raises UsageError if no file can be written there."""
+def require_directory(directory: Path | None, option: str) -> None:
+    """Create the directory of an option. Raises UsageError if no file can be written there."""
     try:
-        if folder:
-            folder.mkdir(parents=True, exist_ok=True)
-            TemporaryFile(dir=folder).close()
+        if directory:
+            directory.mkdir(parents=True, exist_ok=True)
+            TemporaryFile(dir=directory).close()
     except OSError as error:
-        raise UsageError(f"{option}: cannot write to {folder}: {error.strerror}") from error
+        raise UsageError(f"{option}: cannot write to {directory}: {error.strerror}") from error
 
 
 def temporary_directory(prefix: str, option: str) -> Path:
-    """Return a new temporary folder. Raises UsageError, naming the option for another folder, if that fails."""
+    """Return a new temporary directory. Raises UsageError, naming the option for another directory, if that fails."""
     try:
         return Path(mkdtemp(prefix=prefix))
     except OSError as error:

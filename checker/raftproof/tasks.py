@@ -189,7 +189,7 @@ class WorkerPool:
     """
 
     def __init__(self, width: int) -> None:
-        # A cancelled worker ends at once, and cannot delete its temporary files. So they are all in this folder.
+        # A cancelled worker ends at once, and cannot delete its temporary files. So they are all in this directory.
         self._temporary = TemporaryDirectory(prefix="raftproof-workers-", ignore_cleanup_errors=True)
         self._threads = ThreadPoolExecutor(width)
         self._lifeline_reader, self._lifeline_writer = os.pipe()

@@ -14,7 +14,7 @@ from tests.support import toolchains as support
 
 @pytest.fixture
 def mine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
-    """Return the folder of a new library "mine": a copy of the template, as README.md describes."""
+    """Return the directory of a new library "mine": a copy of the template, as README.md describes."""
     if shutil.which("cc") is None:
         support.missing("cc is not installed")
     monkeypatch.setattr(catalogue, "ADAPTERS", tmp_path)
@@ -33,7 +33,7 @@ def test_a_library_is_listed_and_documented(name: str, capsys: pytest.CaptureFix
     assert f"]({name})" in (ADAPTERS / "README.md").read_text(encoding="utf-8")
 
 
-def test_a_new_folder_is_built_and_judged(mine: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_new_directory_is_built_and_judged(mine: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["mine", "--steps", "400", "--seed", "1"]) == 0
     printed = capsys.readouterr()
     assert printed.out.startswith("ACCEPT")

@@ -47,19 +47,19 @@ def test_the_task_of_a_dead_worker_is_repeated(tmp_path: Path) -> None:
     assert list(LocalTasks(2).map(die_once, [tmp_path / "a", tmp_path / "b"])) == ["a", "b"]
 
 
-def leave_a_folder(seconds: float) -> str:
-    folder = tempfile.mkdtemp()
+def leave_a_directory(seconds: float) -> str:
+    directory = tempfile.mkdtemp()
     time.sleep(seconds)
-    return folder
+    return directory
 
 
 def test_cancelled_workers_leave_no_temporary_files() -> None:
     tasks = LocalTasks(2)
-    results = tasks.map(leave_a_folder, [0, 3600])
-    folder = Path(next(results))
-    assert folder.exists()
+    results = tasks.map(leave_a_directory, [0, 3600])
+    directory = Path(next(results))
+    assert directory.exists()
     tasks.close()
-    assert not folder.parent.exists()
+    assert not directory.parent.exists()
 
 
 def give_up(status: int) -> None:

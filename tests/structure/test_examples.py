@@ -68,8 +68,8 @@ def examples(path: Path) -> list[re.Match[str]]:
 def test_examples_print_the_shown_output(
     path: Path, tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for folder in ("tests", "examples"):
-        (tmp_path / folder).symlink_to(ROOT / folder)
+    for directory in ("tests", "examples"):
+        (tmp_path / directory).symlink_to(ROOT / directory)
     renewed = text = path.read_text(encoding="utf-8")
     with contextlib.ExitStack() as cluster:
         ports: dict[str, str] = {}
@@ -103,17 +103,17 @@ def test_examples_print_the_shown_output(
         compare_picture(tmp_path / "found", request.config.getoption("--rewrite"))
 
 
-def compare_drawn(folder: Path, rewrite: bool) -> None:
+def compare_drawn(directory: Path, rewrite: bool) -> None:
     """Check that the pictures of a document are those that its commands draw."""
-    for picture in folder.glob("*.svg"):
+    for picture in directory.glob("*.svg"):
         if rewrite:
             shutil.copy(picture, PICTURES)
         assert picture.read_bytes() == (PICTURES / picture.name).read_bytes()
 
 
-def compare_picture(folder: Path, rewrite: bool) -> None:
+def compare_picture(directory: Path, rewrite: bool) -> None:
     """Check that the pictures of the README show the counterexample of the tutorial."""
-    saved = folder / "vote-for-whoever-asks-first-leader-completeness.json"
+    saved = directory / "vote-for-whoever-asks-first-leader-completeness.json"
     read = load(saved)
     narration = narrated(replay(read).found, Bounds.from_dict(read.bounds), read.mutant)
     assert saved.with_suffix(".svg").read_text(encoding="utf-8") == svg(narration)
@@ -124,13 +124,13 @@ def compare_picture(folder: Path, rewrite: bool) -> None:
         assert path.read_text(encoding="utf-8") == svg(narration, theme)
 
 
-def execute(kind: str, code: str, folder: Path) -> str:
+def execute(kind: str, code: str, directory: Path) -> str:
     """Return what a program or some commands print."""
     for line, instead in INSTEAD.items():
         code = re.sub(rf"^{re.escape(line)}\b.*$", instead, code, flags=re.MULTILINE)
     command = [sys.executable, "-c", code] if kind == "python" else ["bash", "-c", code]
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
-    done = subprocess.run(command, cwd=folder, env=os.environ | {"PATH": path}, capture_output=True, text=True)
+    done = subprocess.run(command, cwd=directory, env=os.environ | {"PATH": path}, capture_output=True, text=True)
     assert done.returncode == 0 or (done.returncode in (1, 5) and FAILED.search(done.stdout)), f"{code}\n{done.stderr}"
     return done.stdout
 
@@ -165,13 +165,13 @@ def test_a_renewed_output_marks_the_lines_that_it_leaves_out() -> None:
 
 
 @contextlib.contextmanager
-def running_cluster(folder: Path) -> Iterator[dict[str, str]]:
+def running_cluster(directory: Path) -> Iterator[dict[str, str]]:
     """Run `raftproof cluster` on free ports; return by which text to replace the default ports."""
     client = free_ports(8)[0]  # one server can join
     arguments = ["--data-dir", "data", "--client-port", str(client), "--peer-port", str(client + 1)]
     arguments += ["--port-spacing", "2"]
     command = [sys.executable, "-m", "raftproof", "cluster", *arguments]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, cwd=folder) as process:
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, cwd=directory) as process:
         try:
             assert process.stdout is not None
             assert "is running" in process.stdout.readline()

@@ -164,12 +164,12 @@ def test_functions_and_files_are_small() -> None:
 
 
 MAX_MODULES = 17
-"""About 15 modules can be read at a glance. A larger folder has parts that want a name."""
+"""About 15 modules can be read at a glance. A larger directory has parts that want a name."""
 
 
-def test_folders_are_small() -> None:
+def test_directories_are_small() -> None:
     sizes = Counter(path.parent for package in PACKAGES for _, path in paths(package) if path.stem != "__init__")
-    assert {folder: size for folder, size in sizes.items() if size > MAX_MODULES} == {}
+    assert {directory: size for directory, size in sizes.items() if size > MAX_MODULES} == {}
 
 
 def test_a_server_loads_nothing_that_only_the_checkers_need() -> None:

@@ -29,19 +29,19 @@ def building() -> Iterator[None]:
 
 
 def adapter(name: str, *options: str) -> list[str]:
-    """Return the command of the adapter in a folder of adapters/, with exactly these options."""
+    """Return the command of the adapter in a directory of adapters/, with exactly these options."""
     with building():
         return [*catalogue.build(name), *options]
 
 
-def go_program(folder: Path, name: str, package: str = ".", command: tuple[str, ...] = ("build",)) -> Path:
+def go_program(directory: Path, name: str, package: str = ".", command: tuple[str, ...] = ("build",)) -> Path:
     with building():
-        return toolchains.go_program(folder, name, package, command)
+        return toolchains.go_program(directory, name, package, command)
 
 
-def java_command(folder: Path, main_class: str) -> tuple[str, ...]:
+def java_command(directory: Path, main_class: str) -> tuple[str, ...]:
     with building():
-        return toolchains.java_command(folder, main_class)
+        return toolchains.java_command(directory, main_class)
 
 
 def etcd() -> Path:

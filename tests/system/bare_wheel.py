@@ -35,10 +35,10 @@ def main() -> None:
     assert "site-packages" in Path(raftproof.__file__).parts, raftproof.__file__
     for name in raftproof.__all__:
         getattr(raftproof, name)
-    with tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory() as directory:
         for arguments, code, expected in COMMANDS:
             words = [word.format(data=ROOT / "tests/data") for word in shlex.split(arguments)]
-            done = subprocess.run([PROGRAM, *words], cwd=folder, capture_output=True, text=True, check=False)
+            done = subprocess.run([PROGRAM, *words], cwd=directory, capture_output=True, text=True, check=False)
             output = done.stdout + done.stderr
             if done.returncode != code or expected not in output:
                 sys.exit(f"raftproof {arguments}: expected {code} and {expected!r}, got {done.returncode}:\n{output}")

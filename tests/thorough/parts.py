@@ -13,7 +13,7 @@ MAX_MINUTES = 15
 class Part(NamedTuple):
     """Tests that run together.
 
-    `paths` has folders, files and `file::function`, below tests/. If several match a test, the longest one decides.
+    `paths` has directories, files and `file::function`, below tests/. If several match a test, the longest one decides.
     A subject that is too slow for one part has several `shards`, which take its tests in turn.
     """
 

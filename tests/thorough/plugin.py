@@ -11,7 +11,7 @@ from tests.thorough.parts import PARTS, select
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--part", choices=PARTS, help="run only the tests of this part of `make thorough`")
-    parser.addoption("--results", type=Path, help="the folder for failures.txt and durations.txt")
+    parser.addoption("--results", type=Path, help="the directory for failures.txt and durations.txt")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -30,12 +30,12 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 class Results:
     """Writes failures.txt, with the command that repeats each failure, and durations.txt."""
 
-    def __init__(self, folder: Path, seed: str | None) -> None:
-        self._failures = folder / "failures.txt"
-        self._durations = folder / "durations.txt"
+    def __init__(self, directory: Path, seed: str | None) -> None:
+        self._failures = directory / "failures.txt"
+        self._durations = directory / "durations.txt"
         self._options = [] if seed is None else [f"--hypothesis-seed={seed}"]
         self._seconds: defaultdict[str, float] = defaultdict(float)
-        folder.mkdir(parents=True, exist_ok=True)
+        directory.mkdir(parents=True, exist_ok=True)
         self._failures.unlink(missing_ok=True)
         self._durations.unlink(missing_ok=True)
 

@@ -1,4 +1,4 @@
-// An adapter for raftproof. Replace the tiny Raft of raft.go with your library; the folder kit stays as it is.
+// An adapter for raftproof. Replace the tiny Raft of raft.go with your library; the directory kit stays unchanged.
 //
 //	go build
 //	raftproof judge lockstep --adapter ./adapter --check-adapter

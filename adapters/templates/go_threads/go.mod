@@ -4,5 +4,5 @@ go 1.25
 
 require raftproof/kit v0.0.0
 
-// In a copy of this folder, correct this path.
+// In a copy of this directory, correct this path.
 replace raftproof/kit => ../go/kit

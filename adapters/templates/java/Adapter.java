@@ -1,4 +1,4 @@
-// An adapter for raftproof. Replace the tiny Raft of Raft.java with your library; the folder kit stays as it is.
+// An adapter for raftproof. Replace the tiny Raft of Raft.java with your library; the directory kit stays unchanged.
 //
 //     mvn -q
 //     raftproof judge lockstep --adapter "java -cp target/classes:target/dependency/* Adapter" --check-adapter

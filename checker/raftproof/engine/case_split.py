@@ -75,13 +75,13 @@ def lacks_time(result: Result) -> bool:
 
 
 class Checkpoint:
-    """The results of finished cases, a file for each, with a checksum. Without a folder, they are only in memory.
+    """The results of finished cases, a file for each, with a checksum. Without a directory, they are only in memory.
 
     A damaged file counts as missing, and one that cannot be written is tried again later.
     """
 
-    def __init__(self, folder: Path | None, problem: Splittable, warn: Callable[[str], None]) -> None:
-        self._folder = folder
+    def __init__(self, directory: Path | None, problem: Splittable, warn: Callable[[str], None]) -> None:
+        self._directory = directory
         self._problem = repr(problem)
         self._warn = warn
         self._unsaved: dict[str, Result] = {}
@@ -96,10 +96,10 @@ class Checkpoint:
         return self._read(self._file_name(case, None)) or self._read(self._file_name(case, memory))
 
     def _read(self, name: str) -> Result | None:
-        if name in self._unsaved or self._folder is None:
+        if name in self._unsaved or self._directory is None:
             return self._unsaved.get(name)
         with suppress(OSError, msgspec.DecodeError):
-            content = (self._folder / name).read_bytes()
+            content = (self._directory / name).read_bytes()
             encoded = content[CHECKSUM_BYTES:]
             if content[:CHECKSUM_BYTES] == checksum(name, encoded):
                 return msgspec.msgpack.decode(encoded, type=SavedResult)
@@ -111,19 +111,19 @@ class Checkpoint:
             self._unsaved[self._file_name(case, None)] = result
         elif memory and lacks_memory(result):
             self._unsaved[self._file_name(case, memory)] = result
-        if self._folder is None:
+        if self._directory is None:
             return
         try:
             for name in list(self._unsaved):
                 encoded = msgspec.msgpack.encode(self._unsaved[name])
-                with (self._folder / name).open("wb") as file:
+                with (self._directory / name).open("wb") as file:
                     file.write(checksum(name, encoded) + encoded)
                     file.flush()
                     os.fsync(file.fileno())
                 del self._unsaved[name]
         except OSError as error:
             self._warn(
-                f"cannot write to {self._folder}: {error.strerror}; cases not saved so far: {len(self._unsaved)}"
+                f"cannot write to {self._directory}: {error.strerror}; cases not saved so far: {len(self._unsaved)}"
             )
 
 
@@ -151,14 +151,14 @@ class CaseSplit:
         problem: Splittable,
         tasks: Tasks,
         limits: SearchLimits,
-        folder: Path | None = None,
+        directory: Path | None = None,
         note: Callable[[str], None] = lambda _: None,
     ) -> None:
         self._problem = problem
         self._tasks = tasks
         self._limits = limits
         self._note = note
-        self._checkpoint = Checkpoint(folder, problem, note)
+        self._checkpoint = Checkpoint(directory, problem, note)
         self._budget = Budget(limits, None)
 
     def run(self, min_cases: int = 1) -> Result:

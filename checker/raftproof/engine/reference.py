@@ -45,7 +45,7 @@ class ReferenceSearch:
     def run(self) -> None:
         """Explore until everything is visited, a property is violated, or a limit is reached."""
         self._search()
-        if not self._is_over():
+        if not self._has_ended():
             self.visited_all = True
             self._check_recoverable()
 
@@ -94,7 +94,7 @@ class ReferenceSearch:
             self.counterexample = self._path_to(initial, broken)
         frontier = [initial]
         depth = 0
-        while frontier and not self._is_over():
+        while frontier and not self._has_ended():
             if depth == self.limits.max_depth:
                 self.limit = f"max_depth={depth}"
                 return
@@ -106,7 +106,7 @@ class ReferenceSearch:
                 if position % STATES_PER_BUDGET_CHECK == 0:
                     waiting = len(frontier) - position + len(reached)
                     self.limit = self.budget.limit_reached(len(self.parents), self.transitions, depth, waiting)
-                if self._is_over():
+                if self._has_ended():
                     return
                 transitions_before = self.transitions
                 self._expand(state, depth, reached)
@@ -145,7 +145,7 @@ class ReferenceSearch:
         pid, input, _ = successor.event
         return self.monitor.broken_by_step(pid, state.processes[pid], input, successor.step, depth)
 
-    def _is_over(self) -> bool:
+    def _has_ended(self) -> bool:
         return self.limit is not None or self.counterexample is not None
 
     def _check_recoverable(self) -> None:

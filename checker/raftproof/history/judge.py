@@ -76,7 +76,7 @@ def judge_history(
     """Judge whether a history is linearizable (Herlihy & Wing 1990), or has another of its model's `consistencies`.
 
     Args:
-        source: A file (maybe with gzip; "-" is stdin), the folder of a Jepsen test, or the events themselves.
+        source: A file (maybe with gzip; "-" is stdin), the directory of a Jepsen test, or the events themselves.
         format: The name of one of the `FORMATS`. By default, the first line decides.
         model: The name of one of the `MODELS`, or a `Model` of your own. By default, that of the format.
         consistency: One of the model's `consistencies`. By default, the strongest.

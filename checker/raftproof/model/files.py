@@ -63,7 +63,7 @@ def _executed(path: Path) -> ModuleType:
     module.__file__ = str(resolved)
     sys.modules[MODULE] = module  # dataclasses look up their module
     if str(resolved.parent) not in sys.path:
-        sys.path.append(str(resolved.parent))  # for the modules in its folder
+        sys.path.append(str(resolved.parent))  # for the modules in its directory
     try:
         # Not by `import`: its cached bytecode would miss an edit within the same second.
         with redirect_stdout(sys.stderr):  # stdout is the report's, and may be JSON

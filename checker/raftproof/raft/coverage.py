@@ -154,16 +154,16 @@ def reports_of_functions(file: str, taken: list[tuple[int, int]], *excluded: str
 
     Lines that match one of the patterns `excluded` do not count.
     """
-    with new_measurement([file], *excluded) as measurement, TemporaryDirectory() as folder:
+    with new_measurement([file], *excluded) as measurement, TemporaryDirectory() as directory:
         measurement.get_data().add_arcs({file: taken})
-        path = Path(folder) / "coverage.json"
+        path = Path(directory) / "coverage.json"
         measurement.json_report([file], outfile=str(path))
         (of_file,) = json.loads(path.read_bytes())["files"].values()
     return dict(of_file["functions"])
 
 
 def source_files(variant: type[Raft]) -> dict[str, str]:
-    """Return the files of a variant, its bases and the core, by module. Workers may have them in other folders."""
+    """Return the files of a variant, its bases and the core, by module. Workers may have them in other directories."""
     files = {name: str(Path(inspect.getfile(module)).resolve()) for name, module in CORE.items()}
     for each in variant.__mro__:
         with suppress(TypeError, OSError):  # a class without a source file

@@ -87,7 +87,7 @@ def import_with_digest(name: str) -> tuple[ModuleType, str]:
 
 
 def import_rules(name: str) -> type[Raft]:
-    """Import a class, from an installed module or from the current folder. Raises UsageError."""
+    """Import a class, from an installed module or from the current directory. Raises UsageError."""
     module, _, attribute = name.partition(":")
     if not all(part.isidentifier() for part in (*module.split("."), attribute)) or module.endswith(".py"):
         raise UsageError(f"invalid --rules {name!r}: expected MODULE:CLASS, such as my_rules:MyRaft for my_rules.py")

@@ -318,7 +318,7 @@ def test_a_state_graph_without_symmetry_and_json_alone_on_stdout(
     assert file.read_text().count(" -> ") == document["transitions"] == 42
 
 
-def test_the_state_graph_goes_on_where_a_violation_ends_the_exploration(
+def test_the_state_graph_continues_where_a_violation_ends_the_exploration(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "states.graphml"

@@ -32,11 +32,13 @@ class Rules(Raft):
 """
 
 
-def result(*arguments: str, folder: Path | None = None) -> Any:
+def result(*arguments: str, directory: Path | None = None) -> Any:
     def without_measurements(fields: dict[str, Any]) -> dict[str, Any]:
         return {name: value for name, value in fields.items() if "second" not in name and "memory" not in name}
 
-    output = subprocess.run([*PROGRAM, *arguments, "--json=-"], cwd=folder, stdout=subprocess.PIPE, check=False).stdout
+    output = subprocess.run(
+        [*PROGRAM, *arguments, "--json=-"], cwd=directory, stdout=subprocess.PIPE, check=False
+    ).stdout
     return json.loads(output, object_hook=without_measurements)
 
 
@@ -45,7 +47,7 @@ def result(*arguments: str, folder: Path | None = None) -> Any:
 )
 def test_the_task_of_a_killed_worker_is_repeated(option: str, tmp_path: Path) -> None:
     (tmp_path / "dying.py").write_text(DYING)
-    divided = result(*CHECK, "--rules=dying:Rules", option, folder=tmp_path)
+    divided = result(*CHECK, "--rules=dying:Rules", option, directory=tmp_path)
     whole = result(*CHECK)
     assert (tmp_path / "dying.py.killed").exists()
     assert divided["verdict"] == "vacuous", "it is complete, but no step differs from Raft's"
@@ -59,7 +61,7 @@ def test_a_checkpoint_counts_only_for_the_same_rules(tmp_path: Path) -> None:
     for name, verdict in (("vote-only-once", "holds"), ("half-rounded-down", "violated")):
         text = f"from raftproof.raft.rules import variant_named\nRules = variant_named({name!r})"
         (tmp_path / "inner" / "chosen.py").write_text(text)
-        assert result(*CHECK, "--rules=own:Rules", "--checkpoint=cases", folder=tmp_path)["verdict"] == verdict
+        assert result(*CHECK, "--rules=own:Rules", "--checkpoint=cases", directory=tmp_path)["verdict"] == verdict
 
 
 @pytest.mark.thorough

@@ -14,12 +14,12 @@ READERS = (["serve", "--config-file"], ["replay"], ["prove", "raft", "--certific
 
 
 @pytest.mark.parametrize("command", READERS, ids=lambda command: command[0])
-@pytest.mark.parametrize("name", ["/dev/zero", "fifo", "folder", "missing", "lone\udc80surrogate", "with\0nul"])
+@pytest.mark.parametrize("name", ["/dev/zero", "fifo", "directory", "missing", "lone\udc80surrogate", "with\0nul"])
 def test_a_file_that_is_none_is_named(
     command: list[str], name: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     os.mkfifo(tmp_path / "fifo")
-    (tmp_path / "folder").mkdir()
+    (tmp_path / "directory").mkdir()
     assert main([*command, str(tmp_path / name)]) == 2
     error = capsys.readouterr().err
     assert len(error.splitlines()) == 1

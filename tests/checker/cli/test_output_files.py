@@ -23,7 +23,7 @@ BAD_REQUESTS = [
 
 @pytest.mark.parametrize("request_", BAD_REQUESTS, ids=" ".join)
 def test_a_bad_request_leaves_output_files_alone(request_: list[str], tmp_path: Path) -> None:
-    new = tmp_path / "folder" / "new.svg"
+    new = tmp_path / "directory" / "new.svg"
     old = tmp_path / "old.svg"
     old.write_text("precious", encoding="utf-8")
     assert main([*request_, str(new)]) == 2

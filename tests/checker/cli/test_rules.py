@@ -1,4 +1,4 @@
-"""--rules: the commands use a subclass of Raft from the current folder."""
+"""--rules: the commands use a subclass of Raft from the current directory."""
 
 import shlex
 import sys

@@ -15,7 +15,7 @@ OLDEST = re.search(r'"z3-solver>=([\d.]+)"', (ROOT / "pyproject.toml").read_text
 
 
 @pytest.fixture(scope="module")
-def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def directory(tmp_path_factory: pytest.TempPathFactory) -> Path:
     assert OLDEST is not None
     target = tmp_path_factory.mktemp("z3")
     command = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps"]
@@ -30,11 +30,11 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("options", [[], ["raft", "--cold"]], ids=["stored", "cold"])
-def test_the_oldest_version_proves_everything(folder: Path, options: list[str]) -> None:
+def test_the_oldest_version_proves_everything(directory: Path, options: list[str]) -> None:
     assert OLDEST is not None
     done = subprocess.run(
         [sys.executable, "-m", "raftproof", "prove", "--json", "-", *options],
-        env={**os.environ, "PYTHONPATH": str(folder)}, capture_output=True, text=True, check=False,
+        env={**os.environ, "PYTHONPATH": str(directory)}, capture_output=True, text=True, check=False,
     )  # fmt: skip
     found = json.loads(done.stdout)
     assert done.returncode == 0

@@ -90,8 +90,8 @@ def assert_fits(page: Page, name: str) -> None:
         page.emulate_media(color_scheme=scheme)
         page.set_viewport_size({"width": width, "height": 900})
         page.evaluate("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))")
-        if folder := os.environ.get("SCREENSHOTS"):
-            page.screenshot(path=f"{folder}/{name}-{width}.png")
+        if directory := os.environ.get("SCREENSHOTS"):
+            page.screenshot(path=f"{directory}/{name}-{width}.png")
         for part in ("html", "#panel"):
             assert page.locator(part).evaluate("(node) => node.scrollWidth <= node.clientWidth"), (part, width)
 

@@ -94,7 +94,7 @@ async def test_items_that_fail_do_so_after_the_results() -> None:
 
 
 @pytest.mark.parametrize("is_waiting", [True, False])
-def test_nothing_goes_on_when_nobody_wants_the_results(is_waiting: bool) -> None:
+def test_work_stops_when_nobody_wants_the_results(is_waiting: bool) -> None:
     @in_a_loop
     async def test() -> None:
         work = Work()

@@ -16,7 +16,7 @@ SYSTEMS = {"raftproof": systems.raftproof, "etcd": systems.etcd}
 
 def row(name: str, scenario: Scenario) -> str:
     """Attack a new cluster; return the measurements as a line of the table."""
-    with tempfile.TemporaryDirectory() as folder, SYSTEMS[name](scenario.servers, Path(folder)) as system:
+    with tempfile.TemporaryDirectory() as directory, SYSTEMS[name](scenario.servers, Path(directory)) as system:
         try:
             result = measure(system, scenario)
         except OSError as error:

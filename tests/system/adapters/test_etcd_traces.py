@@ -41,8 +41,8 @@ def events(trace: bytes) -> list[dict[str, Any]]:
     return [json.loads(line)["event"] for line in trace.splitlines()]
 
 
-def written(trace: bytes, folder: Path) -> Path:
-    path = folder / "trace.ndjson"
+def written(trace: bytes, directory: Path) -> Path:
+    path = directory / "trace.ndjson"
     path.write_bytes(trace)
     return path
 

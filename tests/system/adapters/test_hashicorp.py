@@ -19,8 +19,8 @@ RECORDINGS = 3
 """So many are tried until one is accepted."""
 
 
-def recording(program: Path, folder: Path, *arguments: str) -> Path:
-    path = folder / "trace.json"
+def recording(program: Path, directory: Path, *arguments: str) -> Path:
+    path = directory / "trace.json"
     path.write_bytes(subprocess.run([program, *arguments], capture_output=True, check=True, timeout=MAX_WAIT_S).stdout)
     return path
 

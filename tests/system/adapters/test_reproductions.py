@@ -28,7 +28,9 @@ ONE_FOR_EACH_TOOLCHAIN = [
 @pytest.mark.parametrize(("library", "name", "options"), ONE_FOR_EACH_TOOLCHAIN)
 def test_the_script_gets_the_responses_of_the_test(library: str, name: str, options: list[str]) -> None:
     command = adapter(library, *options)
-    without_raftproof = [folder for folder in os.get_exec_path() if Path(folder) != Path(sys.executable).parent]
+    without_raftproof = [
+        directory for directory in os.get_exec_path() if Path(directory) != Path(sys.executable).parent
+    ]
     environment = os.environ | {"PATH": os.pathsep.join(without_raftproof), "CARGO_TARGET_DIR": str(BUILD / "cargo")}
     file = ADAPTERS / library / "reproductions" / f"{name}.txt"
     output = subprocess.run([SCRIPT, file], env=environment, capture_output=True, text=True, check=True).stdout

@@ -15,8 +15,8 @@ from tests.system.differential.systems import System
 class Names:
     """Names for the values that a cluster has chosen: its ids and addresses, the leases that it has granted."""
 
-    def __init__(self, system: System, folder: Path) -> None:
-        self.values: dict[str, str] = {str(folder): "<DIR>"}
+    def __init__(self, system: System, directory: Path) -> None:
+        self.values: dict[str, str] = {str(directory): "<DIR>"}
         self.add_id("cluster", system.cluster_id)
         for number, member in enumerate(system.members, 1):
             self.add_id(f"member {number}", member.id)

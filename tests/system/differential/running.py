@@ -13,7 +13,7 @@ A command is one of
     stop NAME                  what else it has printed; then it is stopped
     drop NAME                  it is stopped, whatever else it has printed
 
-$E1, $E2, ... are the endpoints of the servers, $M1, $M2, ... their ids, $DIR is an empty folder.
+$E1, $E2, ... are the endpoints of the servers, $M1, $M2, ... their ids, $DIR is an empty directory.
 """
 
 import ast
@@ -164,11 +164,11 @@ def status_of(response: http.client.HTTPResponse) -> str:
 class Runner:
     """Runs commands on a system, one after the other. What is in the background is stopped by `close`."""
 
-    def __init__(self, system: System, folder: Path) -> None:
+    def __init__(self, system: System, directory: Path) -> None:
         self.system = system
-        self.names = Names(system, folder)
+        self.names = Names(system, directory)
         self.background: dict[str, Background] = {}
-        self.variables = {"DIR": str(folder)}
+        self.variables = {"DIR": str(directory)}
         for number, member in enumerate(system.members, 1):
             self.variables |= {f"E{number}": member.client, f"M{number}": f"{member.id:x}"}
         self.session = connection_to(system.members[0].client)
@@ -304,10 +304,10 @@ class Runner:
         return lines + self.end(name)
 
 
-def run_all(system: System, commands: Iterable[Command], folder: Path) -> list[Entry]:
+def run_all(system: System, commands: Iterable[Command], directory: Path) -> list[Entry]:
     """Run commands in their order; return them with their answers, masked."""
-    folder.mkdir()
-    runner = Runner(system, folder)
+    directory.mkdir()
+    runner = Runner(system, directory)
     try:
         return [Entry(command, runner.run(command)) for command in commands]
     finally:

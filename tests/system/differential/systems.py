@@ -166,12 +166,12 @@ def names_and_places(count: int) -> list[tuple[str, str, str]]:
     ]
 
 
-def server_at(place: tuple[str, str, str], program: list[str], peers: dict[str, str], folder: Path) -> Server:
+def server_at(place: tuple[str, str, str], program: list[str], peers: dict[str, str], directory: Path) -> Server:
     """Return a server of a cluster with these names and peer addresses. Both programs have the same options."""
     name, client, peer = place
     flags = {
         "name": name,
-        "data-dir": str(folder / name),
+        "data-dir": str(directory / name),
         "listen-client-urls": f"http://{client}",
         "advertise-client-urls": f"http://{client}",
         "listen-peer-urls": f"http://{peer}",
@@ -189,19 +189,19 @@ def program_of(system: str) -> list[str]:
     return [sys.executable, "-m", "raftproof", "serve", "--log-level=warn"]
 
 
-def cluster(system: str, count: int, folder: Path, *options: str) -> contextlib.AbstractContextManager[System]:
+def cluster(system: str, count: int, directory: Path, *options: str) -> contextlib.AbstractContextManager[System]:
     """Start a new cluster of one of SYSTEMS."""
     program = [*program_of(system), *options]
     places = names_and_places(count)
     peers = {name: peer for name, _, peer in places}
-    return started([server_at(place, program, peers, folder) for place in places], folder)
+    return started([server_at(place, program, peers, directory) for place in places], directory)
 
 
 etcd, raftproof = (partial(cluster, system) for system in SYSTEMS)
 
 
-def local(folder: Path) -> contextlib.AbstractContextManager[System]:
+def local(directory: Path) -> contextlib.AbstractContextManager[System]:
     """Start this project's API and store without Raft."""
     name, client, peer = names_and_places(1)[0]
     arguments = ["-m", "tests.system.differential.local_server", "--name", name, "--client", client, "--peer", peer]
-    return started([Server(name, client, peer, [sys.executable, *arguments])], folder)
+    return started([Server(name, client, peer, [sys.executable, *arguments])], directory)

@@ -37,9 +37,9 @@ def needs_three_servers(recorded: Transcript) -> bool:
     return "# servers: 3" in recorded.above[0]
 
 
-def answers(recorded: Transcript, start: Start, folder: Path) -> list[Entry]:
-    with start(folder) as system:
-        return run_all(system, [entry.command for entry in recorded.entries], folder / "user")
+def answers(recorded: Transcript, start: Start, directory: Path) -> list[Entry]:
+    with start(directory) as system:
+        return run_all(system, [entry.command for entry in recorded.entries], directory / "user")
 
 
 def compared(names: Iterable[str], expected: Iterable[Entry], actual: Iterable[Entry]) -> str:

@@ -144,7 +144,7 @@ def replace_server(plane: ControlPlane) -> None:
 
     def ask(action: str, **request: Any) -> None:
         # etcd refuses changes until the members have been connected for five seconds.
-        systems.eventually(lambda: post(survivor, f"/v3/cluster/member/{action}", request), [], plane.folder)
+        systems.eventually(lambda: post(survivor, f"/v3/cluster/member/{action}", request), [], plane.directory)
 
     survivor, [place] = plane.members[0].client, systems.names_and_places(1)
     known = {int(member["ID"]) for member in post(survivor, "/v3/cluster/member/list", {})["members"]}
@@ -152,9 +152,9 @@ def replace_server(plane: ControlPlane) -> None:
     ask("remove", ID=str(killed))
     ask("add", peerURLs=[f"http://{place[2]}"])
     peers = {member.name: member.peer for member in plane.members} | {place[0]: place[2]}
-    server = systems.server_at(place, systems.program_of(plane.system), peers, plane.folder)
+    server = systems.server_at(place, systems.program_of(plane.system), peers, plane.directory)
     process = plane.start(server.name, [*server.command, "--initial-cluster-state=existing"])
-    systems.eventually(lambda: systems.require_ready(server), [process], plane.folder)
+    systems.eventually(lambda: systems.require_ready(server), [process], plane.directory)
     plane.members.append(systems.Member(0, *place, process.pid))
 
 
@@ -179,7 +179,7 @@ def seconds(scenario: Callable[[ControlPlane], None], plane: ControlPlane) -> fl
     try:
         scenario(plane)
     except (AssertionError, OSError, RuntimeError) as error:
-        error.add_note(f"FAILED on {plane.system}: {scenario.__doc__}. The logs are in {plane.folder}")
+        error.add_note(f"FAILED on {plane.system}: {scenario.__doc__}. The logs are in {plane.directory}")
         raise
     return time.monotonic() - began
 
@@ -187,17 +187,17 @@ def seconds(scenario: Callable[[ControlPlane], None], plane: ControlPlane) -> fl
 def main() -> int:
     print("Building kube-apiserver and etcd. The first time, this takes up to half an hour.", flush=True)
     program = go_program(Path(__file__).parent / "go", "kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver")
-    folder = Path(tempfile.mkdtemp(prefix="kubernetes-"))
+    directory = Path(tempfile.mkdtemp(prefix="kubernetes-"))
     ratios = {}
     with ExitStack() as stack:
-        planes = [ControlPlane(program, system, folder / system, stack) for system in systems.SYSTEMS]
+        planes = [ControlPlane(program, system, directory / system, stack) for system in systems.SYSTEMS]
         print(f"\n{'':62}{'etcd':>13}{'raftproof':>13}{'ratio':>7}")
         for scenario in SCENARIOS + FAULTS:
             rounds = [[seconds(scenario, plane) for plane in planes] for _ in range(5 if scenario is list_many else 1)]
             etcd, ours = map(median, zip(*rounds, strict=True))
             ratios[scenario] = ours / etcd
             print(f"{scenario.__doc__:62}  ok {etcd:6.2f} s  ok {ours:6.2f} s{ours / etcd:7.2f}", flush=True)
-    shutil.rmtree(folder)
+    shutil.rmtree(directory)
     print(f"\nAll passed. Lists took {ratios[list_many]:.2f} times etcd's time; the goal is {MAX_LIST_RATIO} or less.")
     return 0
 

@@ -18,23 +18,23 @@ class ApiError(OSError):
 
 
 class ControlPlane:
-    """The processes run until `stack` is closed. Their logs are in `folder`."""
+    """The processes run until `stack` is closed. Their logs are in `directory`."""
 
-    def __init__(self, api_server: Path, system: str, folder: Path, stack: ExitStack) -> None:
-        folder.mkdir()
+    def __init__(self, api_server: Path, system: str, directory: Path, stack: ExitStack) -> None:
+        directory.mkdir()
         self.system = system
-        self.folder = folder
+        self.directory = directory
         self._stack = stack
         self._program = api_server
-        cluster = systems.cluster(system, 3, folder, "--experimental-watch-progress-notify-interval=5s")
+        cluster = systems.cluster(system, 3, directory, "--experimental-watch-progress-notify-interval=5s")
         self.members = list(stack.enter_context(cluster).members)
         self._token, [self._port] = secrets.token_hex(), systems.free_ports(1)
-        (folder / "tokens").write_text(f"{self._token},admin,1,system:masters\n")
-        subprocess.run(["openssl", "genrsa", "-out", folder / "accounts.key"], capture_output=True, check=True)
+        (directory / "tokens").write_text(f"{self._token},admin,1,system:masters\n")
+        subprocess.run(["openssl", "genrsa", "-out", directory / "accounts.key"], capture_output=True, check=True)
         self.start_api_server()
 
     def start(self, name: str, command: Sequence[str | Path]) -> subprocess.Popen[bytes]:
-        with (self.folder / f"{name}.log").open("ab") as log:
+        with (self.directory / f"{name}.log").open("ab") as log:
             process = self._stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
         self._stack.callback(process.kill)
         return process
@@ -45,13 +45,13 @@ class ControlPlane:
             "bind-address": "127.0.0.1",
             "advertise-address": "192.0.2.1",
             "secure-port": self._port,
-            "cert-dir": self.folder,
-            "token-auth-file": self.folder / "tokens",
+            "cert-dir": self.directory,
+            "token-auth-file": self.directory / "tokens",
             "authorization-mode": "RBAC",
             "service-cluster-ip-range": "10.0.0.0/24",
             "service-account-issuer": "https://localhost",
-            "service-account-key-file": self.folder / "accounts.key",
-            "service-account-signing-key-file": self.folder / "accounts.key",
+            "service-account-key-file": self.directory / "accounts.key",
+            "service-account-signing-key-file": self.directory / "accounts.key",
             "event-ttl": "3s",
         }
         self.api_server = self.start("api", [self._program, *(f"--{flag}={value}" for flag, value in flags.items())])
@@ -59,11 +59,11 @@ class ControlPlane:
         self.wait_for("/api/v1/namespaces/default")
 
     def wait_for(self, path: str) -> None:
-        systems.eventually(lambda: self.open("GET", path).close(), [self.api_server], self.folder)
+        systems.eventually(lambda: self.open("GET", path).close(), [self.api_server], self.directory)
 
     def open(self, method: str, path: str, body: object = None, kind: str = "json") -> HTTPResponse:
         """Send a request whose content type is application/`kind`. Raises OSError."""
-        context = ssl.create_default_context(cafile=self.folder / "apiserver.crt")
+        context = ssl.create_default_context(cafile=self.directory / "apiserver.crt")
         connection = HTTPSConnection("127.0.0.1", self._port, context=context, timeout=systems.MAX_WAIT_S)
         headers = {"Authorization": f"Bearer {self._token}", "Content-Type": f"application/{kind}"}
         connection.request(method, path, body and json.dumps(body), headers | {"Connection": "close"})

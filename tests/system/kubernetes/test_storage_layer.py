@@ -34,7 +34,7 @@ def test_all_tests_of_the_storage_layer_pass(system: str) -> None:
 
 
 if __name__ == "__main__":
-    name, folder, interval = sys.argv[1:]
-    with cluster(name, 3, Path(folder), f"--experimental-watch-progress-notify-interval={interval}") as running:
+    name, directory, interval = sys.argv[1:]
+    with cluster(name, 3, Path(directory), f"--experimental-watch-progress-notify-interval={interval}") as running:
         print(*(f"http://{member.client}" for member in running.members), flush=True)
         sys.stdin.read()

@@ -1,4 +1,4 @@
-//! An adapter for raftproof. Replace the tiny Raft of raft.rs with your library; the folder kit stays as it is.
+//! An adapter for raftproof. Replace the tiny Raft of raft.rs with your library; the directory kit stays unchanged.
 //!
 //!     cargo build
 //!     raftproof judge lockstep --adapter target/debug/adapter --check-adapter

@@ -43,7 +43,7 @@ def library_total(total: Result, parts: Mapping[str, Result | None]) -> LibraryR
         calls=sum(result.calls for result in results),
         audited=sum(result.audited for result in results),
         differences=tuple(sorted({name for result in results for name in result.differences})),
-        unsupported={kind: why for result in results for kind, why in result.unsupported.items()},
+        unsupported={kind: reason for result in results for kind, reason in result.unsupported.items()},
         multiplying=next((result.multiplying for result in results if result.multiplying), ()),
         doubt=doubted.doubt if doubted else (),
         limit=doubted.limit if doubted else total.limit,
@@ -66,9 +66,9 @@ def library_report(
     capabilities: Capabilities,
     suite: FittedSuite | None,
     command: str,
-    folder: Path | None,
+    directory: Path | None,
 ) -> ResultReport:
-    """Return the report of a result, and save its counterexample in the folder. Without bounds, it is the suite's."""
+    """Return the report of a result, and save its counterexample in `directory`. Without bounds, it is the suite's."""
     left_out = list(parts_left_out(result, capabilities, suite))
     rows = row("library", result.library) + row("left out", "\n".join(left_out)) + list(library_rows(result))
     lines = [result_text(result, in_words(bounds, capabilities) if bounds else SUITE_BOUNDS, rows)]
@@ -77,7 +77,7 @@ def library_report(
     counterexample = None
     if result.schedule and result.counterexample:
         name = result.counterexample.violated
-        path = save(result.schedule, name, folder) if folder else None
+        path = save(result.schedule, name, directory) if directory else None
         lines += ["", schedule_text(result.schedule, name), "", *next_steps(path, command)]
         counterexample = {"violated": name, "schedule": msgspec.to_builtins(result.schedule)}
     document = result_document(result, PlainLabels(), counterexample)
@@ -97,8 +97,8 @@ def parts_left_out(result: LibraryResult, capabilities: Capabilities, suite: Fit
         yield f"so {counted(len(suite.left_out), 'exploration')}: {', '.join(suite.left_out)}"
     if "applied" not in capabilities.can:
         yield "the state machine: the adapter does not report it, so committed entries count as applied"
-    for kind, why in result.unsupported.items():
-        yield f"the request {kind}: {why}"
+    for kind, reason in result.unsupported.items():
+        yield f"the request {kind}: {reason}"
     yield f"as for every library: {NEVER_CHECKED}"
 
 
@@ -127,9 +127,9 @@ def schedule_text(schedule: SavedSchedule, violated: str) -> str:
     return violation_text(violated, narration)
 
 
-def save(schedule: SavedSchedule, violated: str, folder: Path) -> Path:
+def save(schedule: SavedSchedule, violated: str, directory: Path) -> Path:
     """Write NAME.json (to replay), .html and .svg; return the first."""
-    path = folder / f"{re.sub(r'[^a-z0-9]+', '-', violated.lower())}.json"
+    path = directory / f"{re.sub(r'[^a-z0-9]+', '-', violated.lower())}.json"
     narration = narrate_schedule(schedule)
     write_schedule(schedule, path)
     write_file(path.with_suffix(".html"), html(Page(narration)))

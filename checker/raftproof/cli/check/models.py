@@ -80,8 +80,8 @@ def code_in(code: CodeType) -> Iterator[CodeType]:
             yield from code_in(constant)
 
 
-def model_report(model: ModelFile, result: Result | Simulation, folder: Path | None) -> ResultReport:
-    """Return the report of a result, and save the pictures of its counterexample in the folder."""
+def model_report(model: ModelFile, result: Result | Simulation, directory: Path | None) -> ResultReport:
+    """Return the report of a result, and save the pictures of its counterexample in the directory."""
     narrator = narrator_of(model)
     document: dict[str, Any] = result_document(result, narrator.labels) | {"model": str(model.path)}
     lines = [result_text(result, f"those of {model.path}")]
@@ -96,8 +96,8 @@ def model_report(model: ModelFile, result: Result | Simulation, folder: Path | N
         narration = narrator.counterexample(found, source, Semantics(model.system).first_steps)
         document["counterexample"] = counterexample_document(found, narration)
         lines += ["", counterexample_text(found, narration), ""]
-        if folder:
-            path = folder / file_stem(f"{model.path.stem} {found.violated}")
+        if directory:
+            path = directory / file_stem(f"{model.path.stem} {found.violated}")
             save_pictures(found, narration, path)
             lines.append(f"To see it: open {path}.html")
         else:

@@ -40,9 +40,9 @@ class ResultReport(NamedTuple):
 
 
 def result_report(
-    result: Result | Simulation, bounds: Bounds | None, variant: str | None, folder: Path | None
+    result: Result | Simulation, bounds: Bounds | None, variant: str | None, directory: Path | None
 ) -> ResultReport:
-    """Return the report of a result, and save its counterexample in the folder. Without bounds, it is the suite's."""
+    """Return the report of a result, and save its counterexample in `directory`. Without bounds, it is the suite's."""
     coverage = None
     if isinstance(result, Result):
         if result.complete and result.arcs:
@@ -50,7 +50,7 @@ def result_report(
         # The coverage of the source says more than the unused inputs.
         result = replace(result, unused=None, warning=unchecked_rules(result, coverage) or result.warning)
     found = result.counterexample
-    saved = recorded_and_saved(found, bounds, variant, folder) if found and bounds else None
+    saved = recorded_and_saved(found, bounds, variant, directory) if found and bounds else None
 
     document = result_document(result, RaftLabels(), saved.document if saved else None)
     document["mutant"] = variant
@@ -75,13 +75,13 @@ def next_steps(path: Path | None, variant: str | None) -> list[str]:
 
 
 def recorded_and_saved(
-    found: Counterexample, bounds: Bounds, variant: str | None, folder: Path | None
+    found: Counterexample, bounds: Bounds, variant: str | None, directory: Path | None
 ) -> SavedCounterexample:
-    """Record a counterexample. With a folder, write NAME.json (to replay), .html, .svg, .itf.json and .mmd there."""
+    """Record a counterexample. With a directory, write NAME.json (to replay), .html, .svg, .itf.json and .mmd there."""
     document = recorded(found, bounds, variant, __version__)
-    if folder is None:
+    if directory is None:
         return SavedCounterexample(document, None)
-    stem = folder / file_stem(f"{variant or ''} {found.violated}")
+    stem = directory / file_stem(f"{variant or ''} {found.violated}")
     path = Path(f"{stem}.json")
     write_file(path, json_text(document))
     save_pictures(found, narrated(found, bounds, variant), stem)

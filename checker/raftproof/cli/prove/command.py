@@ -36,7 +36,7 @@ STORED_PROOFS = o.OptionGroup("Stored proofs (with `prove raft`)")
 
 SEED = CODE.option("N", "Random seed of the solver. [default: 0]")
 COMPARE = CODE.flag("Test the prover: run an example of each path on CPython, too.", "--compare")
-SMTLIB = CODE.option("FOLDER", "Write the proved queries there, in SMT-LIB, for another solver.")
+SMTLIB = CODE.option("DIR", "Write the proved queries there, in SMT-LIB, for another solver.")
 COLD = STORED_PROOFS.flag("Search for every proof; use no stored ones.", "--cold")
 CERTIFICATE = STORED_PROOFS.option("FILE", "Use the proofs in this file, instead of those of this version.")
 WRITE_CERTIFICATE = STORED_PROOFS.option("FILE", "Store the proofs in this file.")

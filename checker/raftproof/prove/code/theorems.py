@@ -103,7 +103,7 @@ class CodeOptions:
     Attributes:
         seed: The solver's random seed.
         compare: Whether to execute an example of each path on CPython, as a test of the interpreter.
-        smtlib: A folder for the queries, one file for each theorem.
+        smtlib: A directory for the queries, one file for each theorem.
     """
 
     seed: int = 0

@@ -82,11 +82,11 @@ def shown(text: str) -> str:
     return ascii(text) if len(text) <= 60 else ascii(text[:57]) + "..."
 
 
-def refusal(node: ast.expr, text: str, why: str = "") -> UsageError:
+def refusal(node: ast.expr, text: str, reason: str = "") -> UsageError:
     """Return the error for an unsupported part of a rule."""
     part = ast.get_source_segment(text, node) if text.isascii() else None
     where = f"{shown(part)} in the rule {shown(text)}" if part and part != text else f"rule {shown(text)}"
-    return UsageError(f"invalid {where}: {why or EXPECTED}")
+    return UsageError(f"invalid {where}: {reason or EXPECTED}")
 
 
 def number(node: ast.expr, text: str) -> Compute:

@@ -68,8 +68,8 @@ class DisjointQuorums:
         shared = range(self.second.start, min(self.first.stop, self.second.stop))
         if not shared:
             return f"{self.in_words()} are disjoint"
-        why = "which another fast quorum lacks" if self.has_third else "which may be faulty"
-        return f"{self.in_words()} share only {in_words(shared)}, {why}"
+        reason = "which another fast quorum lacks" if self.has_third else "which may be faulty"
+        return f"{self.in_words()} share only {in_words(shared)}, {reason}"
 
 
 @dataclass(frozen=True)

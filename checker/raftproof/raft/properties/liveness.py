@@ -75,14 +75,14 @@ def liveness_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
 
     def explain(nodes: Nodes, _: None) -> str | None:
         recording = RecordingCluster(bounds, variant)
-        reason = recording.why_stuck(nodes)
+        reason = recording.stuck_reason(nodes)
         if reason is None:
             return None
         return f"if all messages are lost now, and none later, {reason}\n{recording.tried_text()}"
 
     return always(
         LIVENESS,
-        lambda nodes, _: cluster.why_stuck(nodes) is None,
+        lambda nodes, _: cluster.stuck_reason(nodes) is None,
         "cluster",
         source=properties.LIVENESS.description,
         view=at_rest,
@@ -110,7 +110,7 @@ class SynchronousCluster:
         self._next_round = cache(self._run_round)
         self.serve_requests = cache(self._serve_requests)
 
-    def why_stuck(self, nodes: Nodes) -> str | None:
+    def stuck_reason(self, nodes: Nodes) -> str | None:
         """Return how the cluster fails to recover or to serve a request; None if it does both."""
         try:
             self.serve_requests(self.settle(nodes).nodes)

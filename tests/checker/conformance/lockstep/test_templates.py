@@ -44,12 +44,12 @@ def test_a_kit_can_be_explored(language: str) -> None:
     assert (result.verdict, result.differences) == ("holds", ()), result.doubt
 
 
-def built_without(folder: Path, template: str, condition: str, *command: str) -> str:
+def built_without(directory: Path, template: str, condition: str, *command: str) -> str:
     """Build a copy of a template for Go whose Raft lacks a condition; return the program."""
     toolchains.adapter(f"templates/{template}")  # skips the test without Go
     for name in {"go", template}:
-        shutil.copytree(ADAPTERS / "templates" / name, folder / name)
-    source = folder / template / "raft.go"
+        shutil.copytree(ADAPTERS / "templates" / name, directory / name)
+    source = directory / template / "raft.go"
     assert source.read_text().count(condition) == 1
     source.write_text(source.read_text().replace(condition, ""))
     subprocess.run(["go", *command, "-o", "adapter"], cwd=source.parent, check=True)

@@ -47,10 +47,10 @@ def class_of(corruption: Corruption) -> tuple[Class, Broken | None]:
     return "begins late" if broken.law in {law.__name__ for law in BEGINNINGS} else "impossible", broken
 
 
-def judged(folder: Path, corruption: Corruption, broken: Broken | None) -> Judgement:
+def judged(directory: Path, corruption: Corruption, broken: Broken | None) -> Judgement:
     """The judgement of a trace; if a law is broken, up to the event that breaks it: by then it has to be rejected."""
     events = corruption.events[: broken.place + 1] if broken else corruption.events
-    file = folder / "corrupted.ndjson"
+    file = directory / "corrupted.ndjson"
     file.write_text("\n".join(map(line_of, events)), encoding="utf-8")
     return judge_trace(file, "etcd")
 

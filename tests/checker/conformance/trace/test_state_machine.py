@@ -30,8 +30,8 @@ def recorded() -> list[Step]:
     return json.loads(msgspec.json.encode(cluster.steps))
 
 
-def verdict(folder: Path, steps: list[Step]) -> str:
-    file = folder / "trace.jsonl"
+def verdict(directory: Path, steps: list[Step]) -> str:
+    file = directory / "trace.jsonl"
     file.write_text("".join(json.dumps(record) + "\n" for record in (trace.header("123"), *steps)))
     judgement = judge_trace(file)
     return judgement.violation.rule if judgement.violation else judgement.verdict

@@ -43,14 +43,14 @@ from tests.support.marks import thorough
 DROPPED = object()
 
 
-def written(folder: Path, records: Sequence[Record]) -> Path:
-    file = folder / "trace.jsonl"
+def written(directory: Path, records: Sequence[Record]) -> Path:
+    file = directory / "trace.jsonl"
     file.write_text("".join(json.dumps(record) + "\n" for record in records), encoding="utf-8")
     return file
 
 
-def judged(folder: Path, records: Sequence[Record], **options: Any) -> Judgement:
-    return judge_trace(written(folder, records), **options)
+def judged(directory: Path, records: Sequence[Record], **options: Any) -> Judgement:
+    return judge_trace(written(directory, records), **options)
 
 
 def with_change(records: list[Record], place: int, path: str, value: Any) -> list[Record]:
@@ -171,12 +171,12 @@ def test_a_change_breaks_a_rule(
     require_difference(tmp_path, records, len(STORIES[name]) + place, rule, answer)
 
 
-def require_difference(folder: Path, records: list[Record], steps: int, rule: str, answer: str) -> None:
+def require_difference(directory: Path, records: list[Record], steps: int, rule: str, answer: str) -> None:
     """Check that a trace is rejected by `rule` after some steps if judged strictly, and its answer if not."""
-    strict = judged(folder, records, strict=True)
+    strict = judged(directory, records, strict=True)
     assert strict.violation is not None
     assert (strict.violation.rule, strict.checked) == (rule, steps), str(strict)
-    judgement = judged(folder, records)
+    judgement = judged(directory, records)
     assert (judgement.violation.rule if judgement.violation else judgement.verdict) == answer, str(judgement)
     assert answer == "Log Matching" or judgement.deviations[0].first == strict.violation
     assert judgement.checked >= steps

@@ -28,9 +28,9 @@ COUNTED = """{:process 0, :type :ok, :f :add, :value 7}
 {:process 0, :type :ok, :f :read, :value %s, :final? %s}"""
 
 
-def verdict(folder: Path, text: str, **options: Any) -> str:
-    (folder / "history.edn").write_text(text)
-    return judge_history(folder / "history.edn", **options).verdict
+def verdict(directory: Path, text: str, **options: Any) -> str:
+    (directory / "history.edn").write_text(text)
+    return judge_history(directory / "history.edn", **options).verdict
 
 
 @pytest.mark.parametrize(

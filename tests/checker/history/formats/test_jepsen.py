@@ -56,15 +56,15 @@ def test_a_truncated_gzip_is_refused(tmp_path: Path) -> None:
         judge_history(tmp_path)
 
 
-def one_after_another(operations: str, folder: Path) -> Path:
+def one_after_another(operations: str, directory: Path) -> Path:
     """Write operations such as "add 1; read #{1}"; transactions have no :f."""
     lines = []
     for operation in operations.split("; "):
         function, _, value = operation.partition(" ")
         fields = f":value [{operation}]" if operation.startswith("[") else f":f :{function}, :value {value or 'nil'}"
         lines += [f"{{:process 0, :type :{kind}, {fields}}}\n" for kind in ("invoke", "ok")]
-    (folder / "history.edn").write_text("".join(lines))
-    return folder
+    (directory / "history.edn").write_text("".join(lines))
+    return directory
 
 
 ANOMALIES = [

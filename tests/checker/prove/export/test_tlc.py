@@ -99,12 +99,12 @@ def test_the_specification_has_the_states_that_tlc_finds(model: TlcModel, states
 needs_tlc = pytest.mark.skipif("TLA2TOOLS" not in os.environ, reason="TLA2TOOLS, the class path of TLC, is not set")
 
 
-def tlc(specification: Specification, model: TlcModel, folder: Path) -> str:
+def tlc(specification: Specification, model: TlcModel, directory: Path) -> str:
     """Run TLC; return what it prints."""
-    (folder / "Raft.tla").write_text(tla_module(specification), encoding="utf-8")
-    (folder / "Raft.cfg").write_text(tla_config(specification, model), encoding="utf-8")
+    (directory / "Raft.tla").write_text(tla_module(specification), encoding="utf-8")
+    (directory / "Raft.cfg").write_text(tla_config(specification, model), encoding="utf-8")
     command = ["java", "-cp", os.environ["TLA2TOOLS"], "tlc2.TLC", "-config", "Raft.cfg", "Raft.tla"]
-    return subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False).stdout
+    return subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False).stdout
 
 
 @needs_tlc
