@@ -141,7 +141,7 @@ def local_cluster(ports: Sequence[Ports], data_dir: Path | None) -> Iterator[lis
 
 
 def require_same_cluster(directory: Path, servers: int) -> None:
-    """Raise UsageError if a directory has the data of a cluster that was founded with another number of servers.
+    """Raise UsageError if a directory has the data of a cluster that was bootstrapped with another number of servers.
 
     The id of a cluster is a hash of the names of its initial members. So the id in the data shows their number.
     """
@@ -155,7 +155,7 @@ def require_same_cluster(directory: Path, servers: int) -> None:
         size = sizes_by_id.get(owner.cluster, servers)
         if size != servers:
             raise UsageError(
-                f"invalid --servers {servers}: {directory / name} belongs to a cluster that was founded with {size};"
+                f"invalid --servers {servers}: {directory / name} belongs to a cluster with {size} initial members;"
                 f" give --servers {size} or another --data-dir; `etcdctl member add` and `remove` change the members"
             )
 

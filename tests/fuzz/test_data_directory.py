@@ -19,7 +19,7 @@ def opened(system: MemoryFileSystem) -> DataDir:
 
 
 def example() -> MemoryFileSystem:
-    """Return a directory whose log begins with a snapshot, and goes on."""
+    """Return a directory whose log begins with a snapshot, and has later entries."""
     system = MemoryFileSystem()
     directory = opened(system)
     name = Snapshots(Files(system), PATH / "snapshots").save(3, iter([b"state" * 100]))

@@ -32,7 +32,7 @@ def snapshot_of(of: Replica) -> bytes:
 
 
 def load_and_use(snapshot: bytes) -> None:
-    """Load a snapshot; require that the machine can go on, and be saved again."""
+    """Load a snapshot; require that the machine keeps working, and can be saved again."""
     index = from_snapshot([snapshot]).applied_index
     loaded = load_replica(snapshot_name(index if 0 <= index < 2**62 else 0, "0" * 64), [snapshot])
     again = from_snapshot([snapshot_of(loaded)])

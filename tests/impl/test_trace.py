@@ -1,4 +1,4 @@
-"""Traces of the implementation are what docs/reference/traces.md says."""
+"""Traces of the implementation have the format of docs/reference/traces.md."""
 
 import json
 from pathlib import Path

@@ -52,7 +52,7 @@ class FlowControl:
         return flow is Flow.SNAPSHOT or (flow is Flow.PROBE_SENT and not is_compacted)
 
     def after_sending(self, state: ServerState, outputs: tuple[Output, ...]) -> ServerState:
-        """Remember what a leader has sent, so that it does not send it again (thesis 10.2.2)."""
+        """Remember the entries that a leader has sent, so that it does not send them again (thesis 10.2.2)."""
         if state.role is not Role.LEADER or not outputs:
             return state
         sends = [output for output in outputs if isinstance(output, Send)]

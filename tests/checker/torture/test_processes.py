@@ -1,4 +1,4 @@
-"""Real processes under faults: nothing is found; what stands between them does what it is told."""
+"""Real processes under faults: no violation is found, and the proxies between them work."""
 
 import asyncio
 from collections.abc import Awaitable, Callable

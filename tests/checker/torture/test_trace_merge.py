@@ -1,4 +1,4 @@
-"""What servers have written down, put together: only what happened, in an order in which it can have happened."""
+"""The merged trace of the servers has only the steps that took effect, in a possible order."""
 
 import io
 from pathlib import Path
@@ -100,7 +100,7 @@ def test_garbage_is_no_trace() -> None:
         list(merge_traces([[b"garbage\n"]], NAMES, ""))
 
 
-def test_long_commands_are_told_by_their_digest() -> None:
+def test_long_commands_are_recorded_as_their_digest() -> None:
     assert text_of(b"x" * 128) == "x" * 128
     assert text_of(b"x" * 129).startswith("sha256:")
     assert text_of(text_of(b"x" * 129).encode()).startswith("hex:")

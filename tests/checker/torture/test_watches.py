@@ -1,4 +1,4 @@
-"""What a watch must be told: all that a store has seen, each event once, in order."""
+"""A watch must receive each event of the store once, in order."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Runs scenario files: commands to a cluster, and what comes of them.
+"""Runs scenario files: commands to a cluster, and their outputs.
 
 A file is a text with comments (#), commands (> ...) and, below each command, its output. The commands:
 

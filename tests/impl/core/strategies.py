@@ -38,7 +38,7 @@ def entries(draw: st.DrawFn, max_term: int = 4, max_size: int = 5, min_size: int
 
 
 def snapshot_of(log: Entries, index: int) -> m.Snapshot:
-    """What stands for the entries up to an index."""
+    """The snapshot content of the entries up to an index."""
     return m.Snapshot(index, log[index - 1].term, saved(log[:index])) if index else m.Snapshot()
 
 
@@ -99,7 +99,7 @@ def request_votes(draw: st.DrawFn) -> m.RequestVote:
 
 
 def messages(known: Entries = ()) -> st.SearchStrategy[Any]:
-    """Any message; what a leader sends may share its beginning with a log that is known."""
+    """Any message; a leader's entries may share a prefix with a known log."""
     return st.one_of(
         request_votes(),
         st.builds(m.RequestVoteResponse, TERMS, st.booleans()),

@@ -79,7 +79,7 @@ CLUSTER = Raft(SERVERS, max_append_entries=2)
 
 
 class Twins:
-    """A cluster that compacts, and one that does not; `carried` counts what came about between them."""
+    """A cluster that compacts, and one that does not; `carried` counts the delivered snapshots."""
 
     def __init__(self) -> None:
         self.compacting = [CLUSTER.start(server) for server in range(SERVERS)]
@@ -141,19 +141,19 @@ class Twins:
             self.disks[server] = persisted(self.disks[server], output)
 
     def crash(self, server: int) -> None:
-        """Restart both; the one without a snapshot is told what the other's stands for."""
+        """Restart both; the one without a snapshot learns which entries the other's snapshot covers."""
         self.compacting[server] = CLUSTER.start(server, self.disks[server])
         restarted = CLUSTER.start(server, durable(self.plain[server]))
         self.plain[server] = replace(restarted, commit_index=self.compacting[server].commit_index)
 
 
 def in_plain_words(state: ServerState) -> ServerState:
-    """A server without what compaction may change: how the log is kept, and what a leader sends next."""
+    """A server without the parts that compaction may change: the form of the log, and a leader's next messages."""
     return replace(state, log=Log(whole(state.log)), next_index=(), flow=())
 
 
 def applied(before: ServerState, taken: Step) -> Entries:
-    """What the state machine goes through in a step."""
+    """The effects of a step on the state machine."""
     entries: Entries = ()
     for output in taken.outputs:
         if isinstance(output, Restore):
@@ -206,7 +206,7 @@ ACTIONS = st.one_of(
     st.tuples(st.sampled_from(["heartbeat", "read", "crash", "check quorum"]), st.integers(0, 2), st.integers(1, 99)),
     st.tuples(st.just("transfer"), st.integers(0, 2), st.integers(0, 2)),
 )
-"""What happens; settle without the server named, 3 for none."""
+"""The events; settle without the server named, 3 for none."""
 
 
 INPUTS: dict[str, Callable[[int], Any]] = {
@@ -238,7 +238,7 @@ def act(twins: Twins, action: str, one: int, other: int) -> None:
 
 
 def settle(twins: Twins, without: int) -> None:
-    """Deliver everything, oldest first; what goes to or comes from one server stays in flight."""
+    """Deliver everything, oldest first; the messages to and from one server stay in flight."""
     for _ in range(200):
         position = next((i for i, (a, b, _) in enumerate(twins.in_flight) if without not in (a, b)), None)
         if position is None:

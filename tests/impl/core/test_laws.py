@@ -1,4 +1,4 @@
-"""What must be true of the core's functions for all arguments."""
+"""Properties of the core's functions that hold for all arguments."""
 
 from collections import Counter
 from contextlib import suppress
@@ -224,7 +224,7 @@ def test_every_invariant_can_be_broken_and_stops_the_server(name: str) -> None:
 
 @given(s.servers_and_inputs())
 def test_random_steps_of_the_core_keep_the_invariants_of_a_single_server(given_: tuple[ServerState, Any]) -> None:
-    """All but those that rest on what other servers have: a random message may contradict what is committed."""
+    """All but those that depend on the state of other servers: a random message may contradict committed entries."""
     state, input = given_
     taken = s.CLUSTER.step(state, input)
     for name, holds in INVARIANTS.items():

@@ -39,7 +39,7 @@ class Served(NamedTuple):
         return await self.method(name, self.channel.unary_unary)(request, **options)
 
     def method(self, name: str, kind: Callable[..., Any]) -> Any:
-        """Return what calls a method of this kind."""
+        """Return the client function for a method of this kind."""
         response = RESPONSES.get(name) or getattr(rpc, f"{name.partition('/')[2]}Response")
         return kind(f"/etcdserverpb.{name}", lambda message: message.SerializeToString(), response.FromString)
 

@@ -22,7 +22,7 @@ MEMBER = Member(0, 0xB0B, "alone", ("http://127.0.0.1:2380",))
 
 
 class LocalBackend:
-    """Applies what it is asked at once. Tests may take its leader away, and make it slow."""
+    """Applies requests at once. Tests may take its leader away, and make it slow."""
 
     cluster_id = 0xC1A
     member_id = MEMBER.id

@@ -63,7 +63,7 @@ IDS = [f"{path.stem}-{name}" for path, name, _ in CHAPTERS]
 
 
 def shown(status: int, body: str) -> str:
-    """Return an answer as the files have it: without what differs from cluster to cluster."""
+    """Return an answer as the files have it: without the fields that differ between clusters."""
     for mask in MASKS:
         body = re.sub(mask, "", body)
     return f"{status} {body}".strip()
@@ -84,7 +84,7 @@ def test_the_gateway_answers_as_etcd(path: Path, name: str, cases: list[Case]) -
 
 @pytest.mark.parametrize(("path", "name", "cases"), [each for each in CHAPTERS if each[0].stem != "json"])
 def test_grpc_says_the_same(path: Path, name: str, cases: list[Case]) -> None:
-    """What is a message is asked over gRPC; the answer is compared as the JSON that it would be."""
+    """A request that is a valid message is sent over gRPC; the response is compared as JSON."""
 
     async def scenario() -> list[str]:
         async with served() as one:

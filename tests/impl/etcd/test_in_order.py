@@ -121,7 +121,7 @@ LEASES = range(1, 6)
 
 
 def test_renewals_are_in_flight_at_once_and_a_refusal_ends_the_stream_in_its_place() -> None:
-    """As etcd's: what came before it is answered, what came after it is not."""
+    """As etcd's: earlier requests are answered, later ones are not."""
 
     async def scenario(one: Served) -> None:
         for id in LEASES:
@@ -157,7 +157,7 @@ async def renewed(one: Served) -> list[Any]:
 
 
 def test_a_renewal_of_an_unknown_lease_leaves_the_log_alone() -> None:
-    """A server that lags behind finds out first what the others know."""
+    """A server that lags behind catches up first."""
 
     async def scenario(one: Served) -> None:
         assert await renewed(one) == list(LEASES)

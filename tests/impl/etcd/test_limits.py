@@ -120,7 +120,7 @@ KEYS = 20_000
 
 
 def test_others_get_their_turn_while_a_large_answer_is_made() -> None:
-    """And what they write is not in it: it is of one revision."""
+    """The response lacks their writes: it is of one revision."""
 
     async def scenario(one: Served) -> None:
         fill(one)
@@ -316,7 +316,7 @@ def working() -> list[asyncio.Task[Any]]:
     return [task for task in asyncio.all_tasks() if "Call._run" in repr(task)]
 
 
-def test_a_failure_of_the_server_is_told_as_one() -> None:
+def test_a_failure_of_the_server_is_reported_as_one() -> None:
     async def scenario(one: Served) -> None:
         failures: list[str] = []
         asyncio.get_running_loop().set_exception_handler(lambda _, context: failures.append(context["message"]))

@@ -169,7 +169,7 @@ async def test_an_older_machine_does_not_skip_a_command(cluster: Cluster) -> Non
 
 
 @with_cluster()
-async def test_a_leader_that_stops_hands_over_and_watchers_see_it(cluster: Cluster) -> None:
+async def test_a_leader_that_stops_transfers_leadership_and_watchers_see_it(cluster: Cluster) -> None:
     for name in "abc":
         await cluster.start(name)
     await cluster["a"].propose(Add(1))

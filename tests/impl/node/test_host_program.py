@@ -267,7 +267,7 @@ def no_free_descriptors(number: int = errno.EMFILE) -> Iterator[list[str]]:
 
 
 @with_cluster("a")
-async def test_writes_go_on_without_free_descriptors(cluster: Cluster) -> None:
+async def test_writes_continue_without_free_descriptors(cluster: Cluster) -> None:
     node = await cluster.start("a")
     node.driver.disk._log.segment_bytes = 200
     with no_free_descriptors() as refused:

@@ -139,7 +139,7 @@ async def test_another_cluster_among_its_peers_does_not_keep_a_server_from_joini
 
 @pytest.mark.parametrize("is_removed", [True, False])
 def test_an_impostor_at_the_address_of_a_member_stops_nobody(is_removed: bool) -> None:
-    """It repeats all that it is told, so neither the id of the cluster nor the epochs of a server would verify it."""
+    """It echoes all that it receives, so neither the id of the cluster nor the epochs of a server would verify it."""
 
     @on_machines
     async def scenario(cluster: Machines) -> None:

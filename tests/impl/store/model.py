@@ -184,7 +184,7 @@ class Model:
         return succeeded, request.success if succeeded else request.failure
 
     def refuse(self, request: Txn, before: State) -> None:
-        """Check what etcd checks before it executes a transaction: first the puts, then the ranges."""
+        """Make etcd's checks before it executes a transaction: first the puts, then the ranges."""
         operations = list(self.flat(request, before))
         for operation in operations:
             if isinstance(operation, Put):

@@ -40,7 +40,7 @@ def assert_equal_events(store: Store, etcd: Etcd) -> None:
     seen = set()
     for our, their in zip(ours, theirs, strict=True):
         change = (our.kv.key, our.kv.mod_revision)
-        if change not in seen:  # for a second change at the same revision etcd tells what was there before the first
+        if change not in seen:  # for a second change at the same revision etcd reports the version before the first
             assert our.prev_kv == their.prev_kv
         seen.add(change)
 

@@ -108,7 +108,7 @@ def test_data_of_a_cluster_of_another_size_is_refused(
     before = sorted(tmp_path.iterdir())
     assert main(["cluster", "--servers", str(servers), "--data-dir", str(tmp_path)]) == 2
     assert capsys.readouterr().err.startswith(
-        f"raftproof: invalid --servers {servers}: {tmp_path}/s0 belongs to a cluster that was bootstrapped with 2; "
+        f"raftproof: invalid --servers {servers}: {tmp_path}/s0 belongs to a cluster with 2 initial members; "
     )
     assert sorted(tmp_path.iterdir()) == before
     launcher.require_same_cluster(tmp_path, 2)

@@ -1,4 +1,4 @@
-"""The tutorial of the library: its program runs on three processes, and prints what the tables say."""
+"""The tutorial of the library: its program runs on three processes, and prints the outputs in its tables."""
 
 import ast
 import re

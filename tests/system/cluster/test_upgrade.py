@@ -13,7 +13,10 @@ from msgspec.structs import replace
 
 from raftimpl.codec import ENCODER
 from raftimpl.core.types import Change, Configuration, Entry, Message, Snapshot
-from raftimpl.node.transport.protocol import VERSION
+from raftimpl.node.storage.data_dir import Members, Owner
+from raftimpl.node.transport.protocol import VERSION, Handshake
+from raftimpl.store.requests import Compaction, StoredKeyValue
+from raftimpl.store.snapshots import RevisionChanges
 from raftproof.cli.main import main
 from tests.conftest import ROOT
 from tests.system.cluster.processes import Running, running
@@ -51,6 +54,14 @@ FIELDS = {
 def test_other_messages_need_another_version() -> None:
     kinds = (*get_args(Message), Entry, Snapshot, Configuration, Change)
     assert {kind.__name__: " ".join(kind.__struct_encode_fields__) for kind in kinds} == FIELDS[VERSION]
+
+
+def test_renamed_classes_and_fields_keep_their_serialized_names() -> None:
+    tags = [kind.__struct_config__.tag for kind in (Compaction, StoredKeyValue, RevisionChanges)]
+    assert tags == ["Compact", "KeyValue", "Changes"]
+    assert "founders" in Members.__struct_encode_fields__
+    assert "founders" in Owner.__struct_encode_fields__
+    assert "founder" in Handshake.__struct_encode_fields__
 
 
 def test_a_configuration_has_the_field_of_joint_consensus_only_while_it_is_joint() -> None:

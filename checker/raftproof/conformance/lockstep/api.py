@@ -221,8 +221,8 @@ def replay_lockstep(
         >>> import sys, tempfile
         >>> adapter = [sys.executable, "-m", "raftproof.conformance.lockstep.reference_adapter"]
         >>> buggy = [*adapter, "--mutant", "half-rounded-down"]
-        >>> with tempfile.TemporaryDirectory() as folder:
-        ...     file = Path(folder, "schedule.json")
+        >>> with tempfile.TemporaryDirectory() as directory:
+        ...     file = Path(directory, "schedule.json")
         ...     found = judge_lockstep(buggy, seed=1, strict=True, save=file)
         ...     repeated = replay_lockstep(buggy, file, strict=True)
         >>> found.violation.rule, repeated.violation.rule

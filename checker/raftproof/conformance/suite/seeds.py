@@ -58,8 +58,8 @@ def judge_seeds(
 
 
 def judge_seed(judge: SeedJudge, seed: int) -> JudgedSeed:
-    with TemporaryDirectory() as folder:
-        file = Path(folder, "schedule.json")
+    with TemporaryDirectory() as directory:
+        file = Path(directory, "schedule.json")
         judgement = judge(seed=seed, save=file)
         return JudgedSeed(judgement, [each.read_text(encoding="utf-8") for each in saved_files(judgement)])
 

@@ -62,8 +62,8 @@ def judge_trace(
         ...     {"server": "a", "event": "timeout", "state": new | {"term": 1, "vote": "a", "role": "candidate"}},
         ...     {"server": "a", "event": "start", "state": new},
         ... ]
-        >>> with tempfile.TemporaryDirectory() as folder:
-        ...     file = Path(folder, "trace.jsonl")
+        >>> with tempfile.TemporaryDirectory() as directory:
+        ...     file = Path(directory, "trace.jsonl")
         ...     _ = file.write_text("\n".join(map(json.dumps, records)))
         ...     judgement = judge_trace(file)
         >>> judgement.verdict, judgement.violation.rule

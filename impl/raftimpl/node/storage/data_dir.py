@@ -82,6 +82,8 @@ class Members(
 
     `cluster_id` derives from the options, so other clusters may have it, too. The `unique_id` is random, and is in the
     log. It is here only for a server that has joined, which needs it before it has the log.
+
+    `rename` keeps the names that earlier versions expect on the wire and on disk, here and below.
     """
 
     cluster_id: int

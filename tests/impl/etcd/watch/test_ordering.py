@@ -48,7 +48,7 @@ steps = st.lists(st.one_of(writes, asks, st.integers(1, 5), st.none()), max_size
 
 
 class Client:
-    """Asks for watches and reads responses one by one; notes what each watch is told."""
+    """Asks for watches and reads responses one by one; records the events of each watch."""
 
     def __init__(self, backend: LocalBackend, progress_interval_s: float = 0) -> None:
         options = ApiOptions(progress_interval_s=progress_interval_s)
@@ -93,7 +93,7 @@ class Client:
         heard += [(event.kv.mod_revision, event.kv.key, event.type) for event in response.events]
 
     async def finish(self) -> None:
-        """Read until everything up to now was told."""
+        """Read until all events up to now have arrived."""
         self.requests.put_nowait(rpc.WatchRequest(progress_request=rpc.WatchProgressRequest()))
         async with asyncio.timeout(60):
             while self.progress < self.backend.store.revision:
@@ -102,7 +102,7 @@ class Client:
 
 
 def wanted(ask: Ask, first: int, history: list[KeyEvent]) -> list[tuple[int, bytes, int]]:
-    """Return what a watch has to be told, by looking at every event."""
+    """Return the events that a watch must receive, by looking at every event."""
     return [
         (event.kv.mod_revision, event.kv.key, int(event.is_deletion))
         for event in history
@@ -145,7 +145,7 @@ async def play(script: list[Write | Ask | int | None]) -> None:
 @pytest.mark.parametrize(("waiting", "at_once"), [(2 * 1024 * 1024, 1000), (1, 1000), (500, 2), (1, 1)])
 @given(script=steps)
 @example(script=[Ask(b"a", b"", 9, []), None, 5, 5])
-def test_every_watch_is_told_its_part_of_the_history(
+def test_every_watch_receives_its_part_of_the_history(
     script: list[Write | Ask | int | None], waiting: int, at_once: int
 ) -> None:
     with pytest.MonkeyPatch.context() as patch:
@@ -169,7 +169,7 @@ def test_watches_of_other_keys_cost_a_change_nothing() -> None:
 
 
 @pytest.mark.parametrize("start", [0, 1])
-def test_others_have_their_turn_while_many_watches_are_told(start: int) -> None:
+def test_others_have_their_turn_while_many_watches_are_notified(start: int) -> None:
     """Of a change that happens, or of one that was missed."""
     watches = 2000
     told = [0]
@@ -228,7 +228,7 @@ def test_progress_waits_for_watches_that_fall_behind_only_now() -> None:
         asyncio.run(scenario())
 
 
-def test_progress_is_not_told_where_events_were() -> None:
+def test_progress_is_not_sent_where_events_were() -> None:
     async def scenario() -> None:
         backend = LocalBackend()
         hub = WatchHub(backend)

@@ -207,7 +207,7 @@ def test_a_compacted_start_is_cancelled(start: int) -> None:
     run(scenario)
 
 
-def test_progress_is_told_when_asked_for_and_after_all_events() -> None:
+def test_progress_is_sent_on_request_and_after_all_events() -> None:
     async def scenario(one: Served) -> None:
         call = await one.watch(Create(key=b"a"))
         await created(call)
@@ -223,7 +223,7 @@ def test_progress_is_told_when_asked_for_and_after_all_events() -> None:
     run(scenario)
 
 
-def test_progress_is_told_to_whom_nothing_else_was(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_progress_is_sent_to_idle_watches(monkeypatch: pytest.MonkeyPatch) -> None:
     async def scenario(one: Served) -> None:
         call = await one.watch(Create(key=b"a", progress_notify=True), Create(key=b"b"))
         await created(call)
@@ -286,7 +286,7 @@ def run_with_channel(scenario: Any, options: list[tuple[str, int]]) -> None:
 
 
 def test_for_a_slow_client_little_is_kept_and_nothing_is_lost() -> None:
-    """The client reads nothing for a while; what waits for it is bounded, and eventually it is told everything."""
+    """The client reads nothing for a while; its queue is bounded, and eventually it receives everything."""
 
     async def scenario(one: Served) -> None:
         call = await one.watch(Create(key=b"a"))

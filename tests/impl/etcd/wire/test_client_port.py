@@ -34,7 +34,7 @@ PUT = b'{"key":"YQ=="}'
 
 
 async def talk(port: int, *pieces: bytes, half_close: bool = False, enough: Callable[[bytes], object] = bool) -> bytes:
-    """Send bytes piece by piece; return what comes until it is enough or the server closes, and a little longer."""
+    """Send bytes piece by piece; read until the response is `enough` or the server closes, and a little longer."""
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
     received = b""
     try:
@@ -105,7 +105,7 @@ def test_one_connection_for_many_requests_of_http_1() -> None:
     run(scenario)
 
 
-def test_who_waits_for_100_is_asked_to_go_on() -> None:
+def test_a_client_that_expects_100_continue_gets_it() -> None:
     async def scenario(one: Served) -> None:
         head, _, body = post(headers=b"Expect: 100-continue\r\n").partition(b"\r\n\r\n")
         answer = await talk(one.port, head + b"\r\n\r\n", body, enough=lambda received: b"}}" in received)

@@ -181,7 +181,7 @@ def test_a_slow_answer_and_a_quiet_connection_of_http_2_are_waited_for(monkeypat
 
 
 @pytest.mark.parametrize("client", ["none", "foreign", "no TLS"])
-def test_a_handshake_that_fails_is_told(certificates: Path, tmp_path: Path, client: str) -> None:
+def test_a_failed_handshake_is_logged(certificates: Path, tmp_path: Path, client: str) -> None:
     tls = TlsFiles(certificates / "server.crt", certificates / "server.key", certificates / "ca.crt")
     make = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", "client.key", "-out", "client.crt",
             "-subj", "/CN=foreign"]  # fmt: skip

@@ -69,7 +69,7 @@ def test_windows_change_once_however_often_settings_say_so() -> None:
     run(scenario)
 
 
-def test_a_frame_is_as_large_as_the_client_has_been_told_that_it_may_be() -> None:
+def test_a_frame_may_have_the_announced_maximum_size() -> None:
     async def scenario(one: Served) -> None:
         one.backend.apply(Put(b"a", bytes(60_000)))
         answer = await talk(
@@ -183,7 +183,7 @@ def given_back(data: bytes) -> int:
 
 
 def test_a_client_of_http_2_that_reads_nothing_is_sent_little() -> None:
-    """Its windows are as wide as can be; what it does not take stays in the store."""
+    """Its windows are as wide as can be; unread events stay in the store."""
 
     async def scenario(one: Served) -> None:
         message = rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=b"a")).SerializeToString()
@@ -221,7 +221,7 @@ def test_a_client_of_http_1_that_reads_nothing_is_sent_little() -> None:
 
 @pytest.mark.parametrize("large_read_keys", [1000, 1])
 def test_answers_that_nobody_reads_are_not_made(monkeypatch: pytest.MonkeyPatch, large_read_keys: int) -> None:
-    """A hundred reads of a megabyte begin at once; all are answered when the client takes what there is."""
+    """A hundred reads of a megabyte begin at once; all are answered when the client reads the responses."""
     monkeypatch.setattr(budgets, "MAX_RESPONSE_BYTES_PER_CONNECTION", 4_000_000)
     monkeypatch.setattr(kv, "LARGE_READ_KEYS", large_read_keys)
 
@@ -276,7 +276,7 @@ def test_a_client_of_http_1_that_reads_nothing_has_few_answers_made() -> None:
 
 
 async def put_many(one: Served) -> None:
-    """Make events of thirty megabytes, and let the server do with them what it wants."""
+    """Make events of thirty megabytes, and give the server time to process them."""
     for number in range(EVENTS):
         one.backend.apply(Put(b"a", bytes([number % 256]) * EVENT_BYTES))
         for _ in range(5):
@@ -294,7 +294,7 @@ def test_little_does_not_become_much() -> None:
 
 
 def test_large_headers_are_not_kept() -> None:
-    """There may be thousands of connections, and no budget counts what their decoders keep."""
+    """There may be thousands of connections, and no budget counts the memory of their decoders."""
     tracemalloc.start()
     decoders = [HeaderDecoder() for _ in range(100)]
     for decoder in decoders:

@@ -84,7 +84,7 @@ def test_syncs_at_the_same_time(tmp_path: Path) -> None:
     again.close()
 
 
-# What other servers know of it
+# Epochs, as other servers know them
 
 
 def accepted(path: Path, epochs: Sequence[int]) -> bool:
@@ -323,7 +323,7 @@ def test_a_missing_identity_does_not_create_a_new_server(tmp_path: Path, kind: s
         opened(tmp_path)
 
 
-# What the operating system refuses
+# Errors of the operating system
 
 
 def test_a_file_in_place_of_the_directory(tmp_path: Path) -> None:
