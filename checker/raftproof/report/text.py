@@ -78,7 +78,10 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str]) -> Iter
         PropertyKind.RECOVERABLE: recoverable,
         PropertyKind.LIVENESS: liveness,
     }
-    yield from _property_lines(result.properties, titles, _status_text)
+    if result.counterexample and not result.complete:
+        yield from _violated_lines(result.properties, titles)
+    else:
+        yield from _property_lines(result.properties, titles, _status_text)
 
 
 def _explored_text(result: Result) -> str:
@@ -120,6 +123,14 @@ def _property_lines(
             yield from wrapped(checked.name + status_text(checked), f"    {MARKS[checked.verdict]} ")
 
 
+def _violated_lines(properties: Sequence[Checked], titles: Mapping[PropertyKind, str]) -> Iterator[str]:
+    """Yield only the violated property. The others say nothing, and would push the counterexample off the screen."""
+    violated = [checked for checked in properties if checked.verdict == "violated"]
+    yield from _property_lines(violated, titles, lambda _: ": violated")
+    if len(properties) > len(violated):
+        yield "  the search ended at this violation, before it had checked the other properties"
+
+
 def _simulation_lines(found: Simulation, bounds: str) -> Iterator[str]:
     walks = counted(found.walks, "walk")
     explanation = f"no violation found in {walks}; a simulation proves nothing"
@@ -140,13 +151,17 @@ def _simulation_lines(found: Simulation, bounds: str) -> Iterator[str]:
         needed = f"; {found.counterexample.length} are enough" if found.counterexample else ""
         yield from row("found", f"in walk {found.walk}, after {counted(found.found_after or 0, 'step')}{needed}")
         yield from row("", f"(--seed {found.walk_seed} --walks 1 is this walk alone)")
+    titles = {PropertyKind.ALWAYS: "always", PropertyKind.SOMETIMES: "sometimes"}
+    if found.verdict == "violated":
+        yield from _violated_lines(found.properties, titles)
+        return
     if found.figures:
         yield "  happened"
     for name, figure in found.figures.items():
         yield from wrapped(f"{name}, at most {figure.greatest:,} in one walk", f"    {figure.total:7,} ")
-    statuses = {"not violated": "", "violated": ": violated", "never met": ": never met"}
+    statuses = {"not violated": "", "never met": ": never met"}
     yield from _property_lines(
         found.properties,
-        {PropertyKind.ALWAYS: "always", PropertyKind.SOMETIMES: "sometimes"},
+        titles,
         lambda checked: statuses.get(checked.verdict, f": in {checked.walks:,} of {walks}"),
     )

@@ -111,6 +111,25 @@ def test_each_exploration_gets_a_line_before_the_verdict(capsys: Capture) -> Non
     assert "handle_install_snapshot" in verdict, "these explorations never run it"
 
 
+@pytest.mark.thorough
+def test_figure_8_is_told_to_its_end(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
+    monkeypatch.setattr("raftproof.raft.selection.SUITE", [part for part in SUITE if part.name == "Figure 8"])
+    code, out, _ = run(["check", "--mutant", "commit-old-terms"], capsys)
+    assert code == 1
+    assert "Leader Completeness is violated after 21 steps" in out
+    assert "Raft forbids step" in out
+
+
+def test_a_forbidden_step_comes_at_once_and_names_the_command_for_its_violation(capsys: Capture) -> None:
+    code, out, _ = run(f"check --mutant half-rounded-down {SMALL}".split(), capsys)
+    before, _, story = out.partition("Refines the Specification is violated after")
+    assert code == 1
+    assert "inconclusive" not in before
+    assert len(before.splitlines()) <= 14
+    [command] = [line for line in story.splitlines() if line.startswith("  raftproof check ")]
+    assert "Election Safety is violated after" in run(shlex.split(command)[1:], capsys)[1]
+
+
 @pytest.mark.usefixtures("short_suite")
 def test_a_counterexample_of_the_suite_replays(capsys: Capture) -> None:
     code, out, _ = run(["check", "--rules", "theirs:OnlyServerZeroVotesTwice", "--save", "found"], capsys)

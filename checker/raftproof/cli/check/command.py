@@ -16,7 +16,7 @@ from raftproof.cli import options as o
 from raftproof.cli.bounds import has_bounds, parse_bounds, refuse_for_model, with_bounds
 from raftproof.cli.check.library import library_report, library_total
 from raftproof.cli.check.models import arcs_in, model_report
-from raftproof.cli.check.report import result_report
+from raftproof.cli.check.report import mutant_with_more_to_show, result_report
 from raftproof.cli.check.suite import exploration_documents, exploration_line, suite_as_commands, suite_title
 from raftproof.cli.exits import EXIT_CODES, SUCCESS
 from raftproof.cli.output import STDOUT, print_report, print_text, write_json
@@ -35,6 +35,7 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.coverage import DIFFERS
 from raftproof.raft.labels import RaftLabels
+from raftproof.raft.mutants.runner import explore_mutant
 from raftproof.raft.properties import on_request, raft_properties
 from raftproof.raft.rules import code_of, variant_name, variant_named
 from raftproof.raft.selection import default_mode, select_explorations, select_properties, suite_property_names
@@ -240,10 +241,26 @@ def check_suite(options: CheckOptions) -> int:
         return run_suite(suite, tasks, options.variant, only, mode, options.symmetry, options.limits)
 
     results = watch_suite(suite, run, options)
-    report = result_report(results.overall, results.violated_bounds, options.variant, options.save)
+    report = result_report(
+        followed_to_its_end(results, options), results.violated_bounds, options.variant, options.save
+    )
     write_json({**report.document, "explorations": exploration_documents(results)}, options.json)
     print_text(report.text, options.json)
     return EXIT_CODES[results.overall.verdict]
+
+
+def followed_to_its_end(results: SuiteResults, options: CheckOptions) -> Result:
+    """Return the result of the suite. If it is only a forbidden step of a mutant, go on to the violation that follows.
+
+    That is done only in bounds that are known to contain the violation. In others, the search may take minutes, so the
+    report has its command instead.
+    """
+    mutant = mutant_with_more_to_show(results.overall.counterexample, options.variant)
+    if mutant is None or mutant.bounds != results.violated_bounds or options.only or options.limits != SearchLimits():
+        return results.overall
+    print_note(f"a step is not in the specification; following it to a violation of {mutant.violates}")
+    further = explore_mutant(mutant, mutant.violates, options.workers)
+    return further if further.counterexample else results.overall
 
 
 def watch_suite(

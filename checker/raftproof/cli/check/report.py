@@ -11,6 +11,7 @@ from raftproof.files import write_file
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage import coverage_of
 from raftproof.raft.labels import RaftLabels
+from raftproof.raft.mutants import MUTANTS, Mutant
 from raftproof.raft.rules import split_name, variant_named, variant_options, variant_text
 from raftproof.report import itf_document, result_document, result_text
 from raftproof.report.counterexample_file import narrated, recorded
@@ -21,6 +22,7 @@ from raftproof.report.steps_text import counterexample_text, mermaid
 from raftproof.report.svg import svg
 from raftproof.report.web.page import Page, html
 from raftproof.version import __version__
+from raftspec.properties import REFINES_THE_SPECIFICATION
 
 SUITE_BOUNDS = "those of each exploration above (--list has them in full)"
 
@@ -61,8 +63,24 @@ def result_report(
         lines += coverage_lines(coverage, "larger bounds, or none for the suite" if bounds else "larger bounds")
     if found and bounds and saved:
         lines += ["", counterexample_text(found, narrated(found, bounds, variant)), ""]
+        if mutant := mutant_with_more_to_show(found, variant):
+            lines += [f"This mutant goes on to violate {mutant.violates}. To see how:", f"  {command_for(mutant)}", ""]
         lines += next_steps(saved.path, variant)
     return ResultReport(document, "\n".join(lines))
+
+
+def mutant_with_more_to_show(found: Counterexample | None, variant: str | None) -> Mutant | None:
+    """Return the mutant if the counterexample ends at its first forbidden step, before the violation that follows."""
+    mutant = MUTANTS.get(variant or "")
+    if found is None or mutant is None or found.violated != REFINES_THE_SPECIFICATION.name:
+        return None
+    return None if mutant.violates in (None, found.violated) else mutant
+
+
+def command_for(mutant: Mutant) -> str:
+    """Return the command that finds the violation for which a mutant is known."""
+    only = file_stem(mutant.violates or "")
+    return f"raftproof check --mutant {mutant.name} --property {only} {mutant.bounds.as_options()}"
 
 
 def next_steps(path: Path | None, variant: str | None) -> list[str]:
