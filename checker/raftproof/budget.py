@@ -61,7 +61,7 @@ def used_memory() -> int:
 
 @dataclass(frozen=True)
 class SearchProgress:
-    """A report on a running search. In subsumption mode, the figures restart with each `round`."""
+    """A report on a running search. In subsumption mode, the statistics restart with each `round`."""
 
     states: int
     transitions: int
@@ -71,7 +71,7 @@ class SearchProgress:
 
     seconds: float
     note: str = ""
-    """A slow task other than the search itself, such as compiling. A report with a note has no figures."""
+    """A slow task other than the search itself, such as compiling. A report with a note has no statistics."""
 
     round: int = 1
 

@@ -1,4 +1,8 @@
-"""Exit codes. Each has the same meaning in all commands."""
+"""Exit codes. Each has the same meaning in all commands.
+
+Only 1 says that the subject is wrong, and only 0 that nothing was found. So a limit, an invalid option and a bug of
+ours each have another code: a script must not take them for either answer.
+"""
 
 SUCCESS = 0
 VIOLATED = 1

@@ -27,7 +27,7 @@ A Raft that is model-checked and proved, runs as a key-value store, and judges o
 Start with `raftproof check`. `raftproof COMMAND -h` has the options and examples of a command."""
 
 
-class Row(NamedTuple):
+class HelpRow(NamedTuple):
     """A row of a table with two columns."""
 
     term: str
@@ -45,8 +45,8 @@ class Docstring(NamedTuple):
 
 def program_help() -> str:
     tables = {use: command_rows(commands) for use, commands in USES.items()}
-    tables["Options"] = [Row("-h, --help", "Print this help"), Row("--version", "Print the version")]
-    exit_codes = {"Exit codes": [Row(str(code), meaning) for code, meaning in MEANINGS.items()]}
+    tables["Options"] = [HelpRow("-h, --help", "Print this help"), HelpRow("--version", "Print the version")]
+    exit_codes = {"Exit codes": [HelpRow(str(code), meaning) for code, meaning in MEANINGS.items()]}
     return paragraphs("Usage: raftproof COMMAND [OPTIONS]", PROGRAM_DESCRIPTION, *layout(tables), *layout(exit_codes))
 
 
@@ -64,18 +64,18 @@ def command_help(name: str, text: str, parameters: Sequence[Any]) -> str:
     docstring = parse_docstring(text)
     arguments = [each for each in parameters if isinstance(each, TyperArgument)]
     options = [each for each in parameters if isinstance(each, TyperOption) and not each.hidden]
-    tables: dict[str, list[Row]] = {}
+    tables: dict[str, list[HelpRow]] = {}
     if arguments:
-        tables["Arguments"] = [Row(str(each.metavar), each.help or "") for each in arguments]
+        tables["Arguments"] = [HelpRow(str(each.metavar), each.help or "") for each in arguments]
     for option in options:
         title = str(option.rich_help_panel) if len(options) > MAX_UNGROUPED_OPTIONS else "Options"
-        tables.setdefault(title, []).append(Row(option_term(option), option_description(option)))
+        tables.setdefault(title, []).append(HelpRow(option_term(option), option_description(option)))
     usage = " ".join(["Usage: raftproof", name, "[OPTIONS]", *(str(each.metavar) for each in arguments)])
     return paragraphs(usage, *docstring.prose, *layout(tables), *docstring.sections)
 
 
-def command_rows(commands: Iterable[Command]) -> list[Row]:
-    return [Row(command.name, command.summary) for command in commands]
+def command_rows(commands: Iterable[Command]) -> list[HelpRow]:
+    return [HelpRow(command.name, command.summary) for command in commands]
 
 
 def option_term(option: TyperOption) -> str:
@@ -105,7 +105,7 @@ def parse_docstring(text: str) -> Docstring:
     return docstring
 
 
-def layout(tables: dict[str, list[Row]]) -> list[str]:
+def layout(tables: dict[str, list[HelpRow]]) -> list[str]:
     """Return a paragraph for each table, under its title. The descriptions of all tables start in the same column."""
     widths = [len(row.term) for rows in tables.values() for row in rows]
     term_width = max((width for width in widths if width <= MAX_TERM_WIDTH), default=0)

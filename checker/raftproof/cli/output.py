@@ -16,7 +16,7 @@ STDOUT = "-"
 """The value of --json for stdout. The JSON document is then alone there."""
 
 
-class Report(Protocol):
+class CommandReport(Protocol):
     """A report as JSON values and as text."""
 
     @property
@@ -32,7 +32,7 @@ def print_text(text: str, json_target: str | None) -> None:
         typer.echo(text)
 
 
-def print_report(report: Report, json_target: str | None) -> None:
+def print_report(report: CommandReport, json_target: str | None) -> None:
     """Print a report, and write it as --json says."""
     write_json(report.document, json_target)
     print_text(report.text, json_target)

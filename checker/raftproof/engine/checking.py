@@ -103,7 +103,7 @@ def check(
         trace_arcs: Gets the explored steps as (pid, state, input), and returns `Result.arcs`.
 
     Returns:
-        The verdict and the figures. After a limit, Ctrl-C or a lack of memory, the verdict is "inconclusive".
+        The verdict and the statistics. After a limit, Ctrl-C or a lack of memory, the verdict is "inconclusive".
 
     Raises:
         UsageError: An argument is invalid, or the mode cannot decide one of the properties.

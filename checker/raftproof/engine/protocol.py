@@ -36,7 +36,7 @@ class Engine(Protocol):
     """One search of one system, built as `SomeSearch(system, properties, options)`. Call `run` once, then read it.
 
     The results are attributes, not a return value, because they must stay readable when `run` ends in an exception:
-    after Ctrl-C or a lack of memory, the user still gets the figures reached.
+    after Ctrl-C or a lack of memory, the user still gets the statistics reached.
     """
 
     semantics: Semantics
@@ -62,7 +62,7 @@ class Engine(Protocol):
         A limit may also be raised as LimitError.
         """
 
-    # Figures for the `Result`, which defines them. None means that the engine cannot count them.
+    # Statistics for the `Result`, which defines them. None means that the engine cannot count them.
 
     @property
     def states(self) -> int: ...

@@ -110,7 +110,7 @@ class Unused:
 
 @dataclass(frozen=True)
 class Result:
-    """The verdict of an exploration, and its figures."""
+    """The verdict of an exploration, and its statistics."""
 
     verdict: Verdict
     mode: str
@@ -188,4 +188,4 @@ class Result:
 
 
 class VerificationError(AssertionError):
-    """Raised by `assert_holds` if the verdict is not "holds"; the text includes the figures."""
+    """Raised by `assert_holds` if the verdict is not "holds"; the text includes the statistics."""

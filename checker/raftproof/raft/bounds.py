@@ -179,11 +179,11 @@ class Bounds:
 
         A plus means that more can happen (heartbeats, compactions, ...), a star that elections or links are restricted.
         """
-        figures = (self.servers, self.terms, self.writes, self.crashes, self.reads)
+        numbers = (self.servers, self.terms, self.writes, self.crashes, self.reads)
         has_more = self.heartbeats or self.compactions or self.transfers or self.quorum_timeouts or self.changes
         plus = "+" if has_more else ""
         star = "*" if self.candidates or self.cut else ""
-        return "/".join(map(str, figures)) + plus + star
+        return "/".join(map(str, numbers)) + plus + star
 
     def as_options(self) -> str:
         """Return the options of `raftproof check` for these bounds."""

@@ -1,4 +1,4 @@
-"""Random walks of a cluster: event rates, budgets, figures to report, and recording as a trace."""
+"""Random walks of a cluster: event rates, budgets, statistics to report, and recording as a trace."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -48,7 +48,7 @@ def budgets(steps: int) -> dict[str, int]:
     return {name: min(max(steps // share, LEAST_BUDGET), GREATEST_BUDGET) for name, share in SHARES.items()}
 
 
-def figures(state: GlobalState) -> dict[str, int]:
+def statistics(state: GlobalState) -> dict[str, int]:
     history: HistoryVariables = state.ghost  # type: ignore[assignment]
     nodes: tuple[ModelNode, ...] = state.processes  # type: ignore[assignment]
     return {

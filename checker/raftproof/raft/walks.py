@@ -14,7 +14,7 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.properties import raft_properties
 from raftproof.raft.rules import variant_named
 from raftproof.raft.selection import select_properties
-from raftproof.raft.simulation import RATES, WalkRecorder, figures
+from raftproof.raft.simulation import RATES, WalkRecorder, statistics
 from raftproof.raft.system import raft_system
 from raftproof.tasks import Tasks
 
@@ -88,7 +88,7 @@ class RaftWalks:
             steps=self.steps,
             walks=1,
             rates=RATES,
-            measure=figures,
+            measure=statistics,
             bounds=self.bounds.to_dict(),
             max_seconds=None if deadline is None else max(0.0, deadline - time.time()),
             progress=progress,

@@ -1,4 +1,8 @@
-"""Counterexample files of Raft models, which can be replayed on this or another version."""
+"""Counterexample files of Raft models, which can be replayed on this or another version.
+
+A replay reads only the bounds and the events, and computes the states again. So a file outlives changes of the state's
+fields, and shows whether a fix works.
+"""
 
 from pathlib import Path
 from typing import Any

@@ -23,7 +23,7 @@ def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost
         ghost: Also show the changes of the constraint's ghost.
 
     Returns:
-        The verdict, the figures, the properties, and the steps of the counterexample if there is one.
+        The verdict, the statistics, the properties, and the steps of the counterexample if there is one.
 
     Examples:
         >>> from raftproof import Process, Step, System, always, check

@@ -81,7 +81,7 @@ def _simulation_fields(result: Simulation) -> dict[str, Any]:
         "found_after": result.found_after,
         "exhaustive": False,
         "steps_per_second": round(result.steps_per_second),
-        "figures": {name: figure._asdict() for name, figure in result.figures.items()},
+        "statistics": {name: statistic._asdict() for name, statistic in result.statistics.items()},
     }
 
 

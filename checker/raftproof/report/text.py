@@ -1,4 +1,4 @@
-"""Results as text: the verdict with its figures and properties. `steps_text` has the counterexample."""
+"""Results as text: the verdict with its statistics and properties. `steps_text` has the counterexample."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TypeVar
@@ -86,13 +86,13 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str]) -> Iter
 
 def _explored_text(result: Result) -> str:
     mode = f"{result.mode} mode, symmetric ones once" if result.symmetry else f"{result.mode} mode"
-    figures = [f"depth {result.depth}"]
+    statistics = [f"depth {result.depth}"]
     if result.symmetry and result.all_states:
-        figures.append(f"{counted(result.all_states, 'state')} with their permutations")
+        statistics.append(f"{counted(result.all_states, 'state')} with their permutations")
     if result.local_vectors is not None:
-        figures.append(f"{counted(result.local_vectors, 'vector')} of local states")
+        statistics.append(f"{counted(result.local_vectors, 'vector')} of local states")
     size = f"{counted(result.states, 'state')} ({mode}), {counted(result.transitions, 'transition')}"
-    return f"{size},\n{'; '.join(figures)}"
+    return f"{size},\n{'; '.join(statistics)}"
 
 
 def _memory_text(result: Result | Simulation) -> str:
@@ -155,10 +155,10 @@ def _simulation_lines(found: Simulation, bounds: str) -> Iterator[str]:
     if found.verdict == "violated":
         yield from _violated_lines(found.properties, titles)
         return
-    if found.figures:
+    if found.statistics:
         yield "  happened"
-    for name, figure in found.figures.items():
-        yield from wrapped(f"{name}, at most {figure.greatest:,} in one walk", f"    {figure.total:7,} ")
+    for name, statistic in found.statistics.items():
+        yield from wrapped(f"{name}, at most {statistic.greatest:,} in one walk", f"    {statistic.total:7,} ")
     statuses = {"not violated": "", "never met": ": never met"}
     yield from _property_lines(
         found.properties,

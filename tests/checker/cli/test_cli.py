@@ -124,8 +124,8 @@ def test_json_on_stdout_is_alone_there(capsys: pytest.CaptureFixture[str]) -> No
     assert document["bounds"]["servers"] == 2
     assert document["counterexample"] is None
     assert {p["status"] for p in document["properties"]} == {"holds"}
-    for figure in ("states", "transitions", "depth", "seconds", "local_states", "peak_memory"):
-        assert document[figure] > 0
+    for statistic in ("states", "transitions", "depth", "seconds", "local_states", "peak_memory"):
+        assert document[statistic] > 0
 
 
 def test_json_in_a_file_leaves_the_text(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -437,14 +437,16 @@ sys.exit(main())
 
 
 @pytest.mark.parametrize(
-    ("arguments", "figure"),
+    ("arguments", "statistic"),
     [
         (["check", "--servers", "5", "--terms", "3", "--writes", "3"], r"explored  ([\d,]+) states"),
         thorough(["simulate", "--servers", "7", "--walks", "100000"], r" ([\d,]+) steps in all"),
     ],
     ids=["check", "simulate"],
 )
-def test_ctrl_c_gives_the_partial_figures_and_exit_code_3(arguments: list[str], figure: str, tmp_path: Path) -> None:
+def test_ctrl_c_gives_the_partial_statistics_and_exit_code_3(
+    arguments: list[str], statistic: str, tmp_path: Path
+) -> None:
     # Tests in the background may have SIGINT ignored, which children inherit.
     progress = tmp_path / "stderr"
     with (
@@ -469,7 +471,7 @@ def test_ctrl_c_gives_the_partial_figures_and_exit_code_3(arguments: list[str], 
     assert process.returncode == 3, err
     assert out.startswith("INCONCLUSIVE")
     assert "limit     interrupted" in out
-    assert int(re.search(figure, out)[1].replace(",", "")) > 1  # type: ignore[index]
+    assert int(re.search(statistic, out)[1].replace(",", "")) > 1  # type: ignore[index]
     assert "Traceback" not in err
 
 

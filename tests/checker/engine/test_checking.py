@@ -172,7 +172,7 @@ def test_a_missing_witness_makes_the_verdict_vacuous(mode: Any) -> None:
 
 
 @pytest.mark.parametrize("mode", MODES)
-def test_ctrl_c_gives_the_partial_figures(mode: Any) -> None:
+def test_ctrl_c_gives_the_partial_statistics(mode: Any) -> None:
     def interrupt(_: SearchProgress) -> None:
         raise KeyboardInterrupt
 

@@ -60,7 +60,7 @@ def test_the_page_does_not_take_messages_in_flight_for_a_start() -> None:
     sender = Rules(0, {0: {"tells": Step(1, (Send(0, "secret"),))}, 1: {"!secret": Step(2)}})
     narrator = Explorer(System([sender]), [NO_SECRET])
     events = check(System([sender]), [always("Early", lambda state: state < 2)]).counterexample.events
-    assert "no way leads there" in find(narrator, narrator.address(events), "No secret is violated").text
+    assert "no path leads there" in find(narrator, narrator.address(events), "No secret is violated").text
 
 
 def cut_link(ghost: int, pid: int, before: Any, input: Any, step: Step) -> Any:

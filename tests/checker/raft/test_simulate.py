@@ -9,7 +9,7 @@ import pytest
 from raftproof import Network, check, simulate
 from raftproof.cli.main import main
 from raftproof.raft import MUTANTS, Bounds, raft_properties, raft_system
-from raftproof.raft.simulation import RATES, SHARES, budgets, figures
+from raftproof.raft.simulation import RATES, SHARES, budgets, statistics
 from raftproof.report import result_document, result_text
 from raftproof.report.labels import PlainLabels
 from tests.conftest import cases
@@ -80,8 +80,8 @@ def test_raft_is_not_violated(options: list[str], capsys: pytest.CaptureFixture[
     document = json.loads(capsys.readouterr().out)
     assert (document["verdict"], document["exhaustive"], document["counterexample"]) == ("not violated", False, None)
     assert document["changes"] > 1_000
-    assert document["figures"]["entries committed"]["total"] > 50
-    assert document["figures"]["crashes"]["total"] > 10
+    assert document["statistics"]["entries committed"]["total"] > 50
+    assert document["statistics"]["crashes"]["total"] > 10
 
 
 @pytest.mark.thorough
@@ -90,14 +90,14 @@ def test_walks_meet_every_reachability_property_and_many_terms() -> None:
     steps = 1_000
     bounds = Bounds(servers=5, forwarding=True, batch=2, **budgets(steps))  # type: ignore[arg-type]
     found = simulate(
-        raft_system(bounds), raft_properties(bounds), seed=1, steps=steps, walks=30, rates=RATES, measure=figures
+        raft_system(bounds), raft_properties(bounds), seed=1, steps=steps, walks=30, rates=RATES, measure=statistics
     )
     reached = {checked.name: checked.walks for checked in found.properties if checked.kind.value == "sometimes"}
     assert min(walks for name, walks in reached.items() if name != SELDOM) >= 3, reached
     assert reached["A write is committed everywhere"] >= 20
-    assert found.figures["elections won"].total > 150
-    assert found.figures["elections won"].greatest >= 10
-    assert found.figures["terms"].greatest > 20
+    assert found.statistics["elections won"].total > 150
+    assert found.statistics["elections won"].greatest >= 10
+    assert found.statistics["terms"].greatest > 20
 
 
 def test_walks_stay_within_the_bounds() -> None:
@@ -105,10 +105,10 @@ def test_walks_stay_within_the_bounds() -> None:
     bounds = Bounds(servers=2, terms=2, writes=1, crashes=1)
     assert check(raft_system(bounds), raft_properties(bounds)).verdict == "holds"
     found = simulate(
-        raft_system(bounds), raft_properties(bounds), seed=1, steps=300, walks=60, rates=RATES, measure=figures
+        raft_system(bounds), raft_properties(bounds), seed=1, steps=300, walks=60, rates=RATES, measure=statistics
     )
     assert found.verdict == "not violated"
-    assert {name: figure.greatest for name, figure in found.figures.items()} == {
+    assert {name: statistic.greatest for name, statistic in found.statistics.items()} == {
         "terms": 2,
         "elections won": 2,
         "writes appended": 1,

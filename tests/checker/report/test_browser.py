@@ -132,11 +132,11 @@ def test_the_keyboard_alone_is_enough_and_each_step_is_announced(page: Page, url
 
 def test_two_leaders_are_found_in_a_mutant_and_not_in_raft(page: Page, url: str) -> None:
     page.goto(url)
-    assert "no way leads there" in search(page, "two leaders")
+    assert "no path leads there" in search(page, "two leaders")
     assert "invalid condition" in search(page, "__import__('os')")
     with served("--mutant half-rounded-down") as mutant:
         page.goto(mutant)
-        assert "a shortest way has 2 steps" in search(page, "two leaders")
+        assert "a shortest path has 2 steps" in search(page, "two leaders")
         expect(page.locator("h1")).to_have_text("Step 2 breaks Election Safety")
         page.go_back()
         expect(page.locator("#answer")).to_be_empty()
@@ -200,7 +200,7 @@ def test_a_system_of_ones_own(page: Page) -> None:
     with served(code=code) as own:
         page.goto(own)
         click(page, "receives 'acquire' from p3")
-        assert "a shortest way has 12 steps" in search(page, "No update is lost is violated")
+        assert "a shortest path has 12 steps" in search(page, "No update is lost is violated")
         expect(page.locator("h1")).to_have_text("Step 13 breaks No update is lost")
         assert_fits(page, "own")
 

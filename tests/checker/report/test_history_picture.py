@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from raftproof.errors import UsageError
 from raftproof.history import ClientEvent, HistoryJudgement, KeyValue, judge_history
 from raftproof.report.history_picture import page, picture, require_picture
-from raftproof.report.history_picture.scene import MAX_CONTEXT, MAX_DRAWN, MAX_MARKED
+from raftproof.report.history_picture.content import MAX_CONTEXT, MAX_DRAWN, MAX_MARKED
 from tests.checker.history.simulated import WORLDS, faulty
 from tests.checker.report.contradictions import CONTRADICTIONS, lost_elements
 from tests.conftest import ROOT

@@ -60,12 +60,12 @@ def test_every_kind_of_step_has_a_page(mutant: str | None) -> None:
 @pytest.mark.parametrize(
     ("condition", "answer"),
     [
-        ("log of s1 is longer than s0's", "a shortest way has 3 steps"),
-        ("s0 is leader and s1.commit >= 1", "a shortest way has 6 steps"),
-        ("s0.term > 1 or s0 votes for s1", "a shortest way has 2 steps"),
-        ("a leader is elected", "a shortest way has 3 steps"),
+        ("log of s1 is longer than s0's", "a shortest path has 3 steps"),
+        ("s0 is leader and s1.commit >= 1", "a shortest path has 6 steps"),
+        ("s0.term > 1 or s0 votes for s1", "a shortest path has 2 steps"),
+        ("a leader is elected", "a shortest path has 3 steps"),
         ("s0.vote == None", "true here already"),
-        ("s0.term > 1", "no way leads there"),
+        ("s0.term > 1", "no path leads there"),
     ],
 )
 def test_conditions(condition: str, answer: str) -> None:
@@ -99,7 +99,7 @@ def test_a_condition_about_steps_is_true_where_it_was_found() -> None:
 def test_a_search_reports_the_effect_of_its_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     explorer = RaftExplorer(Bounds(servers=2, terms=1))
     monkeypatch.setattr(goals, "QUICK_STATES", 1)
-    assert "a shortest way" in goals.find(explorer, "", "s0 commits entry 1").text
+    assert "a shortest path" in goals.find(explorer, "", "s0 commits entry 1").text
     monkeypatch.setattr(goals, "MAX_SHORTEST_STATES", 1)
     assert "there may be a shorter one" in goals.find(explorer, "", "s0 commits entry 1").text
     monkeypatch.setattr(goals, "MAX_STATES", 1)

@@ -57,7 +57,7 @@ SEARCH = o.OptionGroup("Search")
 LIBRARY = o.OptionGroup("Another library")
 
 ADAPTER = LIBRARY.option("COMMAND", "Check the library behind this adapter; see docs/guides/check-library.md.")
-ALLOW = LIBRARY.option("CONDITION", "Go on after a step that differs from this unsafe condition. May be repeated.")
+ALLOW = LIBRARY.option("GUARD", "Go on after a step that deviates from this unsafe guard. May be repeated.")
 TIMEOUT = LIBRARY.option("SECONDS", "Timeout for one response. Time without a CPU does not count. [default: 60]")
 
 CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other.")
@@ -269,7 +269,7 @@ def watch_suite(
     options: CheckOptions,
 ) -> SuiteResults:
     """Run a suite, and print its explorations as they end."""
-    echo = partial(typer.echo, err=options.json == STDOUT)
+    echo = partial(typer.echo, err=options.json == STDOUT)  # with --json -, stdout has only the document
     with tasks_on(options.workers, options.ray) as tasks:
         echo(suite_title(suite))
         results = collect_results(

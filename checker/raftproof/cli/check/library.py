@@ -30,13 +30,13 @@ NEVER_CHECKED = "progress, timers, and the limits of messages"
 
 
 def library_total(total: Result, parts: Mapping[str, Result | None]) -> LibraryResult:
-    """Return the result of a suite, with the sums of the figures that only a library has."""
+    """Return the result of a suite, with the sums of the statistics that only a library has."""
     assert isinstance(total, LibraryResult)
     if total.counterexample:
         return total
     total = with_vacuous_parts(total, parts)
     results = [part for part in parts.values() if isinstance(part, LibraryResult)]
-    doubted = next((result for result in results if result.doubt), None)
+    with_unsound_hash = next((result for result in results if result.doubt), None)
     return replace(
         total,
         hashes=sum(result.hashes for result in results),
@@ -45,8 +45,8 @@ def library_total(total: Result, parts: Mapping[str, Result | None]) -> LibraryR
         differences=tuple(sorted({name for result in results for name in result.differences})),
         unsupported={kind: reason for result in results for kind, reason in result.unsupported.items()},
         multiplying=next((result.multiplying for result in results if result.multiplying), ()),
-        doubt=doubted.doubt if doubted else (),
-        limit=doubted.limit if doubted else total.limit,
+        doubt=with_unsound_hash.doubt if with_unsound_hash else (),
+        limit=with_unsound_hash.limit if with_unsound_hash else total.limit,
     )
 
 
@@ -73,7 +73,7 @@ def library_report(
     rows = row("library", result.library) + row("left out", "\n".join(left_out)) + list(library_rows(result))
     lines = [result_text(result, in_words(bounds, capabilities) if bounds else SUITE_BOUNDS, rows)]
     if result.doubt:
-        lines += ["", *(part for line in result.doubt for part in doubt_lines(line))]
+        lines += ["", *(part for line in result.doubt for part in unsound_hash_lines(line))]
     counterexample = None
     if result.schedule and result.counterexample:
         name = result.counterexample.violated
@@ -114,7 +114,7 @@ def library_rows(result: LibraryResult) -> Iterator[str]:
         yield from row("deviates", f"harmlessly, or as allowed: {', '.join(result.differences)}")
 
 
-def doubt_lines(line: str) -> list[str]:
+def unsound_hash_lines(line: str) -> list[str]:
     """Wrap a line below its number or its indentation."""
     prefix = re.match(r" *(\d+\. )?", line)
     assert prefix
@@ -151,7 +151,7 @@ def library_document(result: LibraryResult, left_out: Sequence[str]) -> dict[str
         "states": result.hashes,
         "steps": result.calls,
         "audited_steps": result.audited,
-        "doubt": list(result.doubt) or None,
+        "unsound_hash": list(result.doubt) or None,
         "multiplying_fields": list(result.multiplying),
         "deviations": list(result.differences),
         "left_out": list(left_out),

@@ -47,7 +47,7 @@ def result_report(
     """Return the report of a result, and save its counterexample in `directory`. Without bounds, it is the suite's."""
     coverage = None
     if isinstance(result, Result):
-        if result.complete and result.arcs:
+        if result.complete and result.arcs:  # after an early end, a rule that never ran would mean nothing
             coverage = coverage_of(result.arcs, variant_named(variant), bounds)
         # The coverage of the source says more than the unused inputs.
         result = replace(result, unused=None, warning=unchecked_rules(result, coverage) or result.warning)

@@ -35,13 +35,13 @@ def exploration_line(exploration: Exploration, result: Result | None) -> str:
     name = exploration.name.ljust(NAME_WIDTH)
     if result is None:
         return f"  ? {name}  its workers died"
-    figures = f"{name} {result.states:7,} states {result.seconds:4.0f} s"
+    statistics = f"{name} {result.states:7,} states {result.seconds:4.0f} s"
     if result.counterexample:
-        return f"  ✗ {figures}  {result.counterexample.violated} is violated"
+        return f"  ✗ {statistics}  {result.counterexample.violated} is violated"
     verdict = without_difference_property(result).verdict
     if verdict == "holds":
-        return "\n".join(wrapped_list(exploration.bounds.in_brief().split(", "), ",", f"  ✓ {figures}  "))
-    return f"  ? {figures}  {verdict}: {result.limit or 'a situation that should occur never did'}"
+        return "\n".join(wrapped_list(exploration.bounds.in_brief().split(", "), ",", f"  ✓ {statistics}  "))
+    return f"  ? {statistics}  {verdict}: {result.limit or 'a situation that should occur never did'}"
 
 
 def exploration_documents(results: SuiteResults) -> list[dict[str, Any]]:

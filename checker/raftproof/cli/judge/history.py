@@ -64,7 +64,7 @@ def history(
 ) -> int:
     """Check whether histories of a store's clients are linearizable or serializable.
 
-    A rejection names the operations that contradict each other. Several files get one line each, and a summary; the
+    A violation names the operations that contradict each other. Several files get one line each, and a summary; the
     exit code is then the first of 1, 2 and 3 that applies to any.
 
     Exit codes:

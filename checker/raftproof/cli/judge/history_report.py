@@ -12,6 +12,7 @@ UNREADABLE = "unreadable"
 """Takes the place of a verdict if a file is invalid. The other files are still judged."""
 
 WORST_FIRST = ("reject", UNREADABLE, "inconclusive", "deviates", "accept")
+"""A violation comes first: it is certain, whatever the other files contain."""
 
 
 class FileReport(NamedTuple):

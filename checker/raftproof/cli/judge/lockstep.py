@@ -80,7 +80,7 @@ def lockstep(
 
     An adapter is a small program that runs your servers, and takes requests on stdin. raftproof leads them through a
     suite: classic schedules, random runs and a directed search, with 3, 4 and 5 servers. This takes about two minutes.
-    Each finding names the violated property, and has a short schedule that leads to it. Steps that differ from the
+    Each finding names the violated property, and has a short schedule that leads to it. Steps that deviate from the
     specification without violating a property are listed.
 
     An adapter that does nothing breaks no rule. So it must achieve elections, writes and restarts, as the reference

@@ -17,9 +17,9 @@ NetworkOption = Annotated[
 AllowOption = Annotated[
     list[str] | None,
     JUDGING.option(
-        "CONDITION",
-        "Accept differences from one condition, by its name in the report (repeatable). The name of an action, such "
-        "as Timeout, stands for its harmless conditions.",
+        "GUARD",
+        "Accept deviations from one guard, by its name in the report (repeatable). The name of an action, such "
+        "as Timeout, stands for its harmless guards.",
     ),
 ]
-StrictOption = Annotated[bool, JUDGING.flag("Reject the first difference that --allow does not name.", "--strict")]
+StrictOption = Annotated[bool, JUDGING.flag("Reject the first deviation that --allow does not name.", "--strict")]

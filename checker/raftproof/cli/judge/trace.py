@@ -29,11 +29,11 @@ def trace(
     """Check whether Raft allows the recorded trace of a cluster.
 
     Every event should be an action of the specification. State that the trace does not contain is inferred. A violated
-    property, such as two leaders in a term, is a rejection. The report names the event, the property, and the known
+    property, such as two leaders in a term, is rejected. The report names the event, the property, and the known
     state of the server before it.
 
-    Other steps that are not in the specification are listed as differences. If the proof needs the condition from which
-    a step differs, the first line says "unsafe". In the format etcd, the first difference is rejected.
+    Other steps that are not in the specification are listed as deviations. If the proof needs the guard from which
+    a step deviates, the first line says "unsafe". In the format etcd, the first deviation is rejected.
 
     Exit codes:
       0  accept

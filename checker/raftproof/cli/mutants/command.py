@@ -33,8 +33,8 @@ def mutants(
 ) -> int:
     """Check that the checker finds known bugs.
 
-    A mutant is Raft with one changed rule. Each harmful mutant must violate the property that its row names. The
-    specification must refuse one of its actions, or the table says why it cannot. The harmless mutants must pass. With
+    A mutant is Raft with one changed rule. Each harmful mutant must violate the property that its row names. It must
+    also violate an action of the specification, or the table says why it cannot. The harmless mutants must pass. With
     --rules, each mutant changes your rules instead of the original ones. For one mutant alone, the counterexample is
     printed too.
 

@@ -73,7 +73,7 @@ class BfsSearch(CompiledSearch[BfsSuccessors]):
         self.transitions = 0
         self.depth = 0
 
-    # Figures
+    # Statistics
 
     @property
     def states(self) -> int:

@@ -33,7 +33,7 @@ MAX_IDLE_EVENTS = 300
 """A walk ends after this many events in a row that changed nothing."""
 
 Measure = Callable[[GlobalState], Mapping[str, int]]
-"""Computes figures of a walk from its last state (without the network)."""
+"""Computes statistics of a walk from its last state (without the network)."""
 
 Record = Callable[[int, Value, Value, Step], None]
 """Called for each step of a walk with the process, its state before, the input and step."""
@@ -42,14 +42,14 @@ Record = Callable[[int, Value, Value, Step], None]
 SimulatedVerdict = Literal["violated", "not violated", "met", "never met"]
 
 
-class Figure(NamedTuple):
-    """A figure over all walks: its sum, and its maximum in one walk."""
+class WalkStatistic(NamedTuple):
+    """A statistic over all walks: its sum, and its maximum in one walk."""
 
     total: int = 0
     greatest: int = 0
 
-    def plus(self, other: "Figure") -> "Figure":
-        return Figure(self.total + other.total, max(self.greatest, other.greatest))
+    def plus(self, other: "WalkStatistic") -> "WalkStatistic":
+        return WalkStatistic(self.total + other.total, max(self.greatest, other.greatest))
 
 
 @dataclass(frozen=True)
@@ -92,7 +92,7 @@ class Simulation:
     limit: str | None
     seconds: float
     peak_memory: int
-    figures: Mapping[str, Figure]
+    statistics: Mapping[str, WalkStatistic]
     """The results of `measure`."""
 
     properties: tuple[SimulatedProperty, ...]
@@ -142,7 +142,7 @@ def simulate(
         faults: The greatest rates of network faults.
         rates: How often each kind of input is drawn, relative to others; the default is 1. The kind of an input is
             its type, the kind of the first item of a tuple, or a string itself.
-        measure: Computes figures of a walk from its last state.
+        measure: Computes statistics of a walk from its last state.
         max_seconds: The time limit for the walks, but not for shrinking a violation.
         progress: Called a few times per second. `states` counts steps so far, `depth` those of the current walk,
             `frontier` the remaining walks.
@@ -150,8 +150,8 @@ def simulate(
         record: Called for each step of the first walk.
 
     Returns:
-        The verdict and the figures. Ctrl-C ends the walks with the verdict "inconclusive"; while a violation is being
-        shrunk, it returns the shortest one so far.
+        The verdict and the statistics. Ctrl-C ends the walks with the verdict "inconclusive"; while a violation is
+        being shrunk, it returns the shortest one so far.
 
     Raises:
         UsageError: An argument is invalid, or a property needs all states.
@@ -183,9 +183,9 @@ def simulate(
 
 def joined(earlier: Simulation, later: Simulation) -> Simulation:
     """Return the result of two simulations as one; the earlier has found no violation."""
-    figures = dict(earlier.figures)
-    for name, figure in later.figures.items():
-        figures[name] = figures.get(name, Figure()).plus(figure)
+    statistics = dict(earlier.statistics)
+    for name, statistic in later.statistics.items():
+        statistics[name] = statistics.get(name, WalkStatistic()).plus(statistic)
     met_earlier = {checked.name: checked.walks for checked in earlier.properties}
     properties = []
     for checked in later.properties:
@@ -199,7 +199,7 @@ def joined(earlier: Simulation, later: Simulation) -> Simulation:
         steps=earlier.steps + later.steps,
         changes=earlier.changes + later.changes,
         walk=None if later.walk is None else earlier.walks + later.walk,
-        figures=figures,
+        statistics=statistics,
         properties=tuple(properties),
     )
 
@@ -294,7 +294,7 @@ class Simulator:
         self._rates = rates
         self._measure = measure
         self._met: Counter[str] = Counter()
-        self._figures: dict[str, Figure] = {}
+        self._statistics: dict[str, WalkStatistic] = {}
         self._walk: RandomWalk | None = None
         self._begun = 0
         self._steps = 0
@@ -349,7 +349,9 @@ class Simulator:
         self._met.update(walk.monitor.witness_depth.keys())
         if self._measure is not None:
             for name, value in self._measure(walk.execution.without_network()).items():
-                self._figures[name] = self._figures.get(name, Figure()).plus(Figure(total=value, greatest=value))
+                self._statistics[name] = self._statistics.get(name, WalkStatistic()).plus(
+                    WalkStatistic(total=value, greatest=value)
+                )
 
     def result(self, seed: int, steps: int, seconds: float, bounds: dict[str, Any]) -> Simulation:
         found = self._walk if self._walk is not None and self._walk.broken is not None else None
@@ -369,7 +371,7 @@ class Simulator:
             limit=self.limit,
             seconds=seconds,
             peak_memory=peak_memory(),
-            figures=self._figures,
+            statistics=self._statistics,
             properties=tuple(self._property_results(found.broken if found else None)),
             counterexample=self.counterexample,
             walk=self._begun if found else None,

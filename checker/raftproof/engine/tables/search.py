@@ -9,7 +9,7 @@ batch:
 4. The states that were deferred because of these entries are the next batch, until none is left.
 
 The numbers of chunks and shards are constants, and a shard reads the buffers in a fixed order. So the order of states,
-and with it every figure and counterexample, is the same for any number of threads.
+and with it every statistic and counterexample, is the same for any number of threads.
 """
 
 from abc import ABC, abstractmethod
@@ -64,7 +64,7 @@ class Threads:
         try:
             return [future.result() for future in futures]
         finally:
-            # Wait even after an exception: the figures are read from tables that the threads may still be changing.
+            # Wait even after an exception: the statistics are read from tables that the threads may still be changing.
             for future in futures:
                 future.cancel()
             wait(futures)

@@ -1,7 +1,7 @@
 """Draw a history: operations as bars over time, a lane for each process.
 
 The picture of a rejected history is cropped to the contradiction, so that it fits on one screen however long the
-history is. `scene` chooses the operations and the words, `layout` their places, and `drawing` writes the SVG.
+history is. `content` chooses the operations and the words, `layout` their places, and `drawing` writes the SVG.
 """
 
 from html import escape
@@ -10,9 +10,9 @@ from xml.etree import ElementTree
 
 from raftproof.errors import UsageError
 from raftproof.history import HistoryJudgement
+from raftproof.report.history_picture.content import content_of, headline
 from raftproof.report.history_picture.drawing import printable, svg_of
 from raftproof.report.history_picture.layout import layout_of
-from raftproof.report.history_picture.scene import headline, scene_of
 
 __all__ = ["page", "picture", "require_picture"]
 
@@ -54,8 +54,8 @@ def picture(judgement: HistoryJudgement) -> str:
         >>> "The history is not linearizable" in picture(judge_history(events))
         True
     """
-    scene = scene_of(judgement)
-    return ElementTree.tostring(svg_of(scene, layout_of(scene)), encoding="unicode") + "\n"
+    content = content_of(judgement)
+    return ElementTree.tostring(svg_of(content, layout_of(content)), encoding="unicode") + "\n"
 
 
 def page(judgement: HistoryJudgement) -> str:

@@ -1,4 +1,4 @@
-"""Write a scene as SVG. Colour is never the only sign: marked operations also have letters, and red comes with a ✗."""
+"""Write the SVG. Colour is never the only sign: marked operations also have letters, and red comes with a ✗."""
 
 from collections.abc import Iterator
 from itertools import groupby, pairwise
@@ -8,6 +8,7 @@ from xml.etree.ElementTree import Element, SubElement
 from raftproof.history import ClientCall
 from raftproof.history.details import call_line
 from raftproof.history.events import process_text
+from raftproof.report.history_picture.content import PictureContent
 from raftproof.report.history_picture.layout import (
     AXIS_LEFT,
     BAR_PADDING,
@@ -24,7 +25,6 @@ from raftproof.report.history_picture.layout import (
     shortened,
     summary_of,
 )
-from raftproof.report.history_picture.scene import Scene
 
 STYLE = """
 svg { font: 12px ui-monospace, Menlo, Consolas, "DejaVu Sans Mono", monospace;
@@ -80,28 +80,28 @@ class Point(NamedTuple):
         return f"{self.x:.1f} {self.y:.1f}"
 
 
-def svg_of(scene: Scene, layout: Layout) -> Element:
+def svg_of(content: PictureContent, layout: Layout) -> Element:
     root = Element("svg", xmlns="http://www.w3.org/2000/svg", role="img")
-    add(root, "title", scene.headline)
+    add(root, "title", content.headline)
     add(root, "style").text = STYLE
     add(root, "rect", css="paper", width="100%", height="100%")
-    draw_header(root, scene)
+    draw_header(root, content)
     draw_gaps(root, layout)
     draw_lanes(root, layout)
-    if scene.arrows and layout.has_room_between_lanes:
-        draw_arrows(root, scene, layout)  # before the bars, so that they hide no label
+    if content.arrows and layout.has_room_between_lanes:
+        draw_arrows(root, content, layout)  # before the bars, so that they hide no label
     for call in sorted(layout.bars, key=lambda call: call.number):
-        draw_call(root, call, scene, layout)
+        draw_call(root, call, content, layout)
     if layout.has_room_between_lanes:
-        draw_order(root, scene, layout)
-    height = round(draw_texts(root, scene, layout) + MARGIN / 2)
+        draw_order(root, content, layout)
+    height = round(draw_texts(root, content, layout) + MARGIN / 2)
     root.attrib |= {"width": f"{layout.width}", "height": f"{height}", "viewBox": f"0 0 {layout.width} {height}"}
     return root
 
 
-def draw_header(root: Element, scene: Scene) -> None:
-    add(root, "text", scene.headline, css="headline", x=MARGIN, y=36)
-    for text, y in ((scene.subtitle, 58), (scene.reason, 58 + LINE_HEIGHT)):
+def draw_header(root: Element, content: PictureContent) -> None:
+    add(root, "text", content.headline, css="headline", x=MARGIN, y=36)
+    for text, y in ((content.subtitle, 58), (content.reason, 58 + LINE_HEIGHT)):
         add(root, "text", shortened(text, TEXT_COLUMNS), x=MARGIN, y=y)
     add(root, "text", "time →", css="quiet", x=MARGIN, y=LANES_TOP - 6)
 
@@ -135,30 +135,30 @@ def process_name(call: ClientCall) -> str:
     return shortened(name if isinstance(call.process, str) else f"process {name}", NAME_COLUMNS)
 
 
-def styles_of(call: ClientCall, scene: Scene) -> str:
-    styles = ["needed" if call in scene.marked else "other"] if scene.marked else []
-    if call == scene.impossible:
+def styles_of(call: ClientCall, content: PictureContent) -> str:
+    styles = ["needed" if call in content.marked else "other"] if content.marked else []
+    if call == content.impossible:
         styles.append("impossible")
     if call.completed is None:
         styles.append("unknown")
     return " ".join(styles)
 
 
-def draw_call(root: Element, call: ClientCall, scene: Scene, layout: Layout) -> None:
+def draw_call(root: Element, call: ClientCall, content: PictureContent, layout: Layout) -> None:
     bar = layout.bars[call]
-    group = add(root, "g", css=f"call {styles_of(call, scene)}")
+    group = add(root, "g", css=f"call {styles_of(call, content)}")
     add(group, "title", call_line(call))
     add(group, "rect", css="bar", x=bar.left, y=bar.top, width=bar.right - bar.left, height=layout.bar_height, rx=3)
     x = bar.left + min(BAR_PADDING, (bar.right - bar.left - CHARACTER_WIDTH) / 2)
     y = bar.top + layout.bar_height / 2 + BASELINE
-    if call in scene.marked:
-        add(group, "text", scene.marked[call], css="letter", x=x, y=y)
+    if call in content.marked:
+        add(group, "text", content.marked[call], css="letter", x=x, y=y)
         x += 2 * CHARACTER_WIDTH
 
     lane = layout.lanes[bar.lane]
     inside = columns_between(x, bar.right - BAR_PADDING)
     # Only the first and the last bar of a lane may use the room beside them, and only if no arrow may need it.
-    is_free = not (scene.arrows and layout.has_room_between_lanes)
+    is_free = not (content.arrows and layout.has_room_between_lanes)
     before = columns_between(AXIS_LEFT, bar.left - BAR_PADDING) if is_free and call == lane[0] else 0
     after = columns_between(bar.right + BAR_PADDING, layout.width - MARGIN) if is_free and call == lane[-1] else 0
     label = summary_of(call)
@@ -178,10 +178,10 @@ def columns_between(left: float, right: float) -> int:
     return max(0, int((right - left) / CHARACTER_WIDTH + 0.01))  # a label that fits exactly survives rounding
 
 
-def draw_arrows(root: Element, scene: Scene, layout: Layout) -> None:
+def draw_arrows(root: Element, content: PictureContent, layout: Layout) -> None:
     arrowhead = add(root, "marker", id="arrowhead", refX=6, refY=3, markerWidth=6, markerHeight=6, orient="auto")
     add(arrowhead, "path", css="point", d="M0 0L6 3L0 6z")
-    for edge in scene.arrows:
+    for edge in content.arrows:
         curve = curve_between(layout.bars[edge.earlier], layout.bars[edge.later], layout)
         add(root, "path", css="arrow", d="M{}C{} {} {}".format(*curve))
         places = [point_on_curve(curve, share) for share in (0.5, 0.4, 0.6, 0.3, 0.7, 0.2, 0.8)]
@@ -227,10 +227,10 @@ def point_on_curve(points: list[Point], share: float) -> Point:
     return points[0]
 
 
-def draw_order(root: Element, scene: Scene, layout: Layout) -> None:
+def draw_order(root: Element, content: PictureContent, layout: Layout) -> None:
     """Draw the moments when operations take effect: each just after all invocations that precede it in the order."""
     drawn = {call.number: call for call in layout.bars}
-    ranks = {drawn[call.number]: rank for rank, call in enumerate(scene.order, start=1) if call.number in drawn}
+    ranks = {drawn[call.number]: rank for rank, call in enumerate(content.order, start=1) if call.number in drawn}
     earliest: dict[ClientCall, float] = {}
     x = 0.0
     for call in ranks:
@@ -247,12 +247,12 @@ def draw_order(root: Element, scene: Scene, layout: Layout) -> None:
             add(root, "text", str(ranks[call]), css="order", x=x + 3, y=y + 12)
 
 
-def draw_texts(root: Element, scene: Scene, layout: Layout) -> float:
+def draw_texts(root: Element, content: PictureContent, layout: Layout) -> float:
     """Draw the list of the marked operations, the notes and the legend. Return the y of the last line."""
     y = layout.lanes_bottom + LINE_HEIGHT / 2
-    for call, letter in scene.marked.items():
+    for call, letter in content.marked.items():
         y += LINE_HEIGHT
-        is_impossible = call == scene.impossible
+        is_impossible = call == content.impossible
         add(
             root,
             "text",
@@ -265,11 +265,11 @@ def draw_texts(root: Element, scene: Scene, layout: Layout) -> float:
         origin = f"process {origin}, {call.lines}" if call.line else f"process {origin}"
         left = MARGIN + 4 * CHARACTER_WIDTH
         add(root, "text", shortened(origin, columns_between(left, LIST_LEFT) - 1), css="quiet", x=left, y=y)
-        lines = list_lines(call, scene)
+        lines = list_lines(call, content)
         for number, line in enumerate(lines):
             add(root, "text", line, x=LIST_LEFT, y=y + LINE_HEIGHT * number)
         y += LINE_HEIGHT * (len(lines) - 1)
-    for paragraph, css in ((scene.notes, ""), (list(legend(scene, layout)), "quiet")):
+    for paragraph, css in ((content.notes, ""), (list(legend(content, layout)), "quiet")):
         y += LINE_HEIGHT / 2
         for line in paragraph:
             y += LINE_HEIGHT
@@ -277,22 +277,22 @@ def draw_texts(root: Element, scene: Scene, layout: Layout) -> float:
     return y
 
 
-def legend(scene: Scene, layout: Layout) -> Iterator[str]:
+def legend(content: PictureContent, layout: Layout) -> Iterator[str]:
     """Yield two lines that explain the signs which this picture has."""
     signs = ["A bar is an operation, from its request to its response."]
     if any(call.completed is None for call in layout.bars):
         signs.append("Dashed: outcome unknown.")
-    if scene.marked:
+    if content.marked:
         signs.append("Red (✗): the impossible response.")
-    if len(scene.marked) > 1:
+    if len(content.marked) > 1:
         signs.append("Yellow: the operations that contradict it.")
     yield " ".join(signs)
     remarks = ["Time is not to scale; a torn band stands for many events." if layout.gaps else "Time is not to scale."]
-    if scene.order and layout.has_room_between_lanes:
+    if content.order and layout.has_room_between_lanes:
         remarks.append("Points: a possible order of the effects.")
-    left_out = scene.total - len(layout.bars)
+    left_out = content.total - len(layout.bars)
     if left_out:
-        remarks.append(f"{left_out:,} of {scene.total:,} operations are not drawn.")
+        remarks.append(f"{left_out:,} of {content.total:,} operations are not drawn.")
     yield " ".join(remarks)
 
 

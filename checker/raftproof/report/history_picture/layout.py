@@ -17,7 +17,7 @@ from typing import NamedTuple
 from raftproof.history import ClientCall
 from raftproof.history.events import process_text
 from raftproof.history.values import text_of
-from raftproof.report.history_picture.scene import MAX_LISTED, Scene
+from raftproof.report.history_picture.content import MAX_LISTED, PictureContent
 
 WIDTH = 1240
 FIRST_SCREEN_HEIGHT = 780
@@ -85,7 +85,7 @@ class Gap(NamedTuple):
 
 @dataclass(frozen=True)
 class Layout:
-    """The places of a scene's parts.
+    """The places of the parts of a picture.
 
     Attributes:
         width: The width of the picture.
@@ -114,20 +114,20 @@ class Layout:
         return self.lane_height >= MIN_ANNOTATED_LANE_HEIGHT
 
 
-def layout_of(scene: Scene) -> Layout:
-    if scene.marked:
-        calls, offsets = fit_to_screen(scene)
+def layout_of(content: PictureContent) -> Layout:
+    if content.marked:
+        calls, offsets = fit_to_screen(content)
         scale = min(MAX_STRETCH, AXIS_WIDTH / offsets[END])
     else:
-        calls = list(scene.context)
-        offsets = axis_offsets(calls, scene, MAX_LABEL_COLUMNS)
+        calls = list(content.context)
+        offsets = axis_offsets(calls, content, MAX_LABEL_COLUMNS)
         scale = max(1, min(MAX_STRETCH, AXIS_WIDTH / offsets[END])) if calls else 1
     places = {position: AXIS_LEFT + scale * offset for position, offset in offsets.items()}
     width = max(WIDTH, round(places[END] + MARGIN))
     places[END] = width - MARGIN
 
     lanes = lanes_of(calls)
-    lane_height = lane_height_of(scene, len(lanes))
+    lane_height = lane_height_of(content, len(lanes))
     bar_height = min(BAR_HEIGHT, lane_height - 1)
     bars = {}
     for number, lane in enumerate(lanes):
@@ -144,22 +144,22 @@ def layout_of(scene: Scene) -> Layout:
     return Layout(width, lanes, lane_height, bar_height, bars, places, gaps)
 
 
-def fit_to_screen(scene: Scene) -> tuple[list[ClientCall], dict[float, float]]:
+def fit_to_screen(content: PictureContent) -> tuple[list[ClientCall], dict[float, float]]:
     """Return the marked operations with as much context as fits, and the offsets of their events."""
-    for count in range(len(scene.context), 0, -1):
-        calls = [*scene.marked, *scene.context[:count]]
-        offsets = axis_offsets(calls, scene, MAX_LABEL_COLUMNS)
+    for count in range(len(content.context), 0, -1):
+        calls = [*content.marked, *content.context[:count]]
+        offsets = axis_offsets(calls, content, MAX_LABEL_COLUMNS)
         if offsets[END] <= AXIS_WIDTH and len(lanes_of(calls)) <= MAX_LANES_WITH_CONTEXT:
             return calls, offsets
-    calls = list(scene.marked)
+    calls = list(content.marked)
     for label_columns in range(MAX_LABEL_COLUMNS, 0, -1):
-        offsets = axis_offsets(calls, scene, label_columns)
+        offsets = axis_offsets(calls, content, label_columns)
         if offsets[END] <= AXIS_WIDTH:
             break
     return calls, offsets
 
 
-def axis_offsets(calls: Sequence[ClientCall], scene: Scene, label_columns: int) -> dict[float, float]:
+def axis_offsets(calls: Sequence[ClientCall], content: PictureContent, label_columns: int) -> dict[float, float]:
     """Place each event as far left as the labels allow. The result is sorted by position, and ends with END."""
     ending_at: dict[float, list[ClientCall]] = {END: []}
     for call in calls:
@@ -169,15 +169,15 @@ def axis_offsets(calls: Sequence[ClientCall], scene: Scene, label_columns: int) 
     # Many gaps share a third of the axis, so that the bars keep room for their letters.
     gap_count = sum(has_gap(earlier, later) for earlier, later in pairwise(positions))
     gap_width = min(GAP_WIDTH, AXIS_WIDTH / 3 / max(1, gap_count))
-    distance = min(EVENT_DISTANCE, AXIS_WIDTH / 3 / len(positions)) if scene.marked else EVENT_DISTANCE
+    distance = min(EVENT_DISTANCE, AXIS_WIDTH / 3 / len(positions)) if content.marked else EVENT_DISTANCE
     offsets = {positions[0]: 0.0}
     for earlier, position in pairwise(positions):
         offset = offsets[earlier] + (gap_width if has_gap(earlier, position) else distance)
         for call in ending_at[position]:
-            limit = label_columns if call in scene.marked else MAX_CONTEXT_LABEL_COLUMNS
-            if call == scene.impossible and len(scene.marked) <= MAX_LISTED:
+            limit = label_columns if call in content.marked else MAX_CONTEXT_LABEL_COLUMNS
+            if call == content.impossible and len(content.marked) <= MAX_LISTED:
                 limit = MAX_LABEL_COLUMNS  # the other labels shrink instead
-            label_width = CHARACTER_WIDTH * min(limit, columns(label_of(call, scene)))
+            label_width = CHARACTER_WIDTH * min(limit, columns(label_of(call, content)))
             offset = max(offset, offsets[call.invoked] + label_width + 2 * BAR_PADDING)
         offsets[position] = offset
     return offsets
@@ -214,14 +214,14 @@ def lanes_of(calls: Sequence[ClientCall]) -> list[list[ClientCall]]:
     return sorted(lanes, key=natural_order)
 
 
-def lane_height_of(scene: Scene, lane_count: int) -> float:
+def lane_height_of(content: PictureContent, lane_count: int) -> float:
     """Return a height with which the lanes fit on the first screen, if possible with the texts below them."""
-    if not scene.marked:
+    if not content.marked:
         return LANE_HEIGHT
-    lines = sum(len(list_lines(call, scene)) for call in scene.marked) + len(scene.notes)
+    lines = sum(len(list_lines(call, content)) for call in content.marked) + len(content.notes)
     other_lines = 4  # the spaces between the paragraphs, and the legend
     room = FIRST_SCREEN_HEIGHT - LANES_TOP - LINE_HEIGHT * (lines + other_lines)
-    if scene.arrows and LANES_TOP + MIN_ANNOTATED_LANE_HEIGHT * lane_count <= FIRST_SCREEN_HEIGHT:
+    if content.arrows and LANES_TOP + MIN_ANNOTATED_LANE_HEIGHT * lane_count <= FIRST_SCREEN_HEIGHT:
         # The arrows say the same as the notes, so those may move off the first screen.
         return max(MIN_ANNOTATED_LANE_HEIGHT, min(ARROW_LANE_HEIGHT, room // lane_count))
     return max(MIN_LANE_HEIGHT, min(LANE_HEIGHT, room // lane_count))
@@ -236,14 +236,14 @@ def summary_of(call: ClientCall, max_key_columns: int = MAX_LABEL_KEY_COLUMNS) -
     return shortened(call.summary.replace(key, shortened(key, max_key_columns), 1), 2 * LIST_COLUMNS)
 
 
-def label_of(call: ClientCall, scene: Scene) -> str:
-    return f"{scene.marked[call]} {summary_of(call)}" if call in scene.marked else summary_of(call)
+def label_of(call: ClientCall, content: PictureContent) -> str:
+    return f"{content.marked[call]} {summary_of(call)}" if call in content.marked else summary_of(call)
 
 
-def list_lines(call: ClientCall, scene: Scene) -> list[str]:
+def list_lines(call: ClientCall, content: PictureContent) -> list[str]:
     """Return the text of a marked operation for the list below the bars."""
     text = summary_of(call, MAX_LIST_KEY_COLUMNS) + (" (may be stale)" if call.is_stale else "")
-    if columns(text) <= LIST_COLUMNS or len(scene.marked) > MAX_WRAPPED_OPERATIONS:
+    if columns(text) <= LIST_COLUMNS or len(content.marked) > MAX_WRAPPED_OPERATIONS:
         return [shortened(text, LIST_COLUMNS)]
     text = shortened(text, 2 * LIST_COLUMNS)
     middle = len(text) // 2

@@ -38,7 +38,7 @@ class LibraryLabels(PlainLabels):
 
 
 class LibraryNarrator(Narrator):
-    """Narrates a model whose steps go on after unsafe differences. It judges each step again, to point them out."""
+    """Narrates a model whose steps go on after unsafe deviations. It judges each step again, to point them out."""
 
     def __init__(self, steps: LibrarySteps, invariants: Sequence[Property], footer: str) -> None:
         super().__init__(invariants, LibraryLabels())
@@ -79,13 +79,13 @@ class LibraryNarrator(Narrator):
             if told.kind != "crash":
                 add_sentence(told, self.state(node), steps[0])
             told.text += "".join(f"; it answers read {answer.read}" for step in steps for answer in step.answers)
-            told.notes += self._difference(node, input, outcome.report) if transition.error is None else []
+            told.notes += self._deviation(node, input, outcome.report) if transition.error is None else []
         prefix = f"{ViolationError.__name__}: "
         if transition.error is not None and transition.error.startswith(prefix):
             name, _, reason = transition.error.removeprefix(prefix).partition(": ")
             told.notes = [Note(name, f"This step breaks {name}", reason)]
 
-    def _difference(self, node: LibraryNode, input: Any, report: Report) -> list[Note]:
+    def _deviation(self, node: LibraryNode, input: Any, report: Report) -> list[Note]:
         content = cast(LibraryMessage, input.message).content if isinstance(input, Deliver) else None
         try:
             self._judge.judge(node.past, node.state.view.log, report.steps, content)

@@ -39,7 +39,7 @@ from raftspec.proof import RAFT
 LABELS = RaftLabels()
 
 FALSE_GUARD = re.compile(r'(?P<action>\w+) is violated: the guard "(?P<guard>.*)" is false')
-"""The most common refusal of the specification. It reads faster as a requirement."""
+"""The most common text of a violated action. It reads faster as a requirement."""
 
 
 class RaftNarrator(Narrator):

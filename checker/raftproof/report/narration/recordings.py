@@ -238,9 +238,9 @@ def narrate_schedule(saved: SavedSchedule) -> Narration:
     window = TraceWindow()
     with suppress(InconclusiveError):
         for step in saved.trace:
-            rejection = validator.step(step)
+            violation = validator.step(step)
             window.add(validator, step)
-            if rejection:
+            if violation:
                 break
     footer = f"{saved.implementation}, seed {saved.seed}, network {saved.network}"
     narration = window.narration("The implementation stops after these steps", footer)

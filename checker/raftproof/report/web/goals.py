@@ -1,4 +1,4 @@
-"""Searches for a way from the current state to one in which a condition is true. Conditions are never executed."""
+"""Searches for a path from the current state to one in which a condition is true. Conditions are never executed."""
 
 import operator
 import re
@@ -35,7 +35,7 @@ QUICK_STATES = 50_000
 """The limit of the first BFS."""
 
 MAX_SHORTEST_STATES = 2_000_000
-"""The limit of the BFS that shortens a way of subsumption mode."""
+"""The limit of the BFS that shortens a path of subsumption mode."""
 
 MAX_STATES = 10_000_000
 MAX_MEMORY_BYTES = 4 * 2**30
@@ -57,7 +57,7 @@ Views = tuple[tuple[tuple[str, Any], ...], ...]
 """The named values of each process."""
 
 
-class Way(NamedTuple):
+class GoalResult(NamedTuple):
     """The result of a search in words, and the address that it has found."""
 
     text: str
@@ -71,20 +71,22 @@ class Field(NamedTuple):
     name: str
 
 
-def find(explorer: Explorer, address: str, text: str, progress: Callable[[SearchProgress], None] | None = None) -> Way:
+def find(
+    explorer: Explorer, address: str, text: str, progress: Callable[[SearchProgress], None] | None = None
+) -> GoalResult:
     """Search from the end of a behaviour. Raises UsageError for an invalid condition.
 
-    A way to the condition is a counterexample to the invariant that it is never true, so this is an ordinary check.
+    A path to the condition is a counterexample to the invariant that it is never true, so this is an ordinary check.
     """
     condition = GoalCondition(explorer, " ".join(text.split()))
     behaviour = explorer.cursor(address).behaviour
     name = f"“{condition.name}”"
     never = condition.never
     if behaviour.has_raised:
-        return Way("Nothing can happen after an exception.")
+        return GoalResult("Nothing can happen after an exception.")
     if never.over == "step":
         if behaviour.transitions and note_if_false(never, arguments_after(never, behaviour.transitions[-1])):
-            return Way(f"{name}: true of the last step already.")
+            return GoalResult(f"{name}: true of the last step already.")
         # A resumed system starts by sending the messages in flight, which is not a real step.
         is_false = never.function
         never = replace(never, function=lambda before, input, step: input is START or is_false(before, input, step))
@@ -93,20 +95,20 @@ def find(explorer: Explorer, address: str, text: str, progress: Callable[[Search
     if found:
         steps = counted(found.length, "step")
         if not found.length:
-            way = "true here already"
+            path = "true here already"
         elif result.mode == "bfs":
-            way = f"a shortest way has {steps}"
+            path = f"a shortest path has {steps}"
         else:
-            way = f"a way has {steps}; there may be a shorter one"
-        return Way(f"{name}: {way}.", explorer.address(found.events, address))
+            path = f"a path has {steps}; there may be a shorter one"
+        return GoalResult(f"{name}: {path}.", explorer.address(found.events, address))
     if result.complete:
         remarks = "".join(part.remark() for part in condition.comparisons) + explorer.assumption()
-        return Way(f"{name}: no way leads there from here, within the bounds.{remarks}")
-    return Way(f"{name}: not decided after {result.states:,} states ({result.limit}). Smaller bounds help.")
+        return GoalResult(f"{name}: no path leads there from here, within the bounds.{remarks}")
+    return GoalResult(f"{name}: not decided after {result.states:,} states ({result.limit}). Smaller bounds help.")
 
 
 def search(system: System, never: Property, progress: Callable[[SearchProgress], None] | None) -> Result:
-    """Use bfs mode for a shortest way, and subsumption mode to find out fast whether there is any."""
+    """Use bfs mode for a shortest path, and subsumption mode to find out fast whether there is any."""
     run = partial(check, system, [never], max_memory=MAX_MEMORY_BYTES, progress=progress)
     if system.network is not Network.DUPLICATING:
         return run(mode="bfs", max_states=MAX_STATES)

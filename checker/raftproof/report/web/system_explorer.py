@@ -67,11 +67,11 @@ class Explorer:
         return phrase
 
     def assumption(self) -> str:
-        """Return a sentence to follow the answer "no way", if that needs one."""
+        """Return a sentence to follow the answer "no path", if that needs one."""
         return ""
 
     def check_value(self, field: str, value: Any) -> None:
-        """Raise UsageError if a field can never have a value, so that a typing error is not answered with "no way"."""
+        """Raise UsageError if a field can never have a value, so that a typing error is not answered with "no path"."""
 
 
 def order_of_option(step: NarratedStep) -> tuple[int, bool, int]:

@@ -83,7 +83,7 @@ def test_no_memory_left(owner: type, name: str, workers: int, monkeypatch: pytes
 
 @WORKERS
 def test_ctrl_c_waits_for_the_threads(workers: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A thread that still changes the tables would spoil the figures."""
+    """A thread that still changes the tables would spoil the statistics."""
     whole = Shard.absorb
     busy = threading.Lock()
     slow = raising(KeyboardInterrupt(), after=40)

@@ -57,7 +57,7 @@ def test_exact_agrees_with_reference(
     assert bfs.verdict == reference.verdict
     assert_same_length(bfs, reference)
     if reference.complete:
-        assert_same_figures(bfs, reference)
+        assert_same_statistics(bfs, reference)
 
 
 def assert_same_length(bfs: Result, reference: Result) -> None:
@@ -66,7 +66,7 @@ def assert_same_length(bfs: Result, reference: Result) -> None:
         assert bfs.counterexample.length == reference.counterexample.length
 
 
-def assert_same_figures(bfs: Result, reference: Result) -> None:
+def assert_same_statistics(bfs: Result, reference: Result) -> None:
     assert bfs.complete
     assert (bfs.all_states, bfs.local_vectors) == (reference.states, reference.local_vectors)
     assert (bfs.depth, bfs.local_states) == (reference.depth, reference.local_states)

@@ -324,7 +324,7 @@ def test_rates_are_kept() -> None:
             rare, often = state
             return Step((rare + 1, often) if input == "rare" else (rare, often + 1))
 
-    figures = simulate(
+    statistics = simulate(
         System([Two()]),
         [],
         seed=1,
@@ -332,9 +332,9 @@ def test_rates_are_kept() -> None:
         walks=10,
         rates={"rare": 0.01},
         measure=lambda state: dict(zip(("rare", "often"), state.processes[0], strict=True)),  # type: ignore[arg-type]
-    ).figures
-    assert 0 < figures["rare"].total < figures["often"].total / 10
-    assert figures["often"].greatest <= 500
+    ).statistics
+    assert 0 < statistics["rare"].total < statistics["often"].total / 10
+    assert statistics["often"].greatest <= 500
 
 
 # End of a walk
@@ -366,19 +366,19 @@ def interrupt(*_: Any) -> bool:
     raise KeyboardInterrupt
 
 
-def test_ctrl_c_ends_the_walks_with_the_figures_so_far(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ctrl_c_ends_the_walks_with_the_statistics_so_far(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys.modules["raftproof.budget"], "PROGRESS_SECONDS", 0.0)
     seen = []
 
-    def progress(figures: Any) -> None:
-        seen.append(figures)
+    def progress(statistics: Any) -> None:
+        seen.append(statistics)
         if len(seen) == 5:
             raise KeyboardInterrupt
 
     found = simulate(chat(3), [], seed=1, steps=1_000, walks=10, progress=progress)
     assert (found.verdict, found.limit) == ("inconclusive", "interrupted")
     assert found.steps == seen[-1].states > 0
-    assert [figures.depth for figures in seen] == sorted(figures.depth for figures in seen)
+    assert [statistics.depth for statistics in seen] == sorted(statistics.depth for statistics in seen)
 
 
 def test_ctrl_c_while_a_violation_is_shrunk_keeps_the_shortest_so_far(monkeypatch: pytest.MonkeyPatch) -> None:

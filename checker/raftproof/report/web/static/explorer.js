@@ -122,11 +122,11 @@ async function search(event) {
   answeredAt = location.hash;
   byId("stop").hidden = false;
   const condition = /** @type {HTMLInputElement} */ (byId("condition")).value;
-  const way = await ask({ address: addressOf(page.steps), condition });
+  const found = await ask({ address: addressOf(page.steps), condition });
   clearInterval(timer);
-  if (progress.isConnected) fill("answer", way?.text ?? "The search was stopped.");
+  if (progress.isConnected) fill("answer", found?.text ?? "The search was stopped.");
   byId("stop").hidden = !byId("answer").textContent?.startsWith("Searching");
-  if (way?.address) location.hash = answeredAt = `#${way.address}`;
+  if (found?.address) location.hash = answeredAt = `#${found.address}`;
 }
 
 fill("help", "↑ and ↓ choose the next step, and Enter takes it. ← and → go back and forward.");

@@ -26,7 +26,7 @@ LETTERS = ascii_uppercase + ascii_lowercase
 
 
 @dataclass(frozen=True)
-class Scene:
+class PictureContent:
     """The content of a picture.
 
     Attributes:
@@ -65,14 +65,14 @@ def headline(judgement: HistoryJudgement) -> str:
     return "The history is inconclusive"
 
 
-def scene_of(judgement: HistoryJudgement) -> Scene:
+def content_of(judgement: HistoryJudgement) -> PictureContent:
     calls = judgement.history.calls
     violation = judgement.violation
     impossible = judgement.impossible
     if not (violation and impossible):
         # The orders of several keys are independent: their numbers would look like one order.
         order = judgement.parts[0].found.order if len(judgement.parts) == 1 else ()
-        return Scene(
+        return PictureContent(
             headline(judgement), judgement.subject, judgement.inconclusive_reason, len(calls), calls[:MAX_DRAWN], order
         )
 
@@ -106,7 +106,7 @@ def scene_of(judgement: HistoryJudgement) -> Scene:
     reason = violation.reason
     if len(contradiction) > len(marked):
         reason = f"only the last {len(marked)} of {len(contradiction):,} contradicting operations are drawn; {reason}"
-    return Scene(
+    return PictureContent(
         headline=headline(judgement),
         subtitle=f"{judgement.subject}, {violation.where}",
         reason=reason,
