@@ -19,6 +19,9 @@ PYTEST := $(BIN)/python -m pytest --dist worksteal -n $$(( $$(getconf _NPROCESSO
 # One process more than there are cores: some tests wait for servers.
 PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt
 
+# Without cached bytecode, each of the many processes of the tests would compile the sources again.
+unexport PYTHONDONTWRITEBYTECODE
+
 .PHONY: run install test thorough thorough-list coverage kubernetes lint lint-pages bench docs wheel lock proto clean
 
 run: install

@@ -1,3 +1,4 @@
+import gc
 import os
 import re
 from collections.abc import Generator
@@ -42,6 +43,17 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "thorough: slow, so `make test` leaves it out")
     if config.args_source is pytest.Config.ArgsSource.ARGS:
         os.environ.setdefault(PATHS_GIVEN, "1")  # the environment tells xdist's workers
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Hide the modules and the collected tests from the garbage collector, which would scan them again and again."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def waits_for_thorough(item: pytest.Item) -> bool:
