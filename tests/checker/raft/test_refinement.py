@@ -34,7 +34,7 @@ from raftproof.errors import ModelError
 from raftproof.model import DEFER, Deliver, Property, Send, Step
 from raftproof.oracle.actions import ACTIONS, WITHOUT_GHOSTS
 from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_properties, raft_system, safety
-from raftproof.raft.mutants.runner import explore_mutant, is_refused_as_expected
+from raftproof.raft.mutants.runner import explore_mutant, violates_expected_action
 from raftproof.raft.process import Crash, CrashWithin, ModelNode, RaftProcess, whole
 from raftproof.raft.properties.refinement import NAME, Refinement, refinement, refines, violated_action
 from raftproof.raft.system import BoundsConstraint, permute_raft
@@ -166,7 +166,7 @@ def test_a_mutant_violates_the_action_that_it_names(mutant: Mutant) -> None:
     refined = explore_mutant(mutant, NAME)
     raises = mutant.name == "every-rejection-backs-up"  # at an index below 0
     assert refined.verdict == ("violated" if mutant.action or raises else "holds")
-    assert is_refused_as_expected(mutant, refined)
+    assert violates_expected_action(mutant, refined)
     found = refined.counterexample
     if found is not None and not raises:
         assert violated_action(found) == mutant.action
