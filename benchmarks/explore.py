@@ -34,7 +34,6 @@ RUNS = 3
 SHORT_SECONDS = 20.0
 """How often an exploration is measured that takes less than so many seconds."""
 
-COMPILED = os.environ | {"RAFTPROOF_KERNELS": "compiled"}
 """The environment in which a search uses machine code from its start."""
 
 COLUMNS = ["model", "mode", "workers", "states", "transitions", "seconds", "states/s", "transitions/s", "bytes/state",
@@ -125,7 +124,7 @@ def measure(number: int, way: Way) -> Figures:
     command = [sys.executable, "-m", "benchmarks.explore", "--measure", json.dumps([number, asdict(way)])]
     runs: list[Figures] = []
     while not runs or (len(runs) < RUNS and runs[0].seconds < SHORT_SECONDS):
-        output = subprocess.run(command, cwd=ROOT, env=COMPILED, check=True, capture_output=True, text=True).stdout
+        output = subprocess.run(command, cwd=ROOT, check=True, capture_output=True, text=True).stdout
         runs.append(Figures(**json.loads(output)))
     middle = [statistics.median_low(getattr(run, name) for run in runs) for name in ("seconds", "memory")]
     return Figures(runs[0].states, runs[0].transitions, *middle)

@@ -213,7 +213,7 @@ def finding_of(mutation: Mutation, seconds: float, without: Collection[str] = ()
                 verdict = result.verdict
                 if verdict not in ("holds", "vacuous"):
                     inputs = {call.input_name for call in changed_calls(part, mutation.function)}
-                    return Finding(verdict, part.name, result.limit or result.counterexample.violated, inputs)
+                    return Finding(verdict, part.name, str(result.limit or result.counterexample.violated), inputs)
     except KeyboardInterrupt:
         return Finding("inconclusive", part.name)
     except Exception as error:
@@ -249,13 +249,12 @@ def measure(options: argparse.Namespace, mutation: Mutation) -> dict[str, Any]:
 def run(waiting: list[Mutation], options: argparse.Namespace) -> Iterator[dict[str, Any]]:
     """Yield a row for each mutant. Each gets a copy of this process."""
     gc.disable()
-    with patch.dict("os.environ", RAFTPROOF_KERNELS="compiled"):
-        check(raft_system(Bounds(writes=0)), [], workers=1)  # loads the machine code for all workers
-        for part in SUITE:
-            record_calls(part)
-        gc.freeze()
-        with multiprocessing.get_context("fork").Pool(available_cores(), maxtasksperchild=1) as pool:
-            yield from pool.imap_unordered(partial(measure, options), waiting)
+    check(raft_system(Bounds(writes=0)), [], mode="subsumption", workers=1)  # loads the machine code for all workers
+    for part in SUITE:
+        record_calls(part)
+    gc.freeze()
+    with multiprocessing.get_context("fork").Pool(available_cores(), maxtasksperchild=1) as pool:
+        yield from pool.imap_unordered(partial(measure, options), waiting)
 
 
 def report(rows: list[dict[str, Any]]) -> int:

@@ -12,7 +12,7 @@ import sys
 import time
 from pathlib import Path
 
-from benchmarks.explore import COMPILED, ROOT, machine
+from benchmarks.explore import ROOT, machine
 
 VERSION = "0.31.0"
 DIRECTORY = Path(f"~/.cache/raftproof/stateright-{VERSION}").expanduser()
@@ -37,7 +37,7 @@ print(f"unique={{result.states}}")
 def measure(command: list[str]) -> tuple[int, float]:
     """Return the states that a process reports, and its seconds."""
     start = time.monotonic()
-    output = subprocess.run(command, cwd=ROOT, env=COMPILED, check=True, capture_output=True, text=True).stdout
+    output = subprocess.run(command, cwd=ROOT, check=True, capture_output=True, text=True).stdout
     return int(re.findall(r"unique=(\d+)", output)[-1]), time.monotonic() - start
 
 

@@ -23,9 +23,6 @@ settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "default"))
 collect_ignore = [] if THOROUGH else ["system/abuse", "system/differential", "system/kubernetes", "system/adapters"]
 """Tests of many servers, real etcd and other implementations. `pytest tests/system/adapters` runs them all the same."""
 
-# Most systems of the tests are so small that they would never reach the machine code.
-os.environ.setdefault("RAFTPROOF_KERNELS", "compiled")
-
 ALLOWED_SKIPS = os.environ.get("ALLOWED_SKIPS")
 """If set, a regular expression: a test that is skipped for any other reason fails. CI must not lose tests unnoticed."""
 

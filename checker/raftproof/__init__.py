@@ -38,6 +38,8 @@ if TYPE_CHECKING:
     from raftproof.engine import (
         Counterexample,
         Faults,
+        Limit,
+        LimitKind,
         Result,
         SearchProgress,
         Simulation,
@@ -97,6 +99,8 @@ __all__ = [
     "FormatError",
     "Judgement",
     "LabelledConstraint",
+    "Limit",
+    "LimitKind",
     "ModelError",
     "Network",
     "Process",

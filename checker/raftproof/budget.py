@@ -1,5 +1,6 @@
 """Limits of an exploration: reaching one makes the verdict "inconclusive", never "holds"."""
 
+import enum
 import math
 import mmap
 import os
@@ -87,7 +88,7 @@ class SearchLimits:
     """Steps from the initial state."""
 
     max_seconds: float | None = None
-    """Seconds do not count before the explorer is compiled, so a first run has the same verdict as later ones."""
+    """The time for compiling does not count, so a first run has the same verdict as later ones."""
 
     max_memory: int | None = None
     """Bytes of the whole Python process."""
@@ -106,8 +107,49 @@ def _require_at_least(name: str, value: float | None, least: int) -> None:
         raise UsageError(f"{name} must be at least {least}, not {value}")
 
 
+class LimitKind(enum.Enum):
+    """The reasons for which a search ends without a verdict."""
+
+    STATES = "max_states"
+    DEPTH = "max_depth"
+    TIME = "max_seconds"
+    MEMORY = "max_memory"
+    GROWING_NETWORK = "growing network"
+    INTERRUPTED = "interrupted"
+    ABORTED = "aborted"
+    """The model cannot answer, or its answers cannot be trusted."""
+
+
+@dataclass(frozen=True)
+class Limit:
+    """Why a search has ended early. Programs decide by `kind`; `text` is for people, and may change."""
+
+    kind: LimitKind
+    text: str
+
+    @staticmethod
+    def at(kind: LimitKind, value: float | None) -> "Limit":
+        """Return one of the `SearchLimits`, with its value.
+
+        >>> print(Limit.at(LimitKind.STATES, 1000))
+        max_states=1000
+        """
+        return Limit(kind, f"{kind.value}={value:g}" if kind is LimitKind.TIME else f"{kind.value}={value}")
+
+    def __str__(self) -> str:
+        return self.text
+
+
+INTERRUPTED = Limit(LimitKind.INTERRUPTED, "interrupted")
+OUT_OF_MEMORY = Limit(LimitKind.MEMORY, "out of memory")
+
+
 class LimitError(Exception):
-    """Ends a search at a limit; its text is the limit."""
+    """Ends a search at a limit."""
+
+    def __init__(self, limit: Limit) -> None:
+        super().__init__(limit)
+        self.limit = limit
 
 
 class MemoryLimitError(LimitError, MemoryError):
@@ -138,8 +180,7 @@ SEARCH_CLOCK = SearchClock()
 class Budget:
     """The limits of one search. The search calls it regularly; it checks time and memory, and reports progress.
 
-    It has two clocks. `seconds` is the time that the user has waited. `max_seconds` counts on `SEARCH_CLOCK`, and not
-    between `pause` and `resume`.
+    It has two clocks. `seconds` is the time that the user has waited. `max_seconds` counts on `SEARCH_CLOCK`.
     """
 
     def __init__(self, limits: SearchLimits, progress: Callable[[SearchProgress], None] | None) -> None:
@@ -148,7 +189,6 @@ class Budget:
         self._start = time.monotonic()
         self._reported = self._start
         self._counted_from = SEARCH_CLOCK.now()
-        self._paused_at: float | None = None
         self.round = 1
 
     def continue_from(self, earlier: "Budget") -> None:
@@ -156,21 +196,12 @@ class Budget:
         self._start = earlier._start
         self._counted_from = earlier._counted_from
 
-    def pause(self) -> None:
-        """Stop counting time for `max_seconds`."""
-        self._paused_at = SEARCH_CLOCK.now()
-
-    def resume(self) -> None:
-        if self._paused_at is not None:
-            self._counted_from += SEARCH_CLOCK.now() - self._paused_at
-            self._paused_at = None
-
     @property
     def seconds(self) -> float:
         return time.monotonic() - self._start
 
     def _counted_seconds(self) -> float:
-        return (self._paused_at or SEARCH_CLOCK.now()) - self._counted_from
+        return SEARCH_CLOCK.now() - self._counted_from
 
     def remaining_limits(self) -> SearchLimits:
         """Return the limits with the time that is left."""
@@ -185,7 +216,7 @@ class Budget:
             )
         return self._progress is not None
 
-    def limit_reached(self, states: int, transitions: int, depth: int, frontier: int) -> str | None:
+    def limit_reached(self, states: int, transitions: int, depth: int, frontier: int) -> Limit | None:
         """Report progress if it is due; return the limit that is reached, if any."""
         limits = self._limits
         now = time.monotonic()
@@ -193,11 +224,11 @@ class Budget:
             self._reported = now
             self._progress(SearchProgress(states, transitions, depth, frontier, now - self._start, round=self.round))
         if limits.max_states is not None and states > limits.max_states:
-            return f"max_states={limits.max_states}"
+            return Limit.at(LimitKind.STATES, limits.max_states)
         if limits.max_seconds is not None and self._counted_seconds() >= limits.max_seconds:
-            return f"max_seconds={limits.max_seconds:g}"
+            return Limit.at(LimitKind.TIME, limits.max_seconds)
         if limits.max_memory is not None and used_memory() >= limits.max_memory:
-            return f"max_memory={limits.max_memory}"
+            return Limit.at(LimitKind.MEMORY, limits.max_memory)
         return None
 
     def require_within_limits(self, states: int, transitions: int, depth: int, frontier: int) -> None:
@@ -210,4 +241,4 @@ class Budget:
         """Raise MemoryLimitError if `more` bytes would exceed the memory limit."""
         most = self._limits.max_memory
         if most is not None and used_memory() + more > most:
-            raise MemoryLimitError(f"max_memory={most}")
+            raise MemoryLimitError(Limit.at(LimitKind.MEMORY, most))

@@ -25,7 +25,7 @@ for name in ("SIGKILL", "SIGALRM", "SIGSTOP"):
 
 
 def output_without_unix(code: str, cache: Path) -> list[str]:
-    environment = os.environ | {"RAFTPROOF_CACHE": str(cache), "RAFTPROOF_KERNELS": ""}
+    environment = os.environ | {"RAFTPROOF_CACHE": str(cache)}
     command = [sys.executable, "-c", WITHOUT_UNIX + code]
     done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
@@ -39,10 +39,12 @@ import raftproof
 from examples.two_phase_commit import PROPERTIES, two_phase_commit
 from raftproof.budget import default_memory
 from raftproof.engine.jit.cache import locked
+from raftproof.engine.jit.kernel import interpreting
 from raftproof.files import read_file
 
 for mode in ("subsumption", "bfs", "reference"):
-    result = raftproof.check(two_phase_commit(2), PROPERTIES, mode=mode)
+    with interpreting():  # the cache is empty
+        result = raftproof.check(two_phase_commit(2), PROPERTIES, mode=mode, workers=1)
     print(raftproof.describe(result).split()[0])
 history = Path("tests/data/histories/stale-read.log")
 print(raftproof.judge_history(history).verdict)

@@ -1,7 +1,7 @@
 """Engines that explore every behaviour of a system. No engine knows Raft.
 
 Read these first: `semantics` (the successors of a state), `reference` (the simplest search), `protocol` (the interface
-of all searches), and `checking` (`check`, which runs one).
+of all searches), `modes` (which of them runs), and `checking` (`check`, which runs it).
 
 - Faster searches: `bfs`, `subsumption` and `abstraction`. They share `tables`, `symmetry` and `jit`.
 - Properties: `monitor` for safety, `liveness` for liveness and deadlock.
@@ -9,9 +9,10 @@ of all searches), and `checking` (`check`, which runs one).
 - Other ways to explore: `simulation` (random walks), `case_split` (in several processes), `graph` (as a graph).
 """
 
-from raftproof.budget import SearchProgress
-from raftproof.engine.checking import MODES, Mode, check
+from raftproof.budget import Limit, LimitKind, SearchProgress
+from raftproof.engine.checking import check
 from raftproof.engine.graph import TooManyStatesError, state_graph
+from raftproof.engine.modes import MODES, Mode
 from raftproof.engine.result import (
     Counterexample,
     Event,
@@ -30,6 +31,8 @@ __all__ = [
     "Event",
     "Faults",
     "GlobalState",
+    "Limit",
+    "LimitKind",
     "Mode",
     "PropertyResult",
     "Result",

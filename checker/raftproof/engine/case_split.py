@@ -17,7 +17,7 @@ from typing import Any, NamedTuple, Protocol
 import msgspec
 import numpy as np
 
-from raftproof.budget import Budget, SearchLimits
+from raftproof.budget import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits
 from raftproof.engine.checking import NO_TRANSITION, verdict_of
 from raftproof.engine.result import Counterexample, PropertyResult, Result
 from raftproof.files import MIB
@@ -31,6 +31,8 @@ WHOLE: Case = ()
 
 Results = dict[Case, Result | None]
 """The cases of a check. One has None if it has not run yet, or if its workers died."""
+
+WORKERS_LOST = Limit(LimitKind.MEMORY, "out of memory, or its workers were killed")
 
 CHECKSUM_BYTES = 32
 
@@ -67,11 +69,7 @@ def run_task(task: CaseTask) -> Result:
 
 def lacks_memory(result: Result | None) -> bool:
     """Return whether a case was too large. A worker that dies in every attempt probably lacks memory too."""
-    return result is None or ("memory" in (result.limit or "") and not result.counterexample)
-
-
-def lacks_time(result: Result) -> bool:
-    return (result.limit or "").startswith("max_seconds")
+    return result is None or (result.has_reached(LimitKind.MEMORY) and not result.counterexample)
 
 
 class Checkpoint:
@@ -167,7 +165,7 @@ class CaseSplit:
         while len(cases) < min_cases and self._problem.parts(cases[0]):
             cases = self._parts_of(cases)
         results: Results = dict.fromkeys(cases)
-        stop = "out of memory, or its workers were killed"
+        stop = WORKERS_LOST
         try:
             found = next((each.counterexample for each in self._explore(results) if each.counterexample), None)
             if found and WHOLE not in results:
@@ -175,7 +173,7 @@ class CaseSplit:
         except KeyboardInterrupt:
             if not any(results.values()):
                 raise
-            stop = "interrupted"
+            stop = INTERRUPTED
         if not any(results.values()):
             raise WorkerLostError(f"the exploration ran {stop}")
         return combined([results[case] for case in sorted(results)], stop, self._budget.seconds)
@@ -205,7 +203,7 @@ class CaseSplit:
                 if result:
                     yield result
                     is_hopeless = lacks_memory(result) and width == 1 and not self._can_divide(case)
-                    if is_hopeless or lacks_time(result):
+                    if is_hopeless or result.has_reached(LimitKind.TIME):
                         return
             too_large = [case for case in cases if lacks_memory(results[case])]
             divisible = [case for case in too_large if self._can_divide(case)]
@@ -259,8 +257,8 @@ class CaseSplit:
                 self._checkpoint.save(task.case, memory, result)
             name = self._problem.name(task.case)
             self._note(f"case {done} of {len(cases)} ({name}): {outcome_text(result)}")
-            if result and lacks_time(result):
-                result = replace(result, limit=f"max_seconds={self._limits.max_seconds:g}")
+            if result and result.has_reached(LimitKind.TIME):
+                result = replace(result, limit=Limit.at(LimitKind.TIME, self._limits.max_seconds))
             yield task.case, result
 
 
@@ -272,11 +270,11 @@ def outcome_text(result: Result | None) -> str:
     elif lacks_memory(result):
         ending = "too large"
     else:
-        ending = result.limit or "complete"
+        ending = str(result.limit or "complete")
     return f"{ending}, {result.states:,} states, {result.seconds:.0f} s, {result.peak_memory // MIB:,} MiB"
 
 
-def combined(cases: Sequence[Result | None], stop: str, seconds: float, noun: str = "cases") -> Result:
+def combined(cases: Sequence[Result | None], stop: Limit, seconds: float, noun: str = "cases") -> Result:
     """Return the result for a whole system. Cases without a result have ended for the reason `stop`."""
     results = [result for result in cases if result]
     if len(cases) == 1:
@@ -295,9 +293,9 @@ def combined(cases: Sequence[Result | None], stop: str, seconds: float, noun: st
     warning = None
     if not complete and not found:
         limits = [result.limit for result in results if result.limit]
-        limit = limits[0] if limits and stop != "interrupted" else stop
+        limit = limits[0] if limits and stop != INTERRUPTED else stop
         warning = f"{completed} of {len(cases)} {noun} are complete"
-    elif complete and all(result.warning == NO_TRANSITION for result in results):
+    elif complete and all(result.is_inert for result in results):
         verdict = "vacuous"
         warning = NO_TRANSITION
     return replace(
@@ -316,6 +314,7 @@ def combined(cases: Sequence[Result | None], stop: str, seconds: float, noun: st
         peak_memory=max(result.peak_memory for result in results),
         properties=properties,
         warning=warning,
+        is_inert=complete and all(result.is_inert for result in results),
         cases=len(cases),
         all_states=None,
         stuck=None,

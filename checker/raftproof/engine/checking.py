@@ -8,59 +8,36 @@ import gc
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import Any, Literal, get_args
+from functools import cache, partial
+from typing import Any
 
-from raftproof.budget import LimitError, SearchLimits, SearchProgress, peak_memory
+from raftproof.budget import (
+    INTERRUPTED,
+    OUT_OF_MEMORY,
+    Limit,
+    LimitError,
+    LimitKind,
+    SearchLimits,
+    SearchProgress,
+    peak_memory,
+)
 from raftproof.engine.audit.determinism import verify_deterministic
 from raftproof.engine.audit.unused import Usage
 from raftproof.engine.audit.variables import Variables
 from raftproof.engine.counterexamples import counterexample, explained
-from raftproof.engine.direct import DirectSearch, may_be_one_machine
 from raftproof.engine.liveness import Behaviours
+from raftproof.engine.modes import ENGINES, MAX_REFERENCE_EVENTS, MODES, Mode, deciding_mode, first_mode
 from raftproof.engine.monitor import require_distinct_names
-from raftproof.engine.protocol import Engine, SearchOptions
-from raftproof.engine.reference import ReferenceSearch
+from raftproof.engine.protocol import Engine, SearchAborted, SearchOptions
 from raftproof.engine.result import Arc, Counterexample, PropertyResult, Result, Unused
 from raftproof.engine.semantics import Semantics
 from raftproof.errors import UsageError, unknown_name
 from raftproof.model import Network, Property, PropertyKind, System, Value
 from raftproof.verdict import Verdict
 
-Mode = Literal["abstraction", "bfs", "reference", "subsumption"]
-MODES: tuple[Mode, ...] = get_args(Mode)
-
 NO_TRANSITION = (
     "the model has no transition: no input or message changes its initial state; does `step` return its Step?"
 )
-
-
-# Three of the engines need numpy. They are imported on first use, because a server or a judge must not load it.
-
-
-def _subsumption_search(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
-    from raftproof.engine.subsumption.search import SubsumptionSearch
-
-    return SubsumptionSearch(system, properties, options)
-
-
-def _bfs(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
-    from raftproof.engine.bfs.recovery import CompleteSearch
-
-    return CompleteSearch(system, properties, options)
-
-
-def _abstraction_search(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
-    from raftproof.engine.abstraction.search import AbstractionSearch
-
-    return AbstractionSearch(system, properties, options)
-
-
-ENGINES: dict[Mode, Callable[[System, Sequence[Property], SearchOptions], Engine]] = {
-    "subsumption": _subsumption_search,
-    "bfs": _bfs,
-    "abstraction": _abstraction_search,
-    "reference": ReferenceSearch,
-}
 
 
 def check(
@@ -84,17 +61,16 @@ def check(
     Args:
         system: The model.
         properties: The properties to check. Their names must differ.
-        mode: The engine. The default is "subsumption" where it applies, otherwise "bfs"; for a single process
-            without messages, it is "bfs" without tables.
+        mode: The engine. By default, `raftproof.engine.modes` chooses; the result names the mode that decided.
+            "reference" visits every state in plain Python, without symmetry, and finds shortest counterexamples.
+            "bfs" does the same in compiled code, on all cores. Both decide all kinds of properties.
             "subsumption" keeps only maximal networks, which is exact for safety on a DUPLICATING network.
-            "bfs" visits every state, finds shortest counterexamples and decides all kinds of properties.
-            "reference" does the same in the simplest way, without compiled code and symmetry.
-            "abstraction" explores states with equal keys as one (`System.abstraction_key`), and reaches furthest.
-            If an abstract state violates a property, "subsumption" decides; the result names the mode that decided.
+            "abstraction" explores states with equal `System.abstraction_key` as one, and reaches furthest.
+            If an abstract state violates a property, "subsumption" decides.
         symmetry: Explore states that differ only in process names once, if the system has a `permute`.
         max_states: The limit of distinct states.
         max_depth: The limit of steps from the initial state.
-        max_seconds: The time limit. Time before the kernels are compiled does not count.
+        max_seconds: The time limit. The time for compiling does not count.
         max_memory: The limit for the whole Python process, in bytes.
         workers: Threads of the modes "subsumption" and "bfs". The default is one per core.
         progress: Called a few times per second.
@@ -122,27 +98,24 @@ def check(
     if not isinstance(symmetry, bool) or (workers is not None and workers < 1):
         raise UsageError(f"symmetry must be True or False and workers at least 1, not {symmetry!r} and {workers!r}")
     properties = _with_reachability(properties)
+    if mode is not None and mode not in MODES:
+        raise unknown_name("mode", mode, MODES)
     options = SearchOptions(SearchLimits(max_states, max_depth, max_seconds, max_memory), progress, symmetry, workers)
-    if mode is None and not fingerprints and may_be_one_machine(system, properties):
-        mode = "bfs"
-        engine: Engine = DirectSearch(system, properties, options)
-    else:
-        mode = mode or _default_mode(system, properties)
-        if mode not in MODES:
-            raise unknown_name("mode", mode, MODES)
-        engine = ENGINES[mode](system, properties, options)
+    max_events = None if mode else MAX_REFERENCE_EVENTS
+    mode = mode or first_mode(system, properties)
+    engine = ENGINES[mode](system, properties, replace(options, max_events=max_events))
+    # Both searches compare with the variables before the first, which may already change them.
+    first_variables = cache(partial(Variables, system))
     with without_garbage_collection():
-        _run(engine)
+        _run(engine, first_variables)
         if engine.inconclusive_reason and not engine.limit:
-            # Abstract states include unreachable ones, so a violation among them may be false; or a direct search has
-            # met a message. The default mode always decides.
-            mode = _default_mode(system, properties)
+            mode = deciding_mode(system, properties)
             spent = engine.budget
             spent.note(f"{engine.inconclusive_reason}: exploring again in {mode} mode")
             engine = ENGINES[mode](system, properties, options)
             engine.budget.continue_from(spent)
             gc.collect()  # frees the tables of the first search
-            _run(engine)
+            _run(engine, first_variables)
         result = _result(engine, mode, bounds or {})
 
     if trace_arcs and result.complete:
@@ -161,11 +134,6 @@ def _with_reachability(given: Property | Sequence[Property]) -> tuple[Property, 
     return (*properties, *brought)
 
 
-def _default_mode(system: System, properties: Sequence[Property]) -> Mode:
-    needs_all_states = any(checked.kind.needs_all_states for checked in properties)
-    return "subsumption" if system.network is Network.DUPLICATING and not needs_all_states else "bfs"
-
-
 @contextmanager
 def without_garbage_collection() -> Iterator[None]:
     """Suspend garbage collection: it finds no cycles here, but scans millions of objects."""
@@ -178,22 +146,24 @@ def without_garbage_collection() -> Iterator[None]:
             gc.enable()
 
 
-def _run(engine: Engine) -> None:
-    """Search and audit; record an interrupt or a lack of memory as the limit. Raises ModelError."""
+def _run(engine: Engine, first_variables: Callable[[], Variables]) -> None:
+    """Search and audit; record the cause of an early end as the limit. Raises ModelError."""
     try:
-        _search_and_audit(engine)
+        _search_and_audit(engine, first_variables)
     except KeyboardInterrupt:
-        engine.limit = "interrupted"
+        engine.limit = INTERRUPTED
     except LimitError as error:
-        engine.limit = str(error)
+        engine.limit = error.limit
+    except SearchAborted as error:
+        engine.limit = Limit(LimitKind.ABORTED, str(error))
     except MemoryError:
-        engine.limit = "out of memory"
+        engine.limit = OUT_OF_MEMORY
 
 
-def _search_and_audit(engine: Engine) -> None:
+def _search_and_audit(engine: Engine, first_variables: Callable[[], Variables]) -> None:
     semantics = engine.semantics
     semantics.initial()  # comes first, because `initial` may set attributes of a process
-    variables = Variables(semantics.system) if semantics.system.repeats_calls else None
+    variables = first_variables() if semantics.system.repeats_calls else None
 
     def verify_calls() -> None:
         if variables is not None:
@@ -203,14 +173,15 @@ def _search_and_audit(engine: Engine) -> None:
         _check_start(engine)
         if engine.counterexample is None:
             engine.run()
-        _check_liveness(engine)
+        if not engine.inconclusive_reason:
+            _check_liveness(engine)
     except (LimitError, MemoryError):
         raise
     except Exception:
         # A model that is not deterministic can make a search fail in any way. If so, report that cause instead.
         verify_calls()
         raise
-    if engine.limit is not None:
+    if engine.limit or engine.inconclusive_reason:  # no verdict rests on this search
         return
     verify_calls()
     # A wrong `permute` can only hide states: a counterexample is real in any case.
@@ -236,7 +207,8 @@ def _check_liveness(engine: Engine) -> None:
     try:
         behaviours = Behaviours(engine.semantics, engine.budget)
     except LimitError as error:
-        raise LimitError(f"{error}, in the graph for liveness and deadlock, which has no symmetry") from error
+        text = f"{error}, in the graph for liveness and deadlock, which has no symmetry"
+        raise LimitError(replace(error.limit, text=text)) from error
     for checked in properties:
         engine.counterexample = behaviours.violation(checked)
         if engine.counterexample:
@@ -250,7 +222,8 @@ def _result(engine: Engine, mode: Mode, bounds: dict[str, Any]) -> Result:
     properties = engine.monitor.results(found.violated if found else None, complete)
     verdict = verdict_of(found, complete, properties)
     warning = engine.warning
-    if complete and not found and not _has_transition(Semantics(system)):
+    is_inert = complete and not found and not _has_transition(Semantics(system))
+    if is_inert:
         verdict = "vacuous"
         warning = NO_TRANSITION
     return Result(
@@ -274,6 +247,7 @@ def _result(engine: Engine, mode: Mode, bounds: dict[str, Any]) -> Result:
         bounds=bounds,
         stuck=engine.stuck if complete else None,
         warning=warning,
+        is_inert=is_inert,
         fair_inputs=system.fair_inputs,
         unused=_unused(engine, mode) if complete and system.audit else None,
     )

@@ -1,13 +1,13 @@
 """The interface between `check` and the searches: the options and the results of every engine.
 
-To add an engine, write a class that has the members of `Engine`, and add it to `ENGINES` in `checking.py`.
+To add an engine, write a class that has the members of `Engine`, and add it to `ENGINES` in `modes.py`.
 """
 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from raftproof.budget import Budget, SearchLimits, SearchProgress
+from raftproof.budget import Budget, Limit, SearchLimits, SearchProgress
 from raftproof.engine.audit.determinism import Answers
 from raftproof.engine.monitor import Monitor
 from raftproof.engine.result import Counterexample
@@ -31,6 +31,17 @@ class SearchOptions:
     workers: int | None = None
     """The number of threads; None is one per core."""
 
+    max_events: int | None = None
+    """Makes reference mode a first attempt: it gives up after this many events, and at a limit of states or depth."""
+
+
+class SearchAborted(BaseException):
+    """Raised by a model that cannot answer, such as one that asks another program. The verdict is "inconclusive".
+
+    Any `Exception` in a step is a violation. Like `asyncio.CancelledError`, this is not one, so no handler in an
+    engine, a property or a constraint can take it for an answer.
+    """
+
 
 class Engine(Protocol):
     """One search of one system, built as `SomeSearch(system, properties, options)`. Call `run` once, then read it.
@@ -48,13 +59,13 @@ class Engine(Protocol):
     visited_all: bool
     """Whether the search has visited every reachable state."""
 
-    limit: str | None
-    """The limit that ended the search, such as "max_states=1000"."""
+    limit: Limit | None
+    """The limit that ended the search."""
 
     counterexample: Counterexample | None
 
     inconclusive_reason: str | None
-    """Why the search has no verdict although it reached no limit. `check` then tries the default mode."""
+    """Why the search has no verdict although it reached no limit. `check` then runs the deciding mode."""
 
     def run(self) -> None:
         """Explore until every state is visited, a property is violated, or a limit is reached.

@@ -3,11 +3,11 @@
 Every other engine is tested against it. The first violation found has a shortest counterexample.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 from itertools import pairwise
 
-from raftproof.budget import Budget
+from raftproof.budget import Budget, Limit, LimitKind
 from raftproof.engine.audit.determinism import Answers, remembered
 from raftproof.engine.audit.growth import GrowthDetector
 from raftproof.engine.counterexamples import counterexample, trapped
@@ -36,11 +36,13 @@ class ReferenceSearch:
         self.transitions = 0
         self.stuck = 0
         self.depth = 0
-        self.limit: str | None = None
+        self.limit: Limit | None = None
         self.visited_all = False
         self.counterexample: Counterexample | None = None
         self.inconclusive_reason: str | None = None
         self.uses_symmetry = False
+        self._max_events = options.max_events
+        self._events = 0
 
     def run(self) -> None:
         """Explore until everything is visited, a property is violated, or a limit is reached."""
@@ -48,6 +50,10 @@ class ReferenceSearch:
         if not self._has_ended():
             self.visited_all = True
             self._check_recoverable()
+        # The other modes store fewer states and count fewer steps, so they may finish within the same limits.
+        if self._max_events and self.limit and self.limit.kind in (LimitKind.STATES, LimitKind.DEPTH):
+            self.inconclusive_reason = f"reference mode has reached {self.limit}"
+            self.limit = None
 
     @property
     def states(self) -> int:
@@ -96,7 +102,7 @@ class ReferenceSearch:
         depth = 0
         while frontier and not self._has_ended():
             if depth == self.limits.max_depth:
-                self.limit = f"max_depth={depth}"
+                self.limit = Limit.at(LimitKind.DEPTH, depth)
                 return
             self.depth = depth
             depth += 1  # of the states that this level reaches
@@ -116,7 +122,7 @@ class ReferenceSearch:
 
     def _expand(self, state: GlobalState, depth: int, reached: list[GlobalState]) -> None:
         """Check the steps of a state, and add its new successors to `reached`."""
-        for successor in self.semantics.successors(state):
+        for successor in self._successors(state):
             broken = self._broken_by_step(state, successor, depth)
             if broken is not None:
                 self.counterexample = self._path_to(state, broken, successor.event)
@@ -128,7 +134,7 @@ class ReferenceSearch:
             if after in self.parents:
                 continue
             if len(self.parents) == self.limits.max_states:
-                self.limit = f"max_states={self.limits.max_states}"
+                self.limit = Limit.at(LimitKind.STATES, self.limits.max_states)
                 return
             self.parents[after] = state
             reached.append(after)
@@ -136,6 +142,13 @@ class ReferenceSearch:
             if broken is not None:
                 self.counterexample = self._path_to(after, broken)
                 return
+
+    def _successors(self, state: GlobalState) -> Iterator[Successor]:
+        for successor in self.semantics.successors(state):
+            self._events += 1
+            yield successor
+        if self._max_events and self._events > self._max_events:
+            self.inconclusive_reason = "the system is too large for reference mode"
 
     def _broken_by_step(self, state: GlobalState, successor: Successor, depth: int) -> str | None:
         if successor.error is not None:
@@ -146,14 +159,14 @@ class ReferenceSearch:
         return self.monitor.broken_by_step(pid, state.processes[pid], input, successor.step, depth)
 
     def _has_ended(self) -> bool:
-        return self.limit is not None or self.counterexample is not None
+        return any((self.limit, self.counterexample, self.inconclusive_reason))
 
     def _check_recoverable(self) -> None:
         """Look for a *trap*: a state from which the goal of a `recoverable` property cannot be reached."""
         predecessors = self._predecessors() if self.monitor.recoverable else {}
         for evaluator in self.monitor.recoverable:
             trap = self._trap(evaluator, predecessors)
-            if trap is not None and self.limit is None:
+            if trap is not None and not self._has_ended():
                 found = self._path_to(trap, evaluator.property.name)
                 has_goal = any(map(evaluator.is_true_somewhere, self.parents))
                 self.counterexample = trapped(found, self.semantics.system.network, has_goal)
@@ -172,9 +185,9 @@ class ReferenceSearch:
         """Return the predecessors of every state that is reachable after a loss; stop at a limit."""
         predecessors: dict[GlobalState, list[GlobalState]] = {self._after_loss(state): [] for state in self.parents}
         unexplored = list(predecessors)
-        while unexplored and self.limit is None:
+        while unexplored and not self._has_ended():
             state = unexplored.pop()
-            for successor in self.semantics.successors(state):
+            for successor in self._successors(state):
                 after = successor.state
                 if after is None:
                     continue
@@ -185,7 +198,7 @@ class ReferenceSearch:
             if len(unexplored) % STATES_PER_BUDGET_CHECK == 0:
                 self.limit = self.budget.limit_reached(len(self.parents), self.transitions, self.depth, len(unexplored))
             if self.limits.max_states is not None and len(predecessors) > self.limits.max_states:
-                self.limit = f"max_states={self.limits.max_states}"
+                self.limit = Limit.at(LimitKind.STATES, self.limits.max_states)
         return predecessors
 
     def _trap(

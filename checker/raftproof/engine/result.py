@@ -3,6 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
+from raftproof.budget import Limit, LimitKind
 from raftproof.model import Deliver, Envelope, PropertyKind, Step, Value
 from raftproof.verdict import Verdict
 
@@ -119,7 +120,7 @@ class Result:
     complete: bool
     """Whether every reachable state was visited."""
 
-    limit: str | None
+    limit: Limit | None
     """The limit that ended the search."""
 
     states: int
@@ -169,6 +170,9 @@ class Result:
     warning: str | None = None
     """A likely mistake in the model."""
 
+    is_inert: bool = False
+    """Whether no event changes the initial state. The verdict is then "vacuous"."""
+
     fair_inputs: bool = False
     """Whether liveness assumes weak fairness of each input, and not only of each process."""
 
@@ -185,6 +189,10 @@ class Result:
 
     unused: tuple[Unused, ...] | None = None
     """The inputs and messages without any effect. None if not `complete`, or without `System.audit`."""
+
+    def has_reached(self, kind: LimitKind) -> bool:
+        """Return whether a limit of this kind has ended the search."""
+        return self.limit is not None and self.limit.kind is kind
 
 
 class VerificationError(AssertionError):

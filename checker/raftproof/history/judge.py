@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from raftproof.budget import Budget, LimitError, SearchLimits, SearchProgress
+from raftproof.budget import Budget, Limit, LimitError, LimitKind, SearchLimits, SearchProgress
 from raftproof.errors import UsageError, unknown_name
 from raftproof.history.catalogue import require_names
 from raftproof.history.details import anomaly_violation, details, limit_text, search_violation
@@ -190,7 +190,7 @@ class HistoryJudge:
             nonlocal steps
             steps += more
             if self.max_configurations and steps > self.max_configurations:
-                raise LimitError(f"max_configurations={self.max_configurations}")
+                raise LimitError(Limit(LimitKind.STATES, f"max_configurations={self.max_configurations}"))
             if steps % STEPS_PER_CHECK < more:  # a multiple was passed
                 self.budget.require_within_limits(steps, 0, 0, judgement.checked)
 

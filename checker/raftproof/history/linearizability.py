@@ -274,9 +274,11 @@ class LinearizationSearch:
         end = len(self._known)
         while self.configurations < max_configurations:
             if self.configurations % CONFIGURATIONS_PER_CHECK == 0:
-                reason = self._budget.limit_reached(self.configurations, 0, self._furthest_position, end)
-                if reason:
-                    return SearchResult(None, furthest, configurations=self.configurations, inconclusive_reason=reason)
+                limit = self._budget.limit_reached(self.configurations, 0, self._furthest_position, end)
+                if limit:
+                    return SearchResult(
+                        None, furthest, configurations=self.configurations, inconclusive_reason=limit.text
+                    )
             found = next(self._reachable, None)
             if found is None:
                 return self._not_linearizable()

@@ -90,7 +90,7 @@ class RaftCheck:
     bounds: Bounds
     variant: str | None
     properties: tuple[str, ...]
-    mode: Mode
+    mode: Mode | None
     symmetry: bool
     code: str
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Entries
-from raftproof.budget import Budget, SearchLimits, SearchProgress
+from raftproof.budget import INTERRUPTED, Budget, SearchLimits, SearchProgress
 from raftproof.engine import Counterexample
 from raftproof.engine.checking import without_garbage_collection
 from raftproof.engine.protocol import SearchOptions
@@ -35,8 +35,6 @@ if TYPE_CHECKING:
     from raftproof.engine.subsumption.search import SubsumptionSearch
 
 Answer = Literal["yes", "some", "no"]
-
-INTERRUPTED = "interrupted"
 
 RUNS = {
     1: Bounds(servers=1, terms=2, writes=2),
@@ -148,7 +146,7 @@ def explore_failures(
     except UnfinishedError as unfinished:
         limit = str(unfinished)
     except KeyboardInterrupt:
-        limit = INTERRUPTED
+        limit = str(INTERRUPTED)
     return FailureTable(tuple(builder.rows), limit, builder.budget.seconds)
 
 
@@ -223,4 +221,4 @@ class RowBuilder:
     def _tick(self) -> None:
         limit = self.budget.limit_reached(0, 0, 0, 0)
         if limit is not None:
-            raise UnfinishedError(limit)
+            raise UnfinishedError(str(limit))

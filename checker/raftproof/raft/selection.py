@@ -1,12 +1,10 @@
-"""Select properties by the names that a user gives, and the mode of exploration that suits some bounds."""
+"""Select properties by the names that a user gives."""
 
 import re
 from collections.abc import Collection, Iterable, Sequence
 
-from raftproof.engine import Mode
 from raftproof.errors import unknown_name
-from raftproof.model import Network, Property, PropertyKind
-from raftproof.raft.bounds import Bounds
+from raftproof.model import Property, PropertyKind
 from raftproof.raft.suite import SUITE, Exploration
 from raftspec.properties import FORMER_NAMES
 
@@ -58,10 +56,3 @@ def select_explorations(names: Collection[str]) -> list[Exploration]:
     if not names:
         return list(SUITE)
     return [each for each in SUITE if not {*each.properties, *each.must_reach}.isdisjoint(names)]
-
-
-def default_mode(bounds: Bounds) -> Mode:
-    """Return the mode for one exploration. Subsumption and abstraction need a network that duplicates messages."""
-    if bounds.network is not Network.DUPLICATING:
-        return "bfs"
-    return "abstraction" if bounds.changes or bounds.pre_vote else "subsumption"

@@ -11,9 +11,9 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import asdict, replace
 from typing import Any, NamedTuple, Protocol
 
-from raftproof.budget import Budget, SearchLimits, default_memory
+from raftproof.budget import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits, default_memory
 from raftproof.engine import Mode, Result
-from raftproof.engine.case_split import MIN_CASE_BYTES, Case, lacks_time
+from raftproof.engine.case_split import MIN_CASE_BYTES, Case
 from raftproof.model import PropertyKind
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.case_split import RaftCheck
@@ -239,7 +239,8 @@ def run_task(task: SuiteTask) -> Result:
         signal.signal(signal.SIGALRM, signal.default_int_handler)
         signal.setitimer(signal.ITIMER_REAL, min(seconds, MAX_ALARM_S) + GRACE_S)
     result = task.problem.check((), **asdict(task.limits), workers=1)
-    return replace(result, limit="max_seconds") if seconds is not None and result.limit == "interrupted" else result
+    is_alarm = seconds is not None and result.limit == INTERRUPTED
+    return replace(result, limit=Limit.at(LimitKind.TIME, seconds)) if is_alarm else result
 
 
 def run_suite(
@@ -247,7 +248,7 @@ def run_suite(
     tasks: Tasks,
     variant: str | None = None,
     only: Collection[str] = (),
-    mode: Mode = "abstraction",
+    mode: Mode | None = None,
     symmetry: bool = True,
     limits: SearchLimits | None = None,
 ) -> Iterator[tuple[Exploration, Result | None]]:
@@ -294,11 +295,15 @@ def run_explorations(
     )
     for task, found in tasks.completed(run_task, waiting, width):
         # A task has only the time that was left.
-        result = replace(found, limit=f"max_seconds={limits.max_seconds:g}") if found and lacks_time(found) else found
+        result = (
+            replace(found, limit=Limit.at(LimitKind.TIME, limits.max_seconds))
+            if found and found.has_reached(LimitKind.TIME)
+            else found
+        )
         if task.position in awaited:
             yield suite[task.position], result
         awaited.discard(task.position)
-        if result and (result.counterexample or lacks_time(result)):
+        if result and (result.counterexample or result.has_reached(LimitKind.TIME)):
             awaited -= set(range(task.position, len(suite)))
         if not awaited:
             return

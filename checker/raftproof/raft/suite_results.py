@@ -5,8 +5,9 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
+from raftproof.budget import INTERRUPTED
 from raftproof.engine import Result
-from raftproof.engine.case_split import combined
+from raftproof.engine.case_split import WORKERS_LOST, combined
 from raftproof.engine.checking import verdict_of
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage import DIFFERS
@@ -36,7 +37,7 @@ def collect_results(
     """
     by_name: dict[str, Result | None] = dict.fromkeys(exploration.name for exploration in suite)
     started = time.monotonic()
-    reason_for_gaps = "out of memory, or its workers were killed"
+    reason_for_gaps = WORKERS_LOST
     try:
         for exploration, result in running:
             by_name[exploration.name] = result
@@ -44,7 +45,7 @@ def collect_results(
     except KeyboardInterrupt:
         if not any(by_name.values()):
             raise
-        reason_for_gaps = "interrupted"
+        reason_for_gaps = INTERRUPTED
     if not any(by_name.values()):
         raise WorkerLostError(f"the check ran {reason_for_gaps}")
     for exploration in suite:

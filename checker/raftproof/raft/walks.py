@@ -6,9 +6,9 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
 
-from raftproof.budget import Budget, SearchLimits, SearchProgress
+from raftproof.budget import INTERRUPTED, Budget, SearchLimits, SearchProgress
 from raftproof.engine import Simulation, simulate
-from raftproof.engine.simulation.walks import INTERRUPTED, joined, refuse_unless_valid, seed_of_walk
+from raftproof.engine.simulation.walks import joined, refuse_unless_valid, seed_of_walk
 from raftproof.model import Property
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.properties import raft_properties

@@ -11,6 +11,7 @@ from raftproof.model import PropertyKind
 from raftproof.report.description import narration_of
 from raftproof.report.labels import Labels, fields_of
 from raftproof.report.narration.records import Narration
+from raftproof.report.text import limit_text
 from raftproof.version import __version__
 
 SCHEMA = "raftproof/1"
@@ -44,7 +45,7 @@ def result_document(
 def _exploration_fields(result: Result) -> dict[str, Any]:
     fields: dict[str, Any] = {
         "complete": result.complete,
-        "limit": result.limit,
+        "limit": limit_text(result),
         "bounds": result.bounds,
         "mode": result.mode,
         "symmetry": result.symmetry,
@@ -67,7 +68,7 @@ def _exploration_fields(result: Result) -> dict[str, Any]:
 
 def _simulation_fields(result: Simulation) -> dict[str, Any]:
     return {
-        "limit": result.limit,
+        "limit": limit_text(result),
         "bounds": result.bounds,
         "seed": result.seed,
         "steps_per_walk": result.steps_per_walk,

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
+from raftproof.budget import INTERRUPTED
 from raftproof.engine import PropertyResult, Result, SimulatedProperty, Simulation, Unused
 from raftproof.model import PropertyKind
 from raftproof.report.wrapping import wrapped, wrapped_list
@@ -51,15 +52,19 @@ def row(title: str, text: str | None) -> list[str]:
     return wrapped(text or "", f"  {title:10}")
 
 
+def limit_text(result: Result | Simulation) -> str | None:
+    return result.limit.text if result.limit else None
+
+
 def _bounds_row(bounds: str) -> list[str]:
     return wrapped_list(bounds.split(", "), ",", f"  {'bounds':10}")
 
 
 def _exploration_lines(result: Result, bounds: str, rows: Sequence[str]) -> Iterator[str]:
-    is_interrupted = result.limit == "interrupted"
+    is_interrupted = result.limit == INTERRUPTED
     explanation = "the exploration was interrupted" if is_interrupted else EXPLANATIONS[result.verdict]
     yield f"{result.verdict.upper()}: {explanation}."
-    yield from row("limit", result.limit)
+    yield from row("limit", limit_text(result))
     yield from row("warning", result.warning)
     yield from _bounds_row(bounds)
     yield from rows
@@ -139,7 +144,7 @@ def _simulation_lines(found: Simulation, bounds: str) -> Iterator[str]:
     elif found.verdict == "inconclusive":
         explanation = f"the simulation was cut short; {explanation}"
     yield from wrapped(f"{found.verdict.upper()}: {explanation}.")
-    yield from row("limit", found.limit)
+    yield from row("limit", limit_text(found))
     yield from _bounds_row(bounds)
     early = f"; in {found.ended_early:,}, nothing new could happen at the end" if found.ended_early else ""
     yield from row("walked", f"{walks} of at most {counted(found.steps_per_walk, 'step')}{early}")

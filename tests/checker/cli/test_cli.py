@@ -240,7 +240,10 @@ def test_a_counterexample_file_that_is_none(
         (["check", "--save", "/dev/null/x"], "--save: cannot write to /dev/null/x"),
         ([*BFS, "--graph", "x.svg"], "invalid --graph x.svg: expected a name that ends in .graphml, .dot, .gv"),
         ([*BFS, "--graph", "dot"], "invalid --graph dot: expected a name that ends in"),
-        ([*BFS[:-2], "--graph", "x.dot"], "--graph needs --mode bfs, which visits every state and transition"),
+        (
+            [*BFS[:-1], "subsumption", "--graph", "x.dot"],
+            "--graph needs --mode bfs, which visits every state and transition",
+        ),
         (["check", "--graph", "x.dot"], "--graph is for one exploration, not for the suite"),
         ([*BFS[:-1], "reference", "--graph", "x.dot"], "this is reference mode"),
         ([*BFS, "--graph", "/proc/none/x.dot"], "cannot write /proc/none/x.dot"),

@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raftproof import FORBID, Property, Result, Step, System, check
-from raftproof.budget import SearchLimits
+from raftproof.budget import INTERRUPTED, OUT_OF_MEMORY, Limit, LimitKind, SearchLimits
 from raftproof.engine.case_split import Case, CaseSplit
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.subsumption.search import SubsumptionSearch
@@ -66,7 +66,7 @@ class RandomCheck:
 class FaultyTasks(Tasks):
     """`fault` returns the limit at which a task stops, or "lost"; it may raise."""
 
-    fault: Callable[[Any], str | None] = lambda _: None
+    fault: Callable[[Any], Limit | str | None] = lambda _: None
     width: int = 2
     explored: list[Case] = field(default_factory=list)
 
@@ -82,7 +82,7 @@ class FaultyTasks(Tasks):
 
 
 def too_large(*failing: Case) -> FaultyTasks:
-    return FaultyTasks(lambda task: "max_memory" if task.case in failing else None)
+    return FaultyTasks(lambda task: OUT_OF_MEMORY if task.case in failing else None)
 
 
 @settings(max_examples=cases(300))
@@ -138,14 +138,14 @@ def test_a_counterexample_of_raft_is_as_short(name: str, mode: str) -> None:
 SMALL = check_of(Bounds(servers=1, writes=1, crashes=1))
 
 
-@pytest.mark.parametrize("limit", ["max_states=1", "max_memory", "lost"])
-def test_one_unfinished_case_is_no_holds(limit: str) -> None:
+@pytest.mark.parametrize("limit", [Limit.at(LimitKind.STATES, 1), OUT_OF_MEMORY, "lost"], ids=str)
+def test_one_unfinished_case_is_no_holds(limit: Limit | str) -> None:
     result = CaseSplit(SMALL, FaultyTasks(lambda task: limit if task.case == (2, 1) else None), MEMORY).run(6)
     assert (result.verdict, result.complete, result.properties[0].verdict) == ("inconclusive", False, "inconclusive")
 
 
 def test_a_case_that_cannot_be_divided_gets_all_memory() -> None:
-    tasks = FaultyTasks(lambda task: None if task.limits == MEMORY else "max_memory")
+    tasks = FaultyTasks(lambda task: None if task.limits == MEMORY else OUT_OF_MEMORY)
     assert CaseSplit(SMALL, tasks, MEMORY).run(2).complete
 
 
@@ -167,7 +167,7 @@ def test_a_checkpoint_survives_ctrl_c_a_full_disk_and_damage(tmp_path: Path, mon
 
     notes: list[str] = []
     result = CaseSplit(SMALL, FaultyTasks(fault), MEMORY, tmp_path, notes.append).run(6)
-    assert (result.verdict, result.limit, "No space left" in notes[0]) == ("inconclusive", "interrupted", True)
+    assert (result.verdict, result.limit, "No space left" in notes[0]) == ("inconclusive", INTERRUPTED, True)
     assert [explored_again(), explored_again()] == [4, 0]
     cut, copied, other, *_ = tmp_path.iterdir()
     cut.write_bytes(cut.read_bytes()[:-1])

@@ -148,7 +148,7 @@ def test_an_exception_in_a_step_is_a_violation_with_its_path(mode: Any) -> None:
 def test_a_limit_makes_the_verdict_inconclusive(mode: Any, limits: dict[str, Any], named: str) -> None:
     properties = [always("Small", lambda n: n < 99), sometimes("Reaches 3", lambda n: n == 3)]
     result = check(counters(), properties, mode=mode, **limits)
-    assert (result.verdict, result.complete, result.limit) == ("inconclusive", False, named)
+    assert (result.verdict, result.complete, str(result.limit)) == ("inconclusive", False, named)
     assert {checked.verdict for checked in result.properties} == {"inconclusive"}
     assert result.states <= 6
     with pytest.raises(VerificationError, match="INCONCLUSIVE"):
@@ -177,7 +177,7 @@ def test_ctrl_c_gives_the_partial_statistics(mode: Any) -> None:
         raise KeyboardInterrupt
 
     result = check(counters(limit=400), [], mode=mode, progress=interrupt)
-    assert (result.verdict, result.limit) == ("inconclusive", "interrupted")
+    assert (result.verdict, str(result.limit)) == ("inconclusive", "interrupted")
     assert result.states > 1
 
 
@@ -267,8 +267,8 @@ def rename(value: Any, permutation: tuple[int, ...]) -> Any:
 def test_a_symmetry_that_is_none_is_refused() -> None:
     system = System([Favourite(1)] * 3, permute=rename)
     with pytest.raises(ModelError, match=r"other than its permutations.*symmetry=False"):
-        check(system, [])
-    assert check(system, [], symmetry=False).verdict == "holds"
+        check(system, [], mode="subsumption")
+    assert check(system, [], mode="subsumption", symmetry=False).verdict == "holds"
 
 
 class Picky(Recorder):
@@ -286,14 +286,14 @@ class Named(Counter):
 def test_a_constraint_that_is_not_symmetric_is_refused() -> None:
     system = System([Named(1)] * 3, constraint=Picky(), permute=rename)
     with pytest.raises(ModelError, match="symmetry=False"):
-        check(system, [])
+        check(system, [], mode="subsumption")
 
 
 def test_under_symmetry_a_predicate_may_still_tell_processes_apart() -> None:
     system = System([Named(1)] * 3, permute=rename)
     checked = always("Process 2 rests", lambda states, _: states[2][1] == 0, over="cluster")
     for symmetry in (True, False):
-        result = check(system, [checked], symmetry=symmetry)
+        result = check(system, [checked], mode="subsumption", symmetry=symmetry)
         assert result.verdict == "violated"
         assert result.counterexample is not None
         assert result.counterexample.length == 1

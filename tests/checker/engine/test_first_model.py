@@ -1,10 +1,6 @@
-"""The mistakes of a first model get a clear message, and its first run needs no compiler."""
+"""The mistakes of a first model get a clear message."""
 
-import os
-import subprocess
-import sys
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
@@ -26,14 +22,14 @@ from raftproof import (
     recoverable,
     simulate,
 )
-from raftproof.budget import SEARCH_CLOCK, Budget, SearchLimits
+from raftproof.budget import SEARCH_CLOCK, Budget, Limit, LimitKind, SearchLimits
 from raftproof.engine import MODES, Mode
-from raftproof.engine.jit.kernel import IS_INTERPRETED
-from raftproof.engine.jit.tiering import ANNOUNCEMENT, Compilation, interpreting
+from raftproof.engine.jit.kernel import interpreting
+from raftproof.engine.modes import deciding_mode
 from raftproof.engine.subsumption import search
 from raftproof.errors import ModelError
 from raftproof.report import PlainLabels
-from tests.conftest import ROOT, cases
+from tests.conftest import cases
 from tests.support.models import tables
 
 
@@ -145,7 +141,9 @@ def test_a_network_that_grows_long_but_not_for_ever_is_explored(mode: Mode) -> N
 def test_endless_replies_end_a_subsumption_search(limit: dict[str, int], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(search, "MAX_ATTEMPTS", 200)
     process = Mine(lambda state, input: Step(0, [Send(0, input.message + 1)]), Step(0, [Send(0, 0)]), ())
-    assert ("max_states" if limit else "bound your resends") in check(alone(process), [], **limit).limit
+    assert ("max_states" if limit else "bound your resends") in check(
+        alone(process), [], mode="subsumption", **limit
+    ).limit.text
 
 
 @pytest.mark.thorough
@@ -173,50 +171,24 @@ def test_messages_of_the_start_arrive_in_every_engine() -> None:
 
 
 @settings(max_examples=cases(300))
-@given(st.sampled_from(list(Network)).flatmap(tables.systems), tables.properties(), st.booleans(), st.integers(1, 40))
-def test_the_switch_to_machine_code_changes_no_result(system: System, properties: Any, bfs: bool, calls: int) -> None:
+@given(st.sampled_from(list(Network)).flatmap(tables.systems), tables.properties(), st.booleans())
+def test_interpreted_kernels_have_the_results_of_machine_code(system: System, properties: Any, bfs: bool) -> None:
     def run() -> Any:
+        mode = "bfs" if bfs else deciding_mode(system, properties)
         with patch("raftproof.engine.subsumption.search.FIRST_GUESS_AT", 3):
-            result = check(system, properties, mode="bfs" if bfs else None, max_states=100)
+            result = check(system, properties, mode=mode, max_states=100, workers=1)
         return replace(result, seconds=0, peak_memory=0)
 
     compiled = run()
-    left = iter([True] * calls)
-    with patch.multiple(
-        Compilation, running=lambda _: interpreting(), advance=lambda _: IS_INTERPRETED.set(next(left, False))
-    ):
+    with interpreting():
         assert run() == compiled
 
 
 def test_compiling_does_not_count_for_max_seconds() -> None:
     with patch("time.monotonic", return_value=1.0) as clock, patch.object(SEARCH_CLOCK, "_stopped_s", 0.0):
         budget = Budget(SearchLimits(max_seconds=10), None)
-        budget.pause()
-        clock.return_value += 100
-        assert budget.limit_reached(0, 0, 0, 0) is None
-        budget.resume()
         with SEARCH_CLOCK.stopped(), SEARCH_CLOCK.stopped():
             clock.return_value += 100
         assert budget.limit_reached(0, 0, 0, 0) is None
         clock.return_value += 10
-        assert budget.limit_reached(0, 0, 0, 0) == "max_seconds=10"
-
-
-def on_a_new_machine(call: str, cache: Path) -> tuple[str, str]:
-    imports = "import sys; from examples.two_phase_commit import two_phase_commit; from raftproof import check"
-    code = f"{imports}; print({call}.verdict, 'numba' in sys.modules)"
-    environment = os.environ | {"RAFTPROOF_CACHE": str(cache), "RAFTPROOF_KERNELS": ""}
-    done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, env=environment, capture_output=True, text=True)
-    return done.stdout, done.stderr
-
-
-@pytest.mark.parametrize("mode", ["subsumption", "bfs"])
-def test_a_small_model_needs_no_compiler(mode: Mode, tmp_path: Path) -> None:
-    assert on_a_new_machine(f"check(two_phase_commit(2), [], mode={mode!r})", tmp_path) == ("holds False\n", "")
-
-
-@pytest.mark.thorough
-def test_a_large_model_announces_the_compiler_once(tmp_path: Path) -> None:
-    call = "check(two_phase_commit(8), [], mode='bfs', symmetry=False)"
-    assert on_a_new_machine(call, tmp_path) == ("holds True\n", f"raftproof: {ANNOUNCEMENT}\n")
-    assert on_a_new_machine(call, tmp_path) == ("holds True\n", "")
+        assert budget.limit_reached(0, 0, 0, 0) == Limit(LimitKind.TIME, "max_seconds=10")

@@ -26,7 +26,7 @@ from raftproof import (
     no_deadlock,
     recoverable,
 )
-from raftproof.budget import Budget, LimitError
+from raftproof.budget import Budget, Limit, LimitError, LimitKind
 from raftproof.engine import Event, liveness
 from raftproof.engine.liveness import FairSearch
 from raftproof.errors import UsageError
@@ -290,7 +290,7 @@ def test_a_violation_on_a_perfect_network_is_one_on_the_default_network(seed: in
 
 def test_a_limit_after_the_search_of_states_is_no_proof(monkeypatch: pytest.MonkeyPatch) -> None:
     def expire(*_: Any) -> None:
-        raise LimitError("max_seconds=1")
+        raise LimitError(Limit.at(LimitKind.TIME, 1))
 
     monkeypatch.setattr(liveness, "VISITS_PER_BUDGET_CHECK", 1)
     monkeypatch.setattr(Budget, "require_within_limits", expire)

@@ -62,11 +62,15 @@ def test_messages_of_a_renamed_network_are_delivered() -> None:
     checked = always("never all out", lambda s, g: any(x.on for x in s) or (g.ons, g.offs) != (2, 2), over="cluster")
     results = [
         check(system, [checked], mode="reference"),
-        check(system, [checked]),
-        check(system, [checked], symmetry=False),
+        check(system, [checked], mode="subsumption"),
+        check(system, [checked], mode="subsumption", symmetry=False),
     ]
     assert [result.verdict for result in results] == ["violated"] * 3
-    tuples = [check(system, [], mode="reference"), check(system, []), check(system, [], symmetry=False)]
+    tuples = [
+        check(system, [], mode="reference"),
+        check(system, [], mode="subsumption"),
+        check(system, [], mode="subsumption", symmetry=False),
+    ]
     assert len({result.local_vectors for result in tuples}) == 1
 
 
@@ -121,23 +125,23 @@ def test_a_predicate_may_tell_the_processes_apart(processes: int, pid: int) -> N
         always("a process", lambda state: (state.pid, state.at) != (pid, 2)),
         always_step("a step", lambda before, input, step: (before.pid, before.at) != (pid, 1)),
     ):
-        result = check(system, [checked])
+        result = check(system, [checked], mode="subsumption")
         assert result.verdict == "violated"
         assert result.counterexample is not None
         assert result.counterexample.length == 2
     # Only one process ever moves, so no permutation of its second step is ever executed itself.
     system = System([Counter()] * processes, constraint=OnlyOne(), permute=rename_names)
     checked = always_step("a step", lambda before, input, step: (before.pid, before.at) != (pid, 1))
-    assert check(system, [checked]).verdict == "violated"
+    assert check(system, [checked], mode="subsumption").verdict == "violated"
     seen = sometimes("a step", lambda before, input, step: (before.pid, before.at) == (pid, 1), over="step")
-    assert check(system, [seen]).verdict == "holds"
+    assert check(system, [seen], mode="subsumption").verdict == "holds"
 
 
 @pytest.mark.parametrize("processes", [3, 4, 5, 6])
 def test_one_process_that_differs_is_no_symmetry(processes: int) -> None:
     for odd in range(processes):
         with pytest.raises(ModelError, match="other than its permutations"):
-            check(System([Counter(odd)] * processes, permute=rename_names), [])
+            check(System([Counter(odd)] * processes, permute=rename_names), [], mode="subsumption")
 
 
 @pytest.mark.parametrize("mode", MODES)
@@ -239,11 +243,11 @@ def test_wide_antichains_are_kept_whole() -> None:
     """After 3 of 6 messages there are 20 maximal networks for one configuration; each leads somewhere else."""
     system = System([Sender()] * 2, constraint=Limited(3))
     reference = check(system, [], mode="reference")
-    subsumption = check(system, [])
+    subsumption = check(system, [], mode="subsumption")
     assert subsumption.local_vectors == reference.local_vectors
     assert subsumption.states >= 20
     for wanted in (frozenset({0, 1, 2}), frozenset({3, 4, 5}), frozenset({0, 2, 4})):
-        assert check(system, [sometimes("gets them", wanted.__eq__)]).verdict == "holds"
+        assert check(system, [sometimes("gets them", wanted.__eq__)], mode="subsumption").verdict == "holds"
 
 
 @pytest.mark.parametrize("mode", [*MODES, "bfs"])

@@ -218,7 +218,7 @@ def test_a_permute_that_changes_a_type_is_refused() -> None:
 
     system = System([Server(None, {})] * 2, permute=lambda state, names: state and (names[state[0]],))
     with pytest.raises(ModelError, match="are equal, but of different types"):
-        check(system, [])
+        check(system, [], mode="subsumption")
 
 
 @every_engine

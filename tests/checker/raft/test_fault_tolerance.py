@@ -233,7 +233,7 @@ def test_another_engine_gives_the_same_answers(bounds: Bounds, variant: type[Raf
     continuations = Continuations(bounds, variant, lambda: None)
     for situation in list(situations(bounds, variant))[::9]:
         processes = [From(process.raft, bounds)] * bounds.servers
-        result = check(System(processes, constraint=OneNewWrite()), [goal], symmetry=False)
+        result = check(System(processes, constraint=OneNewWrite()), [goal], mode="subsumption", symmetry=False)
         assert result.complete or result.verdict == "violated"
         assert (continuations.search(situation) is not None) == (result.verdict == "violated"), situation
 

@@ -29,7 +29,7 @@ from raftproof.engine import MODES, Mode, Result, TooManyStatesError, state_grap
 from raftproof.engine.case_split import Case, CaseSplit
 from raftproof.errors import UsageError
 from raftproof.files import require_directory, require_writable, write_file
-from raftproof.model import Network, Property, System
+from raftproof.model import Property, System
 from raftproof.model.files import blaming, load_model
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.case_split import RaftCheck
@@ -38,7 +38,7 @@ from raftproof.raft.labels import RaftLabels
 from raftproof.raft.mutants.runner import explore_mutant
 from raftproof.raft.properties import on_request, raft_properties
 from raftproof.raft.rules import code_of, variant_name, variant_named
-from raftproof.raft.selection import default_mode, select_explorations, select_properties, suite_property_names
+from raftproof.raft.selection import select_explorations, select_properties, suite_property_names
 from raftproof.raft.suite import SUITE, Exploration, run_explorations, run_suite
 from raftproof.raft.suite_results import SuiteResults, collect_results
 from raftproof.raft.system import raft_system
@@ -63,10 +63,10 @@ TIMEOUT = LIBRARY.option("SECONDS", "Timeout for one response. Time without a CP
 CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other.")
 MODE = SEARCH.option(
     "MODE",
-    "subsumption: skip states that allow no more than another state (the default; only for duplicating networks). "
-    "exact: visit every state and find shortest counterexamples (the default for other networks). "
-    "abstraction: explore similar states together, and use subsumption if a property may be violated (the default for "
-    "the suite, --changes and --pre-vote). reference: the simplest algorithm, slow.",
+    "abstraction: explore similar states as one, and use subsumption if a property may be violated. "
+    "subsumption: skip states that allow no more than another state. Both need a duplicating network. "
+    "bfs: visit every state and find shortest counterexamples. reference: the same in plain Python. "
+    "[default: the fastest that applies]",
 )
 SYMMETRY = SEARCH.flag("Explore states that differ only in the servers' names once.")
 MAX_MEMORY = o.LIMITS.option("SIZE", "Divide the exploration into cases to stay near this size, such as 8G.")
@@ -75,7 +75,7 @@ CHECKPOINT = o.PARALLEL.option("DIR", "Save finished cases here, and skip those 
 LIST = o.OUTPUT.flag("Only print the explorations of the suite, each as a command.", "--list")
 GRAPH = o.OUTPUT.option(
     "FILE",
-    "Write all states and transitions as a graph: FILE.graphml, or FILE.dot (FILE.gv) for Graphviz. Needs "
+    "Write all states and transitions as a graph: FILE.graphml, or FILE.dot (FILE.gv) for Graphviz. Implies "
     "--mode bfs. The graph is complete even if a violation or a limit ends the exploration.",
 )
 
@@ -164,7 +164,7 @@ def check(
       raftproof check --servers 5 --terms 1 --writes 0 --crashes 0
       raftproof check --servers 2 --network fifo
       raftproof check --writes 0 --crashes 0 --changes 1 --spares 1
-      raftproof check --servers 2 --terms 1 --mode bfs --graph states.dot
+      raftproof check --servers 2 --terms 1 --graph states.dot
       raftproof check --terms 3 --crashes 1 --max-memory 10G --checkpoint cases
     """
     bounds = parse_bounds(bound_options, candidates=o.parse_candidates(candidates), cut=o.parse_cut(cut))
@@ -221,10 +221,6 @@ def check_model(context: typer.Context, argument: str, options: CheckOptions) ->
     return EXIT_CODES[result.verdict]
 
 
-def library_mode(network: Network) -> Mode:
-    return "abstraction" if network is Network.DUPLICATING else "bfs"
-
-
 def refuse_given(options: Mapping[str, object], reason: str) -> None:
     for option, value in options.items():
         if value is not None:
@@ -235,10 +231,9 @@ def check_suite(options: CheckOptions) -> int:
     """Print the explorations of the suite as they end, then the verdict; return the exit code."""
     only = suite_property_names(options.only)
     suite = select_explorations(only)
-    mode = options.mode or "abstraction"
 
     def run(tasks: Tasks) -> Iterator[tuple[Exploration, Result | None]]:
-        return run_suite(suite, tasks, options.variant, only, mode, options.symmetry, options.limits)
+        return run_suite(suite, tasks, options.variant, only, options.mode, options.symmetry, options.limits)
 
     results = watch_suite(suite, run, options)
     report = result_report(
@@ -286,7 +281,7 @@ def library_check(
     allowed = tuple(allowed_conditions(allow or ()))
     seconds = RESPONSE_TIMEOUT_S if timeout is None else timeout
     return LibraryCheck(
-        command, Bounds(), property_names(Bounds(), options.only), "abstraction", options.symmetry, allowed, seconds
+        command, Bounds(), property_names(Bounds(), options.only), options.mode, options.symmetry, allowed, seconds
     )
 
 
@@ -295,14 +290,11 @@ def check_library(library: LibraryCheck, bounds: Bounds | None, options: CheckOp
     capabilities = capabilities_of_command(library.command, library.timeout)
     suite = fitted_suite(SUITE, capabilities)
     if list_only:
-        typer.echo(
-            suite_as_commands(suite.explorations, ["--adapter", library.command], library_mode(capabilities.network))
-        )
+        typer.echo(suite_as_commands(suite.explorations, ["--adapter", library.command]))
         return SUCCESS
 
     def problem_within(bounds: Bounds, must_reach: Collection[str] | None) -> LibraryCheck:
-        mode = options.mode or library_mode(bounds.network)
-        return replace(library, bounds=bounds, properties=property_names(bounds, options.only, must_reach), mode=mode)
+        return replace(library, bounds=bounds, properties=property_names(bounds, options.only, must_reach))
 
     def run(tasks: Tasks) -> Iterator[tuple[Exploration, Result | None]]:
         return run_explorations(
@@ -335,8 +327,9 @@ def check_bounds(
     names = [each.name for each in properties]
     if options.variant:
         names.append(DIFFERS)
-    mode = options.mode or default_mode(bounds)
+    mode = options.mode
     if graph:
+        mode = mode or "bfs"
         require_graph(graph, mode)
     system = raft_system(bounds, rules)
     # The graph comes first: if it is too large, the user need not wait for the exploration to learn that.
@@ -380,7 +373,7 @@ def print_note(text: str) -> None:
     typer.echo(f"check: {text}", err=True)
 
 
-def require_graph(graph: GraphOptions, mode: Mode) -> None:
+def require_graph(graph: GraphOptions, mode: Mode | None) -> None:
     """Raise UsageError if a graph cannot be made in this mode, or not written to the file."""
     if graph.file.suffix.lower() not in GRAPH_WRITERS:
         raise UsageError(f"invalid --graph {graph.file}: expected a name that ends in {', '.join(GRAPH_WRITERS)}")

@@ -15,9 +15,9 @@ from raftproof.wording import counted
 NAME_WIDTH = max(len(exploration.name) for exploration in SUITE)
 
 
-def suite_as_commands(suite: Sequence[Exploration], options: Sequence[str] = (), mode: str = "abstraction") -> str:
+def suite_as_commands(suite: Sequence[Exploration], options: Sequence[str] = ()) -> str:
     """Return a shell script with one command for each exploration, with these further options."""
-    command = shlex.join(["raftproof", "check", *options, "--mode", mode])
+    command = shlex.join(["raftproof", "check", *options])
     lines = []
     for exploration in suite:
         also = "".join(f", also --property {shlex.quote(name)}" for name in exploration.also)

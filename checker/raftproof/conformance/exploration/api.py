@@ -9,7 +9,7 @@ from typing import Any
 
 from msgspec import structs
 
-from raftproof.budget import SearchProgress
+from raftproof.budget import INTERRUPTED, Limit, LimitKind, SearchProgress
 from raftproof.conformance.errors import InconclusiveError, MalformedStepError
 from raftproof.conformance.exploration.audit import NewStateTests, audit, verify
 from raftproof.conformance.exploration.dumps import multiplying_fields
@@ -87,7 +87,7 @@ class LibraryCheck:
     command: str
     bounds: Bounds
     properties: tuple[str, ...]
-    mode: Mode = "abstraction"
+    mode: Mode | None = None
     symmetry: bool = True
     allow: tuple[str, ...] = ()
     timeout: float = RESPONSE_TIMEOUT_S
@@ -151,12 +151,13 @@ class LibraryExploration:
                 more = {"schedule": schedule, "counterexample": Counterexample(name, (), (), ())}
             elif result.complete:
                 more = {"audited": audit(self._library)}
-            elif result.limit != "interrupted":  # then the adapter may be in the middle of a request
+            elif result.limit != INTERRUPTED:  # then the adapter may be in the middle of a request
                 more = {"multiplying": multiplying_fields(self._library)}
         except DoubtError as doubt:
-            more = {"doubt": doubt.lines, "limit": doubt.summary, "complete": False, "counterexample": None}
+            limit = Limit(LimitKind.ABORTED, doubt.summary)
+            more = {"doubt": doubt.lines, "limit": limit, "complete": False, "counterexample": None}
         except KeyboardInterrupt:
-            more = {"limit": "interrupted", "complete": False, "counterexample": None}
+            more = {"limit": INTERRUPTED, "complete": False, "counterexample": None}
         return self._completed(result, more)
 
     def _search(self, options: dict[str, Any]) -> Result:

@@ -17,6 +17,7 @@ from raftproof.conformance.exploration.views import View
 from raftproof.conformance.lockstep.protocol import AdapterError, EventKind, LockstepEvent, Membership
 from raftproof.conformance.lockstep.run import mismatches
 from raftproof.conformance.trace.alone import Past, ServerJudge
+from raftproof.engine.protocol import SearchAborted
 from raftproof.model import DEFER, Deferral, Deliver, Network, Send, Step
 from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import StepViolation
@@ -109,10 +110,6 @@ class ViolationError(Exception):
     """A step violates a property of a single server. The text begins with its name."""
 
 
-class AbortedSearch(KeyboardInterrupt):
-    """Ends a search because of its `__cause__`. The engines would take any other exception for a violation."""
-
-
 class LibrarySteps:
     """The steps of all servers of a library, within bounds. `failure` is the exception that has aborted a search."""
 
@@ -137,7 +134,7 @@ class LibrarySteps:
             raise AdapterError(f"server {before.state.server} cannot start with an empty disk: {error}") from error
         except DoubtError as error:
             self.failure = error
-            raise AbortedSearch from error
+            raise SearchAborted(error) from error
         if not isinstance(step, Step):
             raise AdapterError('the adapter does not support "restart", with which each history begins')
         return step
@@ -211,7 +208,7 @@ class LibrarySteps:
     # Steps
 
     def step(self, node: LibraryNode, input: LibraryInput) -> Step | Deferral:
-        """Return a step, or DEFER if the bounds exclude it. Raises ViolationError and AbortedSearch."""
+        """Return a step, or DEFER if the bounds exclude it. Raises ViolationError and SearchAborted."""
         way = Way(node.way.pid, node, input)
         if isinstance(input, CrashWithin):
             return Step(self._node(node.state, node.past, way, input.outputs), (), (ActionLabel(crashes=1),))
@@ -221,7 +218,7 @@ class LibrarySteps:
             raise
         except Exception as error:
             self.failure = error
-            raise AbortedSearch from error
+            raise SearchAborted(error) from error
 
     def move_of(self, node: LibraryNode, input: LockstepEvent | Deliver) -> Move:
         if not isinstance(input, Deliver):

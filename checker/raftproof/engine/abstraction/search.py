@@ -5,13 +5,13 @@ from functools import cache
 from itertools import product
 from typing import NamedTuple
 
-from raftproof.budget import Budget, LimitError
+from raftproof.budget import Budget, Limit, LimitError, LimitKind
 from raftproof.engine.abstraction.evaluator import AbstractEvaluator
 from raftproof.engine.abstraction.local_search import Exit, LocalSearch, Numbers
 from raftproof.engine.audit.determinism import Answers
 from raftproof.engine.audit.orbits import verify_symmetric
 from raftproof.engine.behaviour import MAX_CACHED
-from raftproof.engine.jit.tiering import interpreting
+from raftproof.engine.jit.kernel import interpreting
 from raftproof.engine.monitor import Monitor
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.result import Counterexample
@@ -71,7 +71,7 @@ class AbstractionSearch:
         self.transitions = 0
         self.depth = 0
         self.visited_all = False
-        self.limit: str | None = None
+        self.limit: Limit | None = None
         self.inconclusive_reason: str | None = None
         self.counterexample: Counterexample | None = None
 
@@ -115,7 +115,7 @@ class AbstractionSearch:
     def _explore(self) -> None:
         while self._grown:
             if self.depth == self.limits.max_depth:
-                raise LimitError(f"max_depth={self.depth}")
+                raise LimitError(Limit.at(LimitKind.DEPTH, self.depth))
             for key in list(self._grown):
                 del self._grown[key]
                 self._tick()

@@ -8,7 +8,7 @@ looks for evidence: a loop that only adds messages.
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 
-from raftproof.budget import LimitError, SearchLimits
+from raftproof.budget import Limit, LimitError, LimitKind, SearchLimits
 from raftproof.engine.behaviour import Execution
 from raftproof.engine.counterexamples import counterexample
 from raftproof.engine.result import Event, GlobalState
@@ -71,7 +71,8 @@ class GrowthDetector:
         found = counted(vectors, "vector")
         self.warning = f"{found} of local states, messages still growing: bound your resends"
         if self._limits.max_states is None and self._limits.max_depth is None:
-            raise LimitError("growing network; give max_states or max_depth to explore further")
+            text = "growing network; give max_states or max_depth to explore further"
+            raise LimitError(Limit(LimitKind.GROWING_NETWORK, text))
 
     def _is_growing(self, events: list[Event]) -> bool:
         """Return whether a part of the events only adds messages, and can be repeated longer than old messages last."""

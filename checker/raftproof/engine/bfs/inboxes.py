@@ -20,7 +20,7 @@ from raftproof.engine.bfs.inbox_kernels import (
     ChoiceArrays,
     InboxArrays,
 )
-from raftproof.engine.jit.tiering import interpreting
+from raftproof.engine.jit.kernel import interpreting
 from raftproof.engine.tables.columns import Array, IntegerMap, is_crowded
 from raftproof.engine.tables.miss_kernels import MISS_CHOICES, MISS_INBOX, CacheMisses
 from raftproof.engine.tables.row_kernels import EMPTY, LOW_32

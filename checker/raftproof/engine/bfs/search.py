@@ -21,6 +21,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from raftproof.budget import Limit, LimitKind
 from raftproof.engine.bfs import kernels
 from raftproof.engine.bfs.inboxes import Choices, Inboxes
 from raftproof.engine.bfs.kernels import (
@@ -116,7 +117,7 @@ class BfsSearch(CompiledSearch[BfsSuccessors]):
         while self._queued:
             depth = len(self.levels) - 1
             if depth == self.limits.max_depth:
-                self.limit = f"max_depth={self.limits.max_depth}"
+                self.limit = Limit.at(LimitKind.DEPTH, self.limits.max_depth)
                 return
             self.depth = depth
             self.levels.append([shard.states for shard in self.shards])

@@ -33,16 +33,16 @@ def _source_digest() -> str:
     return hashlib.sha256(b"\0".join([version("numba").encode(), *sources])).hexdigest()[:16]
 
 
-def is_compiled(mode: str) -> bool:
-    """Return whether the cache has all kernels of a mode."""
+def claim_first_use(mode: str) -> bool:
+    """Return whether this is the first search of a mode with this cache. Of several processes, only one gets True."""
     folder = cache_folder()
-    return folder is not None and (folder / f"{mode}.ready").exists()
-
-
-def mark_compiled(mode: str) -> None:
-    folder = cache_folder()
-    if folder is not None:
-        (folder / f"{mode}.ready").touch()
+    if folder is None:
+        return True
+    try:
+        (folder / f"{mode}.used").touch(exist_ok=False)
+    except OSError:
+        return False
+    return True
 
 
 @contextmanager

@@ -1,17 +1,31 @@
-"""Kernels: functions that run as machine code, or as plain Python while that is not worth loading.
+"""Kernels: functions that run as machine code, or as plain Python where a few calls are not worth compiling.
 
 Both ways give the same results on the same arrays. So a kernel must not rely on numba to widen an int32.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import cached_property
 from typing import Any
 
+import numpy as np
+
 Function = Callable[..., Any]
 
 IS_INTERPRETED = ContextVar("IS_INTERPRETED", default=False)
-"""Whether this thread runs kernels as plain Python; see `raftproof.engine.jit.tiering`."""
+"""Whether this thread runs kernels as plain Python."""
+
+
+@contextmanager
+def interpreting() -> Iterator[None]:
+    """Run the kernels in a block as plain Python."""
+    token = IS_INTERPRETED.set(True)
+    try:
+        with np.errstate(over="ignore"):  # hashes overflow on purpose
+            yield
+    finally:
+        IS_INTERPRETED.reset(token)
 
 
 class Kernel:
@@ -35,7 +49,7 @@ class Kernel:
         return getattr(self._compiled, name)
 
 
-# Importing numba is slow, and a small search never needs it. So `compiler` is imported only to compile.
+# Importing numba is slow, and abstraction mode never needs it. So `compiler` is imported only to compile.
 
 
 def _compile_cached(function: Function) -> Function:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from typing import Any, Literal, NamedTuple
 
-from raftproof.budget import Budget, SearchLimits, SearchProgress, peak_memory
+from raftproof.budget import INTERRUPTED, Budget, Limit, SearchLimits, SearchProgress, peak_memory
 from raftproof.engine.audit.determinism import MIN_CALLS, remembered, verify_deterministic
 from raftproof.engine.audit.variables import Variables
 from raftproof.engine.behaviour import MAX_CACHED, Execution
@@ -26,8 +26,6 @@ from raftproof.model.properties import RAISED
 from raftproof.verdict import Verdict
 
 STEPS_PER_BUDGET_CHECK = 64
-
-INTERRUPTED = "interrupted"
 
 MAX_IDLE_EVENTS = 300
 """A walk ends after this many events in a row that changed nothing."""
@@ -89,7 +87,7 @@ class Simulation:
     changes: int
     """Events that changed anything."""
 
-    limit: str | None
+    limit: Limit | None
     seconds: float
     peak_memory: int
     statistics: Mapping[str, WalkStatistic]
@@ -300,7 +298,7 @@ class Simulator:
         self._steps = 0
         self._changes = 0
         self._ended_early = 0
-        self.limit: str | None = None
+        self.limit: Limit | None = None
         self.counterexample: Counterexample | None = None
 
     def run(self, seed: int, steps: int, walks: int, budget: Budget, record: Record | None = None) -> None:

@@ -24,7 +24,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from raftproof.budget import LimitError
+from raftproof.budget import Limit, LimitError, LimitKind
 from raftproof.engine.counterexamples import saturate
 from raftproof.engine.result import Event
 from raftproof.engine.subsumption import kernels
@@ -154,7 +154,7 @@ class SubsumptionSearch(CompiledSearch[SubsumptionSuccessors]):
             if self.counterexample or not len(frontier.states):
                 break
             if depth == self.limits.max_depth:
-                self.limit = f"max_depth={depth}"
+                self.limit = Limit.at(LimitKind.DEPTH, depth)
             for batch in batches(frontier):
                 if self.limit is None:
                     queued = sum(map(len, self._shards)) - sum(self._level_starts)
@@ -261,7 +261,6 @@ class SubsumptionSearch(CompiledSearch[SubsumptionSuccessors]):
             pending = [part for part in pending if len(part.successors)]
             if self.counterexample or not pending:
                 break
-            self._compilation.advance()
             if attempt > MAX_QUICK_ATTEMPTS:
                 self._limit_replies(attempt)
             pending = self._try_to_absorb(pending)
@@ -293,7 +292,8 @@ class SubsumptionSearch(CompiledSearch[SubsumptionSuccessors]):
         """Check the limits while replies cause new replies, perhaps forever. Raises LimitError."""
         self.budget.require_within_limits(self.states + attempt, self.transitions, self.depth, 0)
         if attempt > MAX_ATTEMPTS and self.limits.max_states is None:
-            raise LimitError("messages still growing in one vector of local states: bound your resends")
+            text = "messages still growing in one vector of local states: bound your resends"
+            raise LimitError(Limit(LimitKind.GROWING_NETWORK, text))
 
     # Violations
 

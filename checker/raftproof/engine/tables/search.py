@@ -12,6 +12,7 @@ The numbers of chunks and shards are constants, and a shard reads the buffers in
 and with it every statistic and counterexample, is the same for any number of threads.
 """
 
+import logging
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -20,13 +21,13 @@ from typing import Generic, NamedTuple, Protocol, TypeVar
 
 import numpy as np
 
-from raftproof.budget import Budget, available_cores
+from raftproof.budget import Budget, Limit, available_cores
 from raftproof.engine.audit.determinism import Answers
 from raftproof.engine.audit.growth import GrowthDetector
 from raftproof.engine.audit.orbits import verify_symmetric
 from raftproof.engine.counterexamples import counterexample
-from raftproof.engine.jit.kernel import IS_INTERPRETED
-from raftproof.engine.jit.tiering import Compilation, interpreting
+from raftproof.engine.jit.cache import claim_first_use
+from raftproof.engine.jit.kernel import interpreting
 from raftproof.engine.monitor import Monitor
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.result import Counterexample, Event
@@ -45,6 +46,8 @@ from raftproof.model import Property, System, Value
 T = TypeVar("T")
 R = TypeVar("R")
 
+ANNOUNCEMENT = "compiling {mode} mode; only its first search on this machine waits for that"
+
 CHUNKS = 8
 """Chunks per batch, and so the largest useful number of threads."""
 
@@ -58,7 +61,7 @@ class Threads:
 
     def map(self, task: Callable[[T], R], items: Sequence[T]) -> list[R]:
         """Return the result of a task for each item. When this returns or raises, no task is running."""
-        if self._workers == 1 or len(items) <= 1 or IS_INTERPRETED.get():
+        if self._workers == 1 or len(items) <= 1:
             return [task(item) for item in items]
         futures = [self._executor.submit(task, item) for item in items]
         try:
@@ -117,7 +120,7 @@ class CompiledSearch(ABC, Generic[Buffer]):
         self.transitions = 0
         self.depth = 0
         self.stuck = 0
-        self.limit: str | None = None
+        self.limit: Limit | None = None
         self.visited_all = False
         self.counterexample: Counterexample | None = None
         self.inconclusive_reason: str | None = None
@@ -125,8 +128,7 @@ class CompiledSearch(ABC, Generic[Buffer]):
         self._evaluator = VectorEvaluator(self.tables, self.monitor)
         self._threads = Threads(options.workers)
         self._outputs: list[Buffer] = []  # one for each chunk of a batch; all batches reuse them
-        self._compilation = Compilation(self.mode, self.budget)
-        with interpreting():  # a small search should not have to load machine code
+        with interpreting():  # nothing is compiled before `run` has announced it
             self._prepare(system)
 
     def run(self) -> None:
@@ -134,7 +136,11 @@ class CompiledSearch(ABC, Generic[Buffer]):
 
         After KeyboardInterrupt, LimitError or MemoryError, the results so far can still be read.
         """
-        with self._compilation.running(), closing(self._threads):
+        if claim_first_use(self.mode):
+            announcement = ANNOUNCEMENT.format(mode=self.mode)
+            if not self.budget.note(announcement):
+                logging.getLogger("raftproof").warning("raftproof: %s", announcement)
+        with closing(self._threads):
             self._search()
 
     # Results; `Engine` documents them
@@ -226,7 +232,6 @@ class CompiledSearch(ABC, Generic[Buffer]):
 
     def expand(self, batch: list[Chunk]) -> list[Buffer]:
         """Return the successors of each chunk. The next call overwrites them."""
-        self._compilation.advance()
         expand = self._expander()
 
         def expand_chunk(number: int) -> None:

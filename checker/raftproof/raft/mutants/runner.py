@@ -9,7 +9,9 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple
 
+from raftproof.budget import INTERRUPTED
 from raftproof.engine import Result, check
+from raftproof.engine.modes import deciding_mode
 from raftproof.raft.mutants.catalogue import Mutant, mutant_named
 from raftproof.raft.properties import property_named, raft_properties
 from raftproof.raft.properties.refinement import NAME, violated_action
@@ -86,7 +88,7 @@ def check_mutants(mutants: Sequence[Mutant], tasks: Tasks, progress: Callable[[i
     results: dict[MutantTask, Result] = {}
     with suppress(KeyboardInterrupt):
         for task, result in zip(waiting, tasks.map(MutantTask.run, waiting), strict=True):
-            if result.limit == "interrupted":  # a search in this process has caught Ctrl-C
+            if result.limit == INTERRUPTED:  # a search in this process has caught Ctrl-C
                 break
             results[task] = result
             progress(len(results), len(waiting))
@@ -104,7 +106,8 @@ def explore_mutant(mutant: Mutant, only: str | None, workers: int | None = None)
     """Explore a mutant within its bounds, for one property or for all."""
     properties = (property_named(only, mutant.bounds, mutant.variant),) if only else raft_properties(mutant.bounds)
     system = raft_system(mutant.bounds, mutant.variant)
-    return check(system, properties, workers=workers, bounds=mutant.bounds.to_dict())
+    mode = deciding_mode(system, properties)  # most explorations end in a violation, which abstraction cannot confirm
+    return check(system, properties, mode=mode, workers=workers, bounds=mutant.bounds.to_dict())
 
 
 def is_as_expected(mutant: Mutant, result: Result) -> bool:

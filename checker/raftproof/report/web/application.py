@@ -15,7 +15,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, JSONResponse, PlainTextResponse, Response
 from starlette.routing import Route
 
-from raftproof.budget import LimitError, SearchProgress
+from raftproof.budget import Limit, LimitError, LimitKind, SearchProgress
 from raftproof.errors import RaftproofError
 from raftproof.report.web.goals import find
 from raftproof.report.web.page import Page, html, to_json
@@ -66,7 +66,7 @@ class ExplorerServer(uvicorn.Server):
     def _answer(self, explorer: Explorer, question: PageRequest, number: int) -> Response:
         def on_progress(progress: SearchProgress) -> None:
             if self.should_exit or number != self._questions:
-                raise LimitError("stopped")
+                raise LimitError(Limit(LimitKind.INTERRUPTED, "stopped"))
             self._progress = progress.note or f"{progress.states:,} states, {progress.depth} steps deep"
 
         if question.condition is None:

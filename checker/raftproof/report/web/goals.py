@@ -8,7 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, NamedTuple
 
-from raftproof.budget import SearchProgress
+from raftproof.budget import LimitKind, SearchProgress
 from raftproof.engine import GlobalState, Result, check
 from raftproof.engine.graph import NonRaisingProcess, without_raising
 from raftproof.engine.semantics import Semantics
@@ -113,7 +113,7 @@ def search(system: System, never: Property, progress: Callable[[SearchProgress],
     if system.network is not Network.DUPLICATING:
         return run(mode="bfs", max_states=MAX_STATES)
     result = run(mode="bfs", max_states=QUICK_STATES)
-    if not str(result.limit).startswith("max_states"):
+    if not result.has_reached(LimitKind.STATES):
         return result
     result = run(mode="subsumption", max_states=MAX_STATES)
     shortest = run(mode="bfs", max_states=MAX_SHORTEST_STATES) if result.counterexample else result

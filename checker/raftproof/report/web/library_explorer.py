@@ -11,13 +11,14 @@ from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.exploration.api import SEED
 from raftproof.conformance.exploration.audit import NewStateTests, audit
 from raftproof.conformance.exploration.library import DoubtError, Library
-from raftproof.conformance.exploration.process import AbortedSearch, LibraryMessage, LibrarySteps
+from raftproof.conformance.exploration.process import LibraryMessage, LibrarySteps
 from raftproof.conformance.exploration.system import library_properties, library_system, of_library
 from raftproof.conformance.lockstep.protocol import BEGIN, Adapter, AdapterError, ClusterOptions, LockstepEvent
 from raftproof.conformance.lockstep.run import begin_run
 from raftproof.conformance.lockstep.schedules import SavedSchedule
 from raftproof.conformance.trace.conditions import CONDITIONS
 from raftproof.engine import Event
+from raftproof.engine.protocol import SearchAborted
 from raftproof.errors import UsageError
 from raftproof.model import Envelope, Property, Step
 from raftproof.raft import Bounds
@@ -135,7 +136,7 @@ def plain_errors() -> Iterator[None]:
     try:
         try:
             yield
-        except AbortedSearch as aborted:
+        except SearchAborted as aborted:
             raise aborted.__cause__ or aborted from None
     except DoubtError as doubt:
         raise AdapterError(" ".join([f"{doubt.summary}.", *doubt.lines])) from doubt

@@ -61,7 +61,7 @@ def test_a_counterexample_that_lockstep_does_not_repeat_is_no_verdict() -> None:
         return {"results": [{"error": "only in run"}]} if fails else ask(request)
 
     result = explored(Changed(change))
-    assert (result.verdict, result.limit) == ("inconclusive", "a counterexample cannot be repeated")
+    assert (result.verdict, str(result.limit)) == ("inconclusive", "a counterexample cannot be repeated")
 
 
 PROGRAM = """

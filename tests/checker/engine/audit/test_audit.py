@@ -22,6 +22,7 @@ from raftproof import (
 )
 from raftproof.engine import Unused
 from raftproof.engine.audit.unused import group_name
+from raftproof.engine.modes import deciding_mode
 from raftproof.engine.subsumption import search
 from raftproof.errors import ModelError
 from raftproof.model.system import labelled
@@ -273,4 +274,5 @@ def test_a_model_without_a_transition_is_vacuous(rules: Any, mode: str) -> None:
 @pytest.mark.parametrize("network", Network)
 def test_a_step_that_only_sends_is_a_transition(network: Network) -> None:
     process = Rules(Step(0, (Send(0, "ping"),)), {0: {"!ping": Step(0, (Send(0, "pong"),))}})
-    assert check(System([process], network), []).verdict == "holds"
+    system = System([process], network)
+    assert check(system, []).verdict == check(system, [], mode=deciding_mode(system, [])).verdict == "holds"

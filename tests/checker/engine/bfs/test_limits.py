@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from raftproof import Result, check, recoverable
-from raftproof.budget import Budget, MemoryLimitError, SearchLimits, peak_memory
+from raftproof.budget import Budget, Limit, LimitKind, MemoryLimitError, SearchLimits, peak_memory
 from raftproof.engine.bfs import recovery
 from raftproof.engine.bfs.search import BfsSearch
 from raftproof.engine.bfs.shards import Shard
@@ -24,7 +24,7 @@ def run(workers: int = 1, **limits: Any) -> Result:
 
 
 def assert_cut_short(result: Result, limit: str) -> None:
-    assert (result.verdict, result.complete, result.limit) == ("inconclusive", False, limit)
+    assert (result.verdict, result.complete, str(result.limit)) == ("inconclusive", False, limit)
     assert 0 < result.states < STATES
     assert result.local_vectors > 0
 
@@ -45,7 +45,7 @@ def test_memory_that_tables_would_take_is_counted_before_they_grow(
     workers: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     most = peak_memory() + 2**40
-    monkeypatch.setattr(Budget, "afford", raising(MemoryLimitError(f"max_memory={most}"), after=20))
+    monkeypatch.setattr(Budget, "afford", raising(MemoryLimitError(Limit.at(LimitKind.MEMORY, most)), after=20))
     assert_cut_short(run(workers, max_memory=most), f"max_memory={most}")
 
 
@@ -119,7 +119,7 @@ def test_cut_short_while_looking_backwards(error: BaseException, limit: str, mon
     monkeypatch.setattr(recovery, "has_goal", raising(error))
     goal = recoverable("Can be a leader", lambda server: server.role == "L")
     result = check(monoraft(2, 2, 0), [goal], mode="bfs")
-    assert (result.verdict, result.complete, result.limit) == ("inconclusive", False, limit)
+    assert (result.verdict, result.complete, str(result.limit)) == ("inconclusive", False, limit)
     assert result.properties[0].verdict == "inconclusive"
 
 
@@ -128,4 +128,4 @@ def test_no_memory_to_look_backwards(monkeypatch: pytest.MonkeyPatch) -> None:
     goal = recoverable("Can be a leader", lambda server: server.role == "L")
     most = peak_memory() + 2**30
     result = check(monoraft(2, 2, 0), [goal], mode="bfs", max_memory=most)
-    assert (result.verdict, result.limit) == ("inconclusive", f"max_memory={most}")
+    assert (result.verdict, str(result.limit)) == ("inconclusive", f"max_memory={most}")

@@ -357,7 +357,7 @@ def test_an_unreached_situation_is_reported() -> None:
 
 def test_time_is_a_limit() -> None:
     found = simulate(chat(3), [], seed=1, steps=10**9, walks=10, max_seconds=0.3)
-    assert (found.verdict, found.limit, found.walks) == ("not violated", "max_seconds=0.3", 1)
+    assert (found.verdict, str(found.limit), found.walks) == ("not violated", "max_seconds=0.3", 1)
     assert found.steps > 100
     assert simulate(chat(3), [], seed=1, max_seconds=0).verdict == "inconclusive"
 
@@ -376,7 +376,7 @@ def test_ctrl_c_ends_the_walks_with_the_statistics_so_far(monkeypatch: pytest.Mo
             raise KeyboardInterrupt
 
     found = simulate(chat(3), [], seed=1, steps=1_000, walks=10, progress=progress)
-    assert (found.verdict, found.limit) == ("inconclusive", "interrupted")
+    assert (found.verdict, str(found.limit)) == ("inconclusive", "interrupted")
     assert found.steps == seen[-1].states > 0
     assert [statistics.depth for statistics in seen] == sorted(statistics.depth for statistics in seen)
 
@@ -390,7 +390,7 @@ def test_ctrl_c_while_a_violation_is_shrunk_keeps_the_shortest_so_far(monkeypatc
     assert found.counterexample.length > 5
     monkeypatch.setattr(shrinking.Shrinker, "violating", interrupt)
     found = simulate(chat(3), properties, seed=1, steps=1_000)
-    assert (found.verdict, found.limit, found.counterexample) == ("violated", "interrupted", None)
+    assert (found.verdict, str(found.limit), found.counterexample) == ("violated", "interrupted", None)
 
 
 def test_a_step_that_raises_is_a_violation() -> None:

@@ -130,7 +130,7 @@ def test_a_step_property_sees_deliveries_that_do_nothing() -> None:
     invariant = always_step("silence", lambda before, given, step: not (isinstance(given, Deliver) and before == 3))
     assert search(System([Shouter(), Shouter()]), [invariant]).counterexample is not None
     seen = sometimes("a sound", lambda before, given, step: given == Deliver(0, ("odd", 2)), over="step")
-    assert check(System([Shouter(), Shouter()]), [seen]).verdict == "holds"
+    assert check(System([Shouter(), Shouter()]), [seen], mode="subsumption").verdict == "holds"
 
 
 class Patience(LabelledConstraint):
@@ -157,7 +157,7 @@ def test_a_step_that_changes_only_the_ghost_is_relevant() -> None:
 @pytest.mark.parametrize("workers", [1, 2, 3])
 def test_nothing_depends_on_the_number_of_workers(workers: int) -> None:
     system = System([Sender(), Receiver(), Receiver()])
-    one, other = (check(system, [], workers=count) for count in (1, workers))
+    one, other = (check(system, [], mode="subsumption", workers=count) for count in (1, workers))
     assert (one.states, one.transitions, one.depth) == (other.states, other.transitions, other.depth)
 
 
@@ -168,7 +168,7 @@ def assert_same_as_reference(system: System, properties: Any = (), first_guess: 
     """Both explorers meet the same vectors, and say the same."""
     reference = check(system, properties, mode="reference")
     with patch.object(subsumption_module, "FIRST_GUESS_AT", first_guess):
-        subsumption = check(system, properties)
+        subsumption = check(system, properties, mode="subsumption")
     assert (subsumption.verdict, subsumption.local_vectors) == (reference.verdict, reference.local_vectors)
     assert [p.verdict for p in subsumption.properties] == [p.verdict for p in reference.properties]
 
@@ -378,8 +378,8 @@ def test_a_step_property_is_shown_deliveries_that_make_no_difference(pid: int, h
         for judge, symmetric in ((is_it, False), (hears_it, True)):
             invariant = always_step("never", lambda *step, judge=judge: not judge(*step), symmetric=symmetric)
             witness = sometimes("once", judge, "step", symmetric=symmetric)
-            assert check(system, [invariant]).verdict == "violated"
-            assert check(system, [witness]).verdict == "holds"
+            assert check(system, [invariant], mode="subsumption").verdict == "violated"
+            assert check(system, [witness], mode="subsumption").verdict == "holds"
 
 
 class Friend(NamedTuple):
@@ -487,4 +487,4 @@ def test_answers_and_minutes_make_a_difference(first_guess: int) -> None:
 def test_states_are_judged_under_every_name(pid: int) -> None:
     system = System([SenderAndReceiver()] * 2, constraint=OneIsDeaf(), permute=permute)
     invariant = always("not it", lambda states, _: states[pid].at != "heard this", "cluster")
-    assert check(system, [invariant]).verdict == "violated"
+    assert check(system, [invariant], mode="subsumption").verdict == "violated"

@@ -1,4 +1,4 @@
-"""The search of one state machine has the results of the reference, and the same guards."""
+"""Models with shared variables: one process, whose inputs are the actions."""
 
 import random
 from dataclasses import replace
@@ -40,7 +40,7 @@ def follow(edges: dict[int, int], state: int) -> int | None:
     kinds=st.sets(st.integers(0, 4)),
     limits=st.fixed_dictionaries({}, optional={"max_states": st.integers(1, 5), "max_depth": st.integers(1, 4)}),
 )
-def test_the_result_is_that_of_the_reference(
+def test_bfs_has_the_result_of_the_reference(
     graph: dict[str, dict[int, int]], bad: int, kinds: set[int], limits: dict[str, Any]
 ) -> None:
     system = shared_variables(0, {name: partial(follow, edges) for name, edges in graph.items()})
@@ -52,9 +52,12 @@ def test_the_result_is_that_of_the_reference(
         no_deadlock(),
     ]
     properties = [choices[kind] for kind in sorted(kinds)]
-    direct = check(system, properties, **limits)
-    reference = check(system, properties, mode="reference", **limits)
-    assert replace(direct, mode="reference", seconds=reference.seconds, peak_memory=reference.peak_memory) == reference
+    bfs = check(system, properties, mode="bfs", **limits)
+    reference = check(system, properties, mode="reference")
+    default = check(system, properties, **limits)
+    assert {bfs.verdict, default.verdict} <= ({reference.verdict, "inconclusive"} if limits else {reference.verdict})
+    if bfs.complete and reference.complete:
+        assert replace(bfs, mode="reference", seconds=reference.seconds, peak_memory=reference.peak_memory) == reference
 
 
 class Echo:

@@ -1,0 +1,74 @@
+"""The modes of `check`, and the one rule that chooses among them.
+
+Without a mode, `check` makes up to two searches. The *first mode* is plain Python, so most checks never wait for a
+compiler. It may give up, and then the *deciding mode* explores again from the start.
+
+| The system and its properties                     | First mode  | Deciding mode |
+|---------------------------------------------------|-------------|---------------|
+| `only_needs_maximal_networks`, an abstraction key | abstraction | subsumption   |
+| `only_needs_maximal_networks`                     | reference   | subsumption   |
+| all others                                        | reference   | bfs           |
+
+The rule reads neither a clock nor the cache of machine code, so a check has the same result on every machine.
+"""
+
+from collections.abc import Callable, Sequence
+from typing import Literal, get_args
+
+from raftproof.engine.protocol import Engine, SearchOptions
+from raftproof.engine.reference import ReferenceSearch
+from raftproof.model import Network, Property, System
+
+Mode = Literal["abstraction", "bfs", "reference", "subsumption"]
+MODES: tuple[Mode, ...] = get_args(Mode)
+
+MAX_REFERENCE_EVENTS = 50_000
+"""As the first mode, reference mode gives up after this many events. They take about as long as loading machine code.
+
+States would be the wrong measure: on a duplicating network, a single one may have thousands of deliveries.
+"""
+
+
+def first_mode(system: System, properties: Sequence[Property]) -> Mode:
+    """Return the mode that needs no compiler, but may give up."""
+    can_abstract = system.abstraction_key is not None and only_needs_maximal_networks(system, properties)
+    return "abstraction" if can_abstract else "reference"
+
+
+def deciding_mode(system: System, properties: Sequence[Property]) -> Mode:
+    """Return the fastest mode that only a limit can keep from a verdict."""
+    return "subsumption" if only_needs_maximal_networks(system, properties) else "bfs"
+
+
+def only_needs_maximal_networks(system: System, properties: Sequence[Property]) -> bool:
+    """Return whether a state with more messages can stand for one with fewer."""
+    return system.network is Network.DUPLICATING and not any(checked.kind.needs_all_states for checked in properties)
+
+
+# Three of the engines need numpy. They are imported on first use, because a server or a judge must not load it.
+
+
+def _abstraction(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
+    from raftproof.engine.abstraction.search import AbstractionSearch
+
+    return AbstractionSearch(system, properties, options)
+
+
+def _bfs(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
+    from raftproof.engine.bfs.recovery import CompleteSearch
+
+    return CompleteSearch(system, properties, options)
+
+
+def _subsumption(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
+    from raftproof.engine.subsumption.search import SubsumptionSearch
+
+    return SubsumptionSearch(system, properties, options)
+
+
+ENGINES: dict[Mode, Callable[[System, Sequence[Property], SearchOptions], Engine]] = {
+    "abstraction": _abstraction,
+    "bfs": _bfs,
+    "reference": ReferenceSearch,
+    "subsumption": _subsumption,
+}
