@@ -57,6 +57,23 @@ class Obligation:
         return "/".join((self.rule, *((self.action.name,) if self.action else ()), self.proposition.name))
 
 
+def name_as_known(proposition: Proposition) -> str:
+    """Return the name of a lemma or a derived proposition among the hypotheses."""
+    return f"known: {proposition.name}"
+
+
+def nearby_hypotheses(specification: Specification, obligation: Obligation) -> tuple[str, ...]:
+    """Return the names of the hypotheses that mention only functions of the obligation's proposition and action."""
+    if obligation.rule == "initial":
+        return (INITIAL_STATE,)
+    action = obligation.action or NO_CHANGE
+    assigned = (part for each in action.update for part in (each.function[each.arguments], each.value, each.where))
+    nearby = set().union(*map(functions_in, (obligation.proposition.formula, *action.guard.values(), *assigned)))
+    named = {each.name: each for each in specification.invariants}
+    named |= {name_as_known(each): each for each in obligation.known}
+    return (*(name for name, each in named.items() if functions_in(each.formula) <= nearby), GUARD)
+
+
 def obligations(specification: Specification) -> Iterator[Obligation]:
     """Yield all obligations; each lemma comes before the obligations that use it.
 
@@ -161,7 +178,7 @@ class Encoding:
         scope, guard = self._scope_and_guard(action) if action else (SymbolicScope(self.state), True)
         hypotheses = {**self.invariants, GUARD: guard}
         for known in obligation.known:
-            hypotheses[f"known: {known.name}"] = self._known(action, known)
+            hypotheses[name_as_known(known)] = self._known(action, known)
         parameters = tuple((p, scope.bindings[p.name]) for p in action.parameters) if action else ()
         return self._pose(
             hypotheses, proposition, SymbolicScope(scope.after) if rule == "preserved" else scope, parameters

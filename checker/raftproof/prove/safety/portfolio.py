@@ -17,7 +17,7 @@ import z3
 from raftproof.errors import FormatError
 from raftproof.files import read_file
 from raftproof.prove.queries import answer_of
-from raftproof.prove.safety.obligations import EncodedObligation, Encoding, Obligation
+from raftproof.prove.safety.obligations import EncodedObligation, Encoding, Obligation, nearby_hypotheses
 from raftproof.prove.safety.symbolic import Symbolic
 from raftspec.logic import Specification
 
@@ -63,6 +63,9 @@ LONG_RLIMIT = 20_000_000
 Measured with Z3 5.5: a new proof takes at most 0.7 million, a stored one 0.1 million.
 """
 
+NEARBY_RLIMIT = 100_000
+"""The limit of the first attempt, with few hypotheses."""
+
 SEEDS = (0, 1, 2)
 SETTLED_RLIMIT = 500_000
 """A proof is stored only if it succeeds within this limit for each seed."""
@@ -79,13 +82,20 @@ class Portfolio:
     """Proves the obligations of a specification."""
 
     def __init__(self, specification: Specification) -> None:
+        self._specification = specification
         self._encodings = {patterns: Encoding(specification, Symbolic(patterns)) for patterns in (True, False)}
 
     def search(self, obligation: Obligation, *rlimits: int) -> Proof | None:
-        """Search for a proof from all hypotheses; return None if there is none.
+        """Search for a proof; return None if there is none.
 
         Every strategy is tried with the first limit, then every one with the next.
         """
+        # Among all hypotheses, Z3 can instantiate those about logs without end. Whether it finds even an easy proof
+        # then depends on luck. So the hypotheses about other functions are left out at first.
+        first = next(iter(STRATEGIES.values()))
+        nearby = nearby_hypotheses(self._specification, obligation)
+        if is_proved(self._posed(obligation, first), nearby, first, NEARBY_RLIMIT):
+            return Proof(first.name, nearby)
         for rlimit, strategy in product(rlimits, STRATEGIES.values()):
             posed = self._posed(obligation, strategy)
             if is_proved(posed, posed.hypotheses, strategy, rlimit):
@@ -108,7 +118,7 @@ class Portfolio:
         """
         for strategy in sorted(STRATEGIES.values(), key=lambda strategy: strategy.name != found.strategy):
             posed = self._posed(obligation, strategy)
-            support = few_hypotheses(posed, strategy)
+            support = few_hypotheses(posed, found.support, strategy)
             if support is not None and all(is_proved(posed, support, strategy, SETTLED_RLIMIT, seed) for seed in SEEDS):
                 return Proof(strategy.name, support)
         return found
@@ -117,10 +127,10 @@ class Portfolio:
         return self._encodings[strategy.patterns].posed(obligation)
 
 
-def few_hypotheses(posed: EncodedObligation, strategy: Strategy) -> tuple[str, ...] | None:
-    """Return the names of sufficient hypotheses (Z3's unsat core), or None without a proof."""
+def few_hypotheses(posed: EncodedObligation, among: Iterable[str], strategy: Strategy) -> tuple[str, ...] | None:
+    """Return the names of sufficient hypotheses `among` these (Z3's unsat core), or None without a proof."""
     solver = strategy.solver(SEEDS[0])
-    labels = {f"hypothesis {number}": name for number, name in enumerate(posed.hypotheses)}
+    labels = {f"hypothesis {number}": name for number, name in enumerate(among)}
     for label, name in labels.items():
         solver.assert_and_track(posed.hypotheses[name], label)
     solver.add(*posed.axioms, z3.Not(posed.goal))

@@ -80,6 +80,13 @@ def test_stored_proofs_use_few_hypotheses() -> None:
     """The certificate knows what each obligation rests on: it is not just the list of all invariants."""
     sizes = sorted(len(found.support) for found in load_certificate().values())
     assert sizes[len(sizes) // 2] <= 4
+    assert sizes[-1] < len(RAFT.invariants)  # such a proof was found by luck, and may not repeat
+
+
+def test_an_easy_proof_is_not_lost_among_the_hypotheses_about_logs() -> None:
+    """With all hypotheses, Z3 found this proof in one process, and gave up in another."""
+    key = "preserved/HandleAppendEntries/Commit Index Rests on a Commit"
+    assert portfolio().search(next(obligation for obligation in OBLIGATIONS if obligation.key == key))
 
 
 def test_a_stored_proof_is_not_believed() -> None:
