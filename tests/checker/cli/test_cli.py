@@ -394,7 +394,7 @@ def test_mutants_fails_when_a_row_is_wrong(monkeypatch: pytest.MonkeyPatch, caps
     assert "Not as the table says: vote-only-once" in out
 
 
-@pytest.mark.parametrize("changes", [{"refused": "HandleVote"}, {"refused": None, "invisible": "nobody sees it"}])
+@pytest.mark.parametrize("changes", [{"action": "HandleVote"}, {"action": None, "invisible": "nobody sees it"}])
 def test_mutants_fails_when_another_action_is_refused(
     changes: dict[str, Any], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -71,19 +71,19 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "a timeout that asks for no votes": (follower(), ElectionTimeout(), candidate(), (), None),
     "a leader does not time out": (
         leader(1, (NO_OP,), (1, 0, 0)), ElectionTimeout(), candidate(2, (NO_OP,)), (),
-        'Timeout is refused: the guard "it does not lead" is false',
+        'Timeout is violated: the guard "it does not lead" is false',
     ),
     "a timeout that skips a term": (
         follower(), ElectionTimeout(), candidate(2), to_all(RequestVote(2, 0, 0)),
-        'UpdateTerm is refused: the guard "some server has started an election in it" is false',
+        'UpdateTerm is violated: the guard "some server has started an election in it" is false',
     ),
     "a timeout that votes for another": (
         follower(), ElectionTimeout(), replace(candidate(), voted_for=1), (),
-        'UpdateTerm is refused: the guard "some server has started an election in it" is false',
+        'UpdateTerm is violated: the guard "some server has started an election in it" is false',
     ),
     "a request that shows a longer log": (
         follower(), ElectionTimeout(), candidate(), to_all(RequestVote(1, 1, 1)),
-        "RequestVote is refused: it sends request_vote('s0', 1, 1, 1), but its actions allow "
+        "RequestVote is violated: it sends request_vote('s0', 1, 1, 1), but its actions allow "
         "request_vote('s0', 1, 0, 0)",
     ),
     "a vote in a newer term": (
@@ -96,29 +96,29 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "a message that is ignored": (follower(), from_1(RequestVote(1, 0, 0)), follower(), (), None),
     "a vote for another candidate": (
         follower(1, voted_for=2), from_1(RequestVote(1, 0, 0)), follower(1, voted_for=1), (Send(1, VOTE),),
-        'HandleRequestVote is refused: the guard "the server has not voted for another" is false',
+        'HandleRequestVote is violated: the guard "the server has not voted for another" is false',
     ),
     "a vote for a stale log": (
         follower(1, (NO_OP,)), from_1(RequestVote(2, 0, 0)), follower(2, (NO_OP,), voted_for=1),
         (Send(1, RequestVoteResponse(2, True)),),
-        "HandleRequestVote is refused: "
+        "HandleRequestVote is violated: "
         'the guard "the candidate\'s log is at least as up to date as the server\'s" is false',
     ),
     "a vote that is not recorded": (
         follower(1), from_1(RequestVote(1, 0, 0)), follower(1), (Send(1, VOTE),),
-        "HandleRequestVote is refused: after HandleRequestVote the vote is s1, but none is reported",
+        "HandleRequestVote is violated: after HandleRequestVote the vote is s1, but none is reported",
     ),
     "a vote that goes to another": (
         follower(1), from_1(RequestVote(1, 0, 0)), follower(1, voted_for=1), (Send(2, VOTE),),
-        "HandleRequestVote is refused: it sends vote('s0', 1, 's2'), but its actions allow vote('s0', 1, 's1')",
+        "HandleRequestVote is violated: it sends vote('s0', 1, 's2'), but its actions allow vote('s0', 1, 's1')",
     ),
     "a vote in the past": (
         follower(2), from_1(RequestVote(1, 0, 0)), follower(2, voted_for=1), (Send(1, VOTE),),
-        'HandleRequestVote is refused: the guard "the candidate asks in the server\'s term" is false',
+        'HandleRequestVote is violated: the guard "the candidate asks in the server\'s term" is false',
     ),
     "a vote that is taken back": (
         follower(1, voted_for=1), HeartbeatTimeout(), follower(1), (),
-        "HandleRequestVote is refused: without any action the vote is s1, but none is reported",
+        "HandleRequestVote is violated: without any action the vote is s1, but none is reported",
     ),
     "a vote that is counted": (
         replace(candidate(), votes_granted=frozenset({0})), from_1(VOTE),
@@ -126,42 +126,42 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a refusal in a term that the server has not reached": (
         follower(1), from_1(RequestVote(1, 0, 0)), follower(1), (Send(1, RequestVoteResponse(2, False)),),
-        "UpdateTerm is refused: it sends a message of term 2 in term 1",
+        "UpdateTerm is violated: it sends a message of term 2 in term 1",
     ),
     "a refusal that is counted": (
         candidate(), from_1(RequestVoteResponse(1, False)), candidate(votes=frozenset({0, 1})), (),
-        "HandleVote is refused: it counts a vote of s1",
+        "HandleVote is violated: it counts a vote of s1",
     ),
     "an old vote that is counted": (
         candidate(2), from_1(VOTE), candidate(2, votes=frozenset({0, 1})), (),
-        "HandleVote is refused: it counts a vote of s1",
+        "HandleVote is violated: it counts a vote of s1",
     ),
     "a follower that counts a vote": (
         follower(1), from_1(VOTE), leader(1, (NO_OP,), (1, 0, 0)), (),
-        'BecomeLeader is refused: the guard "it is a candidate" is false',
+        'BecomeLeader is violated: the guard "it is a candidate" is false',
     ),
     "a leader that nobody elected": (
         follower(1), HeartbeatTimeout(), leader(1, (), (0, 0, 0)), (),
-        'BecomeLeader is refused: the guard "it is a candidate" is false',
+        'BecomeLeader is violated: the guard "it is a candidate" is false',
     ),
     "a leader without a quorum": (
         candidate(), HeartbeatTimeout(), leader(1, (), (0, 0, 0)), (),
-        'BecomeLeader is refused: the guard "a quorum of its configuration agrees" is false',
+        'BecomeLeader is violated: the guard "a quorum of its configuration agrees" is false',
     ),
     "a new leader that knows too much": (
         candidate(), from_1(VOTE), leader(1, (), (0, 0, 1)), (),
-        "HandleAcknowledgement is refused: match index 1 of s2, which has acknowledged 0",
+        "HandleAcknowledgement is violated: match index 1 of s2, which has acknowledged 0",
     ),
     "a term that goes back": (
         follower(2), HeartbeatTimeout(), follower(1), (),
-        "UpdateTerm is refused: without any action the term is 2, but 1 is reported",
+        "UpdateTerm is violated: without any action the term is 2, but 1 is reported",
     ),
     "a leader that steps down in its term": (
         leader(1, (NO_OP,), (1, 0, 0)), CheckQuorum(), follower(1, (NO_OP,), voted_for=0), (), None,
     ),
     "a leader that steps down in its term and clears its vote": (
         leader(1, (NO_OP,), (1, 0, 0)), CheckQuorum(), follower(1, (NO_OP,)), (),
-        "HandleRequestVote is refused: after StepAside the vote is s0, but none is reported",
+        "HandleRequestVote is violated: after StepAside the vote is s0, but none is reported",
     ),
     "a candidate that gives up by itself": (
         candidate(), CheckQuorum(), follower(1, voted_for=0), (),
@@ -170,7 +170,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "a leader that stays through a newer term": (
         leader(1, (NO_OP,), (1, 0, 0)), from_1(RequestVoteResponse(2, False)),
         replace(leader(2, (NO_OP,), (1, 0, 0)), voted_for=None), (),
-        'BecomeLeader is refused: the guard "it is a candidate" is false',
+        'BecomeLeader is violated: the guard "it is a candidate" is false',
     ),
     # The leader
     "a client's request": (
@@ -186,39 +186,39 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "an entry of another term": (
         leader(1, (NO_OP,), (1, 0, 0)), ClientRequest(b"w1"), leader(1, (NO_OP, OF_TERM_2), (2, 0, 0)), (),
-        'ClientRequest is refused: the guard "the entry is of its term" is false',
+        'ClientRequest is violated: the guard "the entry is of its term" is false',
     ),
     "a follower's own entry": (
         follower(1), ClientRequest(b"w1"), follower(1, (W1,)), (),
-        "HandleAppendEntries is refused: without any action the last index is 0, but 1 is reported",
+        "HandleAppendEntries is violated: without any action the last index is 0, but 1 is reported",
     ),
     "a leader that overwrites": (
         leader(1, (NO_OP, W1), (2, 0, 0)), ClientRequest(b"w2"), leader(1, (NO_OP, W2), (2, 0, 0)), (),
-        "ClientRequest is refused: entry 2 has another command",
+        "ClientRequest is violated: entry 2 has another command",
     ),
     "entries that are not in the log": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0)),
         to_all(AppendEntries(1, 0, 0, (NO_OP, W1))),
-        'AppendEntries is refused: the guard "the entries are a part of its log" is false',
+        'AppendEntries is violated: the guard "the entries are a part of its log" is false',
     ),
     "entries other than in the log": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0)),
         to_all(AppendEntries(1, 0, 0, (W1,))),
-        "AppendEntries is refused: it sends entries with other commands than its log has",
+        "AppendEntries is violated: it sends entries with other commands than its log has",
     ),
     "a previous term that is not the log's": (
         leader(2, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(2, (NO_OP,), (1, 0, 0)),
         to_all(AppendEntries(2, 1, 2)),
-        "AppendEntries is refused: its prev term is 2, but the leader's is 1",
+        "AppendEntries is violated: its prev term is 2, but the leader's is 1",
     ),
     "a commit index that the leader does not know": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0)),
         to_all(AppendEntries(1, 0, 0, (NO_OP,), 1)),
-        'AppendEntries is refused: the guard "the index is at most its commit index" is false',
+        'AppendEntries is violated: the guard "the index is at most its commit index" is false',
     ),
     "a follower that sends entries": (
         follower(1), HeartbeatTimeout(), follower(1), to_all(HEARTBEAT),
-        'AppendEntries is refused: the guard "it leads" is false',
+        'AppendEntries is violated: the guard "it leads" is false',
     ),
     "an acknowledgement that commits": (
         leader(1, (NO_OP,), (1, 0, 0)), from_1(ACK), leader(1, (NO_OP,), (1, 1, 0), 1),
@@ -226,35 +226,35 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "an acknowledgement that is old news": (
         leader(1, (NO_OP, W1), (2, 2, 0)), from_1(ACK), leader(1, (NO_OP, W1), (2, 1, 0)), (),
-        "HandleAcknowledgement is refused: the match index of s1 goes back from 2 to 1",
+        "HandleAcknowledgement is violated: the match index of s1 goes back from 2 to 1",
     ),
     "more than was acknowledged": (
         leader(1, (NO_OP, W1), (2, 0, 0)), from_1(ACK), leader(1, (NO_OP, W1), (2, 2, 0)), (),
-        "HandleAcknowledgement is refused: match index 2 of s1, which has acknowledged 1",
+        "HandleAcknowledgement is violated: match index 2 of s1, which has acknowledged 1",
     ),
     "an acknowledgement of an earlier term": (
         leader(2, (NO_OP,), (1, 0, 0)), from_1(ACK), leader(2, (NO_OP,), (1, 1, 0)), (),
-        "HandleAcknowledgement is refused: match index 1 of s1, which has acknowledged 0",
+        "HandleAcknowledgement is violated: match index 1 of s1, which has acknowledged 0",
     ),
     "an acknowledgement that counts for another": (
         leader(1, (NO_OP,), (1, 0, 0)), from_1(ACK), leader(1, (NO_OP,), (1, 0, 1)), (),
-        "HandleAcknowledgement is refused: match index 1 of s2, which has acknowledged 0",
+        "HandleAcknowledgement is violated: match index 1 of s2, which has acknowledged 0",
     ),
     "an entry that no quorum has": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0), 1), (),
-        'AdvanceCommitIndex is refused: the guard "a quorum of its configuration agrees" is false',
+        'AdvanceCommitIndex is violated: the guard "a quorum of its configuration agrees" is false',
     ),
     "an entry of an earlier term that a quorum has": (
         leader(2, (NO_OP,), (1, 0, 0)), from_1(AppendEntriesResponse(2, True, 1)), leader(2, (NO_OP,), (1, 1, 0), 1),
-        (), 'AdvanceCommitIndex is refused: the guard "the entry is of the leader\'s own term" is false',
+        (), 'AdvanceCommitIndex is violated: the guard "the entry is of the leader\'s own term" is false',
     ),
     "a leader that commits what it has not": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0), 2), (),
-        'AdvanceCommitIndex is refused: the guard "the leader has the entry" is false',
+        'AdvanceCommitIndex is violated: the guard "the leader has the entry" is false',
     ),
     "a leader's commit index that goes back": (
         leader(1, (NO_OP,), (1, 1, 1), 1), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 1, 1)), (),
-        "AdvanceCommitIndex is refused: without any action the commit index is 1, but 0 is reported",
+        "AdvanceCommitIndex is violated: without any action the commit index is 1, but 0 is reported",
     ),
     # The follower
     "new entries": (
@@ -279,48 +279,48 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a candidate that gives up its vote": (
         candidate(), from_1(HEARTBEAT), follower(1), (Send(1, AppendEntriesResponse(1, True)),),
-        "HandleRequestVote is refused: after StepDown, AcknowledgeCommitted the vote is s0, but none is reported",
+        "HandleRequestVote is violated: after StepDown, AcknowledgeCommitted the vote is s0, but none is reported",
     ),
     "a candidate that takes entries": (
         candidate(), from_1(AppendEntries(1, 0, 0, (NO_OP,))), candidate(log=(NO_OP,)), (Send(1, ACK),),
-        "HandleAppendEntries is refused: without any action the last index is 0, but 1 is reported",
+        "HandleAppendEntries is violated: without any action the last index is 0, but 1 is reported",
     ),
     "entries after an entry of another term": (
         follower(2, (NO_OP,)), from_1(AppendEntries(2, 1, 2, (OF_TERM_2,))), follower(2, (NO_OP, OF_TERM_2)),
         (Send(1, AppendEntriesResponse(2, True, 2)),),
-        'HandleAppendEntries is refused: the guard "its log has the entry before the new ones" is false',
+        'HandleAppendEntries is violated: the guard "its log has the entry before the new ones" is false',
     ),
     "entries of an old leader": (
         follower(2), from_1(AppendEntries(1, 0, 0, (NO_OP,))), follower(2, (NO_OP,)),
         (Send(1, AppendEntriesResponse(2, True, 1)),),
-        "HandleAppendEntries is refused: without any action the last index is 0, but 1 is reported",
+        "HandleAppendEntries is violated: without any action the last index is 0, but 1 is reported",
     ),
     "a heartbeat that truncates": (
         follower(1, (NO_OP, W1)), from_1(AppendEntries(1, 1, 1)), follower(1, (NO_OP,)), (Send(1, ACK),),
-        "HandleAppendEntries is refused: after HandleAppendEntries the last index is 2, but 1 is reported",
+        "HandleAppendEntries is violated: after HandleAppendEntries the last index is 2, but 1 is reported",
     ),
     "entries that are appended twice": (
         follower(1), from_1(AppendEntries(1, 0, 0, (NO_OP,))), follower(1, (NO_OP, NO_OP)), (Send(1, ACK),),
-        "HandleAppendEntries is refused: after HandleAppendEntries the last index is 1, but 2 is reported",
+        "HandleAppendEntries is violated: after HandleAppendEntries the last index is 1, but 2 is reported",
     ),
     "an acknowledgement of more than the message has": (
         follower(1, (NO_OP, W1)), from_1(AppendEntries(1, 0, 0, (NO_OP,))), follower(1, (NO_OP, W1)),
         (Send(1, AppendEntriesResponse(1, True, 2)),),
-        'AcknowledgeCommitted is refused: the guard "it knows as much to be committed" is false',
+        'AcknowledgeCommitted is violated: the guard "it knows as much to be committed" is false',
     ),
     "an acknowledgement that nobody asked for": (
         follower(1, (NO_OP,)), HeartbeatTimeout(), follower(1, (NO_OP,)), (Send(1, ACK),),
-        "HandleAppendEntries is refused: it acknowledges index 1, but its log matches up to 0",
+        "HandleAppendEntries is violated: it acknowledges index 1, but its log matches up to 0",
     ),
     "a commit index beyond what matches": (
         follower(1, (NO_OP, W1)), from_1(AppendEntries(1, 1, 1, (), 2)), follower(1, (NO_OP, W1), commit_index=2),
         (Send(1, ACK),),
-        "HandleAppendEntries is refused: after HandleAppendEntries the commit index is 1, but 2 is reported",
+        "HandleAppendEntries is violated: after HandleAppendEntries the commit index is 1, but 2 is reported",
     ),
     "a commit index that goes back": (
         follower(1, (NO_OP,), commit_index=1), from_1(HEARTBEAT), follower(1, (NO_OP,)),
         (Send(1, AppendEntriesResponse(1, True)),),
-        "HandleAppendEntries is refused: after HandleAppendEntries the commit index is 1, but 0 is reported",
+        "HandleAppendEntries is violated: after HandleAppendEntries the commit index is 1, but 0 is reported",
     ),
     # What the specification does not see
     "a request handed on": (
@@ -342,15 +342,15 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a crash that costs an entry": (
         follower(1, (NO_OP,)), Crash(), follower(1), (),
-        "Restart is refused: after Restart the last index is 1, but 0 is reported",
+        "Restart is violated: after Restart the last index is 1, but 0 is reported",
     ),
     "a crash that costs a vote": (
         follower(1, voted_for=1), Crash(), follower(1), (),
-        "Restart is refused: after Restart the vote is s1, but none is reported",
+        "Restart is violated: after Restart the vote is s1, but none is reported",
     ),
     "a crash that leaves a leader with less": (
         leader(1, (NO_OP,), (1, 1, 0), 1), Crash(), leader(1, (NO_OP,), (1, 0, 0)), (),
-        "Restart is refused: after Restart the role is follower, but leader is reported",
+        "Restart is violated: after Restart the role is follower, but leader is reported",
     ),
     "a crash that nobody notices": (follower(1, (NO_OP,)), Crash(), follower(1, (NO_OP,)), (), None),
     "a crash that leaves a commit index": (
@@ -358,7 +358,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a crash that leaves more of a commit index than there was": (
         follower(1, (NO_OP, W1), commit_index=1), Crash(), follower(1, (NO_OP, W1), commit_index=2), (),
-        'Restart is refused: the guard "the new commit index is at most the old one" is false',
+        'Restart is violated: the guard "the new commit index is at most the old one" is false',
     ),
 }  # fmt: skip
 """Steps of server 0: from a state, by an input, to a state, with messages; and why it is none of Raft."""

@@ -56,7 +56,7 @@ def test_an_unsafe_mutant_is_violated(name: str) -> None:
     assert result.verdict == "violated", result.doubt
     assert result.schedule is not None
     correct = replay_adapter(ReferenceAdapter(), result.schedule, name, strict=True)
-    assert correct.rejection is None
+    assert correct.violation is None
 
 
 @pytest.mark.parametrize("network", Network)

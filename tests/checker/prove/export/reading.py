@@ -163,7 +163,7 @@ class Meant:
     def constant(self, constant: Constant) -> Tree:
         return str(constant.value).upper() if self.tla else str(constant.value).lower()
 
-    def apply(self, apply: Application) -> Tree:
+    def application(self, apply: Application) -> Tree:
         function = apply.function
         operands = tuple(map(self.tree, apply.operands))
         name: Tree = ("prime", function.name) if apply.is_after else function.name
@@ -177,7 +177,7 @@ class Meant:
             name = ("at", name, operand)
         return name
 
-    def call(self, call: DefinitionCall) -> Tree:
+    def definitioncall(self, call: DefinitionCall) -> Tree:
         return ("call", call.definition.name, *map(self.tree, call.operands))
 
     def operator(self, operator: Operator) -> Tree:
