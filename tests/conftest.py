@@ -1,7 +1,7 @@
 import gc
 import os
 import re
-from collections.abc import Generator
+from collections.abc import Generator, Iterator
 from pathlib import Path
 
 import pytest
@@ -51,6 +51,14 @@ def pytest_collection() -> Generator[None, object, object]:
     finally:
         gc.freeze()
         gc.enable()
+
+
+@pytest.fixture(scope="module", autouse=True)
+def survivors_are_frozen() -> Iterator[None]:
+    """Hide later survivors too, above all numba's. With them, each full collection takes half a second."""
+    yield
+    gc.collect()
+    gc.freeze()
 
 
 def waits_for_thorough(item: pytest.Item) -> bool:

@@ -53,8 +53,8 @@ def unknown_name(kind: str, name: str, known: Iterable[str], advice: str = "") -
         advice: The text if no name is similar. By default, it lists all names; for a long list, say where it is.
 
     Examples:
-        >>> print(unknown_name("mode", "bsf", ["subsumption", "bfs"]))
-        unknown mode 'bsf': did you mean 'bfs'?
+        >>> print(unknown_name("mode", "subsumtion", ["subsumption", "bfs"]))
+        unknown mode 'subsumtion': did you mean 'subsumption'?
         >>> print(unknown_name("mode", "quick", ["subsumption", "bfs"]))
         unknown mode 'quick': expected one of subsumption, bfs
     """

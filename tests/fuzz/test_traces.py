@@ -15,6 +15,7 @@ from raftproof.errors import FormatError
 from tests.conftest import ROOT, THOROUGH
 from tests.support.extreme_numbers import changed_values
 from tests.support.fuzzing import fuzz
+from tests.support.marks import thorough
 
 CASES = ROOT / "tests" / "data" / "traces" / "cases"
 ETCD = ("00-base", "02-vote-forgotten-after-2nd-crash", "03b-restart-keeps-votes", "06d-term1-without-election")
@@ -47,7 +48,7 @@ def test_traces(form: FormatName, tmp_path: Path) -> None:
     fuzz(judge, samples(form), (FormatError,))
 
 
-@pytest.mark.parametrize("form", ["raftproof", "etcd"])
+@pytest.mark.parametrize("form", [thorough("raftproof"), "etcd"])
 def test_extreme_numbers_in_traces(form: FormatName, tmp_path: Path) -> None:
     """Each number in a trace is replaced by extreme ones, in the first line of each kind."""
     lines = samples(form)[-1].splitlines()

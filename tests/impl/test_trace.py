@@ -132,7 +132,7 @@ def test_a_step_with_a_crash_point_of_the_same_term_leaves_the_role() -> None:
     assert (known.role, known.log) == (Role.LEADER, disk.log)
 
 
-@pytest.mark.parametrize("network", ["duplicating", "unordered", "fifo"])
+@pytest.mark.parametrize("network", [thorough("duplicating"), thorough("unordered"), "fifo"])
 def test_a_walk_is_written_as_a_trace(network: str, tmp_path: Path) -> None:
     file = tmp_path / "deep" / "walk.jsonl"
     arguments = [
@@ -206,9 +206,7 @@ REJECTED = {
 """Mutants whose walks with snapshots are rejected, and at which property, or action that the step might be."""
 
 
-@pytest.mark.parametrize(
-    "mutant", thorough_except(REJECTED, "append-behind-snapshot", "snapshot-one-too-late", "forget-snapshot")
-)
+@pytest.mark.parametrize("mutant", thorough_except(REJECTED, "snapshot-one-too-late"))
 def test_wrong_walks_with_snapshots_are_rejected(mutant: str, tmp_path: Path) -> None:
     file = tmp_path / "walk.jsonl"
     seed = "1" if mutant == "step-aside-clears-vote" else "2"

@@ -10,6 +10,7 @@ import pytest
 import raftproof
 from tests.conftest import ROOT
 from tests.structure.test_source_rules import PACKAGES, paths
+from tests.support.marks import thorough_among
 
 WITH_EXAMPLES = [
     module for package in PACKAGES for module, path in paths(package) if ">>> " in path.read_text(encoding="utf-8")
@@ -18,7 +19,9 @@ WITH_EXAMPLES = [
 FUNCTIONS = [name for name in raftproof.__all__ if inspect.isfunction(getattr(raftproof, name))]
 
 
-@pytest.mark.parametrize("module", WITH_EXAMPLES)
+@pytest.mark.parametrize(
+    "module", thorough_among(WITH_EXAMPLES, "raftproof.conformance.suite.api", "raftproof.prove.code.theorems")
+)
 def test_examples_print_the_shown_output(module: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     results = doctest.testmod(importlib.import_module(module), optionflags=doctest.ELLIPSIS)

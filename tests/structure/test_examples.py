@@ -54,13 +54,9 @@ def examples(path: Path) -> list[re.Match[str]]:
     thorough_except(
         [path for path in DOCUMENTS if examples(path)],
         "README",
-        "check",
         "run",
         "job-queue",
         "judge",
-        "protocols",
-        "placement",
-        "stories",
         key=lambda path: path.stem,
     ),
     ids=lambda path: path.stem,

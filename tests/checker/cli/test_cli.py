@@ -294,7 +294,7 @@ def test_a_bad_request_gets_one_clear_line_and_exit_code_2(
     assert err.count("\n") == 1
 
 
-@pytest.mark.parametrize("ending", ["graphml", "dot", "GV"])
+@pytest.mark.parametrize("ending", ["graphml", "dot", thorough("GV")])
 def test_a_state_graph_in_a_file(ending: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "deep" / f"states.{ending}"
     code, out, _ = run([*SMALL, "--mode", "bfs", "--graph", str(file)], capsys)
@@ -337,6 +337,7 @@ def test_the_state_graph_continues_where_a_violation_ends_the_exploration(
     assert len(violating) < len(states)
 
 
+@pytest.mark.thorough
 def test_a_state_graph_that_is_too_large_is_refused_before_a_long_run(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -354,6 +355,7 @@ def test_a_state_graph_that_is_too_large_is_refused_before_a_long_run(
     assert run([*small, "--graph-max-states", "19"], capsys)[0] == 0
 
 
+@pytest.mark.thorough
 def test_mutants_lists_and_runs(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(["mutants", "--list"], capsys)
     assert code == 0
@@ -478,6 +480,7 @@ def test_ctrl_c_gives_the_partial_statistics_and_exit_code_3(
     assert "Traceback" not in err
 
 
+@pytest.mark.thorough
 def test_a_simulation_without_a_seed_tells_which_it_took(capsys: pytest.CaptureFixture[str]) -> None:
     short = ["simulate", "--steps", "200", "--walks", "3", "--json", "-"]
     once = json.loads(run(short, capsys)[1])
@@ -515,6 +518,7 @@ def test_a_simulated_violation_says_how_to_see_it_again(tmp_path: Path, capsys: 
     assert "give --save DIR" in run(arguments, capsys)[1]
 
 
+@pytest.mark.thorough
 def test_ctrl_c_in_mutants_blames_no_mutant(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -530,6 +534,7 @@ def test_ctrl_c_in_mutants_blames_no_mutant(
     assert "✗" not in out
 
 
+@pytest.mark.thorough
 def test_failures_as_json_is_alone_on_stdout(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, err = run(["fault-tolerance", "--max-servers", "2", "--json", "-"], capsys)
     document = json.loads(out)

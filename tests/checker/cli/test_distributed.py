@@ -13,7 +13,6 @@ import pytest
 
 from raftproof.cli import main
 from tests.conftest import ROOT
-from tests.support.marks import thorough
 
 PROGRAM = [sys.executable, "-m", "raftproof"]
 CHECK = ["check", "--servers=2", "--writes=1", "--crashes=1"]
@@ -42,9 +41,8 @@ def result(*arguments: str, directory: Path | None = None) -> Any:
     return json.loads(output, object_hook=without_measurements)
 
 
-@pytest.mark.parametrize(
-    "option", ["--cases=2", pytest.param("--ray=local:2", marks=[NEEDS_RAY, pytest.mark.thorough])]
-)
+@pytest.mark.thorough
+@pytest.mark.parametrize("option", ["--cases=2", pytest.param("--ray=local:2", marks=NEEDS_RAY)])
 def test_the_task_of_a_killed_worker_is_repeated(option: str, tmp_path: Path) -> None:
     (tmp_path / "dying.py").write_text(DYING)
     divided = result(*CHECK, "--rules=dying:Rules", option, directory=tmp_path)
@@ -90,12 +88,14 @@ COMMANDS = {
 }
 
 
-@pytest.mark.parametrize("name", [name if name == "simulate" else thorough(name) for name in COMMANDS])
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", COMMANDS)
 def test_two_workers_change_no_result(name: str) -> None:
     command = COMMANDS[name].split()
     assert result(*command, "--workers=2") == result(*command, "--workers=1")
 
 
+@pytest.mark.thorough
 def test_two_workers_judge_histories_as_one_does() -> None:
     files = [str(ROOT / "tests/data/histories" / name) for name in ("stale-read.log", "read-your-write.log", "none")]
     judged = result("judge", "history", *files, "--workers=2")

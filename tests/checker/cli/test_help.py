@@ -75,7 +75,7 @@ def test_the_examples_use_options_that_exist(name: str, capsys: Capture) -> None
         ("torture --mutant send-before-sync", "unknown mutant 'send-before-sync': did you mean 'sends-before-sync'?"),
         ("check --property log-match", "unknown property 'log-match': did you mean 'Log Matching'?"),
         ("simulate --property 'election safty'", "unknown property 'election safty': did you mean 'Election Safety'?"),
-        ("check --mode bsf", "unknown mode 'bsf': did you mean 'bfs'?"),
+        ("check --mode referense", "unknown mode 'referense': did you mean 'reference'?"),
         ("check --network FIFO", "unknown network 'FIFO': did you mean 'fifo'?"),
         ("judge trace x --network unorderd", "unknown network 'unorderd': did you mean 'unordered'?"),
         ("judge trace x --allow Timeouts", "unknown condition or action 'Timeouts': did you mean 'Timeout'?"),

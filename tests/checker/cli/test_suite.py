@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from raftproof.raft import MUTANTS
-from raftproof.raft.suite import SUITE
+from raftproof.raft import MUTANTS, Mutant
+from raftproof.raft.suite import SUITE, Exploration
 from tests.checker.cli.test_cli import run
-from tests.support.marks import thorough_except
+from tests.support.marks import thorough, thorough_except
 
 Capture = pytest.CaptureFixture[str]
 
@@ -94,8 +94,20 @@ def test_the_suite_holds_and_executes_every_statement_and_branch_of_the_core(cap
     assert coverage["statements_run"] == coverage["statements"] > 250
 
 
-@pytest.mark.parametrize("name", thorough_except(MUTANTS, "followers-apply-garbage", "stickiness-blocks-transfer"))
-def test_the_suite_finds_each_harmful_mutant_without_knowing_it(name: str, capsys: Capture) -> None:
+def count_lacking(exploration: Exploration, mutant: Mutant) -> int:
+    """Return how many of a mutant's kinds of events, and whether its property, an exploration lacks."""
+    kinds = ("crashes", "reads", "compactions", "changes", "learners", "joint", "pre_vote", "transfers")
+    lacking = [kind for kind in kinds if getattr(mutant.bounds, kind) and not getattr(exploration.bounds, kind)]
+    return len(lacking) + (mutant.violates not in exploration.properties)
+
+
+@pytest.mark.parametrize("name", thorough_except(MUTANTS, "followers-apply-garbage"))
+def test_the_suite_finds_each_harmful_mutant_without_knowing_it(
+    name: str, monkeypatch: pytest.MonkeyPatch, capsys: Capture
+) -> None:
+    # The suite ends at its first violation. Its order changes no verdict, so the likely explorations go first.
+    ordered = sorted(SUITE, key=lambda exploration: count_lacking(exploration, MUTANTS[name]))
+    monkeypatch.setattr("raftproof.raft.selection.SUITE", ordered)
     variant = MUTANTS[name].variant
     code, document = checked(f"--rules raftproof.raft.mutants:{variant.__name__}", capsys)
     assert (code, document["verdict"]) == ((1, "violated") if MUTANTS[name].violates else (0, "holds"))
@@ -130,6 +142,7 @@ def test_a_forbidden_step_comes_at_once_and_names_the_command_for_its_violation(
     assert "Election Safety is violated after" in run(shlex.split(command)[1:], capsys)[1]
 
 
+@pytest.mark.thorough
 @pytest.mark.usefixtures("short_suite")
 def test_a_counterexample_of_the_suite_replays(capsys: Capture) -> None:
     code, out, _ = run(["check", "--rules", "theirs:OnlyServerZeroVotesTwice", "--save", "found"], capsys)
@@ -141,10 +154,12 @@ def test_a_counterexample_of_the_suite_replays(capsys: Capture) -> None:
 @pytest.mark.parametrize(
     ("options", "code", "verdict"),
     [
-        ("--rules theirs:Renamed", 4, "vacuous"),
+        thorough("--rules theirs:Renamed", 4, "vacuous"),
         (f"--rules theirs:BrokenFromSevenServers {SMALL}", 4, "vacuous"),
         (f"--mutant read-without-confirming {SMALL}", 4, "vacuous"),
-        ("--rules theirs:ServerZeroVotesOnlyOnce", 0, "holds"),  # it differs in only one exploration, without symmetry
+        thorough(
+            "--rules theirs:ServerZeroVotesOnlyOnce", 0, "holds"
+        ),  # it differs in only one exploration, without symmetry
         ("--max-states 300", 3, "inconclusive"),
     ],
 )
@@ -170,6 +185,7 @@ def test_changed_code_that_never_ran_gets_a_warning(capsys: Capture) -> None:
     assert "AlsoChangesSnapshots.installs_snapshot" in document["warning"]
 
 
+@pytest.mark.thorough
 def test_the_limit_of_time_ends_a_rule_that_never_returns(capsys: Capture) -> None:
     code, document = checked("--rules theirs:Loops --max-seconds 2", capsys)
     assert (code, document["limit"]) == (3, "max_seconds=2")
@@ -180,7 +196,10 @@ def test_rules_that_refuse_a_cluster_get_one_line(capsys: Capture) -> None:
     assert (code, "cannot create NeedsThree for --servers 1" in err.splitlines()[-1]) == (2, True)
 
 
-@pytest.mark.parametrize("rule", ["is_read_confirmed", "handle_request_pre_vote", "handle_compact", "may_take_over"])
+@pytest.mark.parametrize(
+    "rule",
+    [thorough("is_read_confirmed"), thorough("handle_request_pre_vote"), "handle_compact", thorough("may_take_over")],
+)
 def test_the_suggested_options_reach_a_rule_that_never_ran(rule: str, capsys: Capture) -> None:
     def missing(options: str) -> dict[str, str]:
         gaps = checked(f"{SMALL} {options}", capsys)[1]["coverage"]["gaps"]

@@ -20,7 +20,7 @@ from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.rules import code_of
 from raftproof.tasks import Tasks
 from tests.conftest import cases
-from tests.support.marks import thorough, thorough_except
+from tests.support.marks import thorough
 from tests.support.models import tables
 
 MEMORY = SearchLimits(max_memory=1 << 40)
@@ -85,7 +85,7 @@ def too_large(*failing: Case) -> FaultyTasks:
     return FaultyTasks(lambda task: OUT_OF_MEMORY if task.case in failing else None)
 
 
-@settings(max_examples=cases(300))
+@settings(max_examples=cases(300, part=30))
 @given(tables.systems(), tables.properties(), st.sampled_from(["bfs", "subsumption"]))
 def test_random_systems(system: System, properties: list[Property], mode: str) -> None:
     problem = RandomCheck(replace(system, processes=system.processes[: 2 if mode == "bfs" else 3]), properties, mode)
@@ -109,7 +109,8 @@ BOUNDS = {
 }
 
 
-@pytest.mark.parametrize("bounds", thorough_except(BOUNDS.values(), BOUNDS["crashes"]), ids=BOUNDS)
+@pytest.mark.thorough
+@pytest.mark.parametrize("bounds", BOUNDS.values(), ids=BOUNDS)
 def test_the_cases_of_raft_have_exactly_its_vectors(bounds: Bounds) -> None:
     def vectors(case: Case) -> set[Any]:
         search = SubsumptionSearch(problem.system(case), [], SearchOptions(symmetry=False))

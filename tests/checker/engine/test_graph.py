@@ -210,6 +210,7 @@ def test_too_many_states_are_refused_not_cut_off(symmetry: bool) -> None:
     assert (raised.value.states, isinstance(raised.value, UsageError)) == (states, True)
 
 
+@pytest.mark.thorough
 def test_the_limit_can_be_left_out() -> None:
     system = System([Walker(101)] * 2)
     assert len(state_graph(system, max_states=None)) == 101 * 101
@@ -468,6 +469,7 @@ for network in Network:
 """
 
 
+@pytest.mark.thorough
 def test_the_files_do_not_depend_on_hashes(capsys: pytest.CaptureFixture[str]) -> None:
     """Texts have other hashes in another process, and sets of them another order."""
     exec(PROGRAM, {"__name__": "program"})

@@ -276,7 +276,7 @@ def test_resending_forever_neither_avoids_an_input_nor_ends_a_deadlock() -> None
     assert check(stubborn, [WAKES[0]]).verdict == "violated"
 
 
-@pytest.mark.parametrize("seed", range(cases(300)))
+@pytest.mark.parametrize("seed", range(cases(300, part=30)))
 def test_a_violation_on_a_perfect_network_is_one_on_the_default_network(seed: int) -> None:
     random = Random(seed)
     processes = [RandomProcess(random, pid) for pid in range(2)]

@@ -18,6 +18,7 @@ from tests.checker.history.brute import is_legal, is_linearizable
 from tests.checker.history.long_histories import Shape
 from tests.checker.history.simulated import WORLDS, World, calls_of, faulty
 from tests.conftest import cases
+from tests.support.marks import thorough, thorough_among
 
 KINDS = [
     "register",
@@ -35,14 +36,16 @@ KINDS = [
 SEEDS = st.integers(0, 2**32)
 
 
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", thorough_among(KINDS, "bank", "counter"))
 def test_a_valid_history_needs_few_configurations(kind: str, tmp_path: Path) -> None:
     shape = Shape(kind, 2_000, clients=10, timeouts=0.02)
     (tmp_path / "history").write_text(shape.text())
     assert judge_history(tmp_path / "history", model=shape.model, max_configurations=60_000).verdict == "accept"
 
 
-@pytest.mark.parametrize("kind", ["register", "unique", "unique-cas", "counter", "queue", "bank"])
+@pytest.mark.parametrize(
+    "kind", ["register", thorough("unique"), thorough("unique-cas"), "counter", "queue", thorough("bank")]
+)
 def test_a_late_fault_is_found(kind: str, tmp_path: Path) -> None:
     shape = Shape(kind, 2_000, clients=10, timeouts=0.02, fault=0.9)
     (tmp_path / "history").write_text(shape.text())
@@ -104,7 +107,7 @@ def faulty_calls(kind: str, seed: int, size: int) -> list[ClientCall]:
 
 
 @pytest.mark.parametrize("kind", ["register", "unique", "unique-cas", "keyvalue", "etcd", "queue"])
-@settings(max_examples=cases(2_000, part=10))
+@settings(max_examples=cases(2_000, part=25))
 @given(SEEDS, st.integers(3, 6))
 def test_the_verdict_is_that_of_brute_force(kind: str, seed: int, size: int) -> None:
     """With a first turn of no size, the shortcuts are asked after a few configurations."""

@@ -19,6 +19,7 @@ from raftproof.raft.bounds import ALWAYS_SAVED
 from raftproof.raft.properties.reachability import REACHABILITY
 from raftproof.raft.system import permute_raft
 from tests.conftest import cases
+from tests.support.marks import thorough
 
 ALL_THREE = Bounds(servers=2, terms=2, writes=0, compactions=1, transfers=1, quorum_timeouts=1)
 
@@ -54,7 +55,7 @@ def longer_if(is_long: bool, value: Any) -> Any:
 
 
 @pytest.mark.parametrize(
-    "row", [longer_if(row[1] > 1_000, row) for row in COUNTS], ids=lambda row: row[0].in_words()[:70]
+    "row", [longer_if(row[1] > 100, row) for row in COUNTS], ids=lambda row: row[0].in_words()[:70]
 )
 def test_pinned_counts(row: tuple[Bounds, int, int, int, int, int]) -> None:
     bounds, states, transitions, tuples, symmetric, kept = row
@@ -79,7 +80,7 @@ def test_leadership_is_not_transferred_to_learners() -> None:
     [
         longer_if(True, Bounds(servers=3, terms=2, writes=0, crashes=1)),
         longer_if(True, Bounds(servers=3, terms=1, writes=1, reads=1)),
-        Bounds(servers=2, terms=2, writes=1, crashes=1, crash_points=True),
+        thorough(Bounds(servers=2, terms=2, writes=1, crashes=1, crash_points=True)),
         longer_if(True, Bounds(servers=4, terms=1, writes=0)),
         longer_if(True, Bounds(servers=2, terms=2, writes=1, reads=1, forwarding=True)),
         Bounds(servers=3, terms=1, writes=0, heartbeats=1),
@@ -87,7 +88,7 @@ def test_leadership_is_not_transferred_to_learners() -> None:
         longer_if(True, Bounds(servers=3, terms=1, writes=1, crashes=1, compactions=1)),
         longer_if(True, Bounds(servers=2, terms=2, writes=1, crashes=1, compactions=1, crash_points=True)),
         longer_if(True, Bounds(servers=2, terms=2, writes=1, reads=1, compactions=1, transfers=1, forwarding=True)),
-        Bounds(servers=2, terms=1, writes=1, reads=1, compactions=1, transfers=1, forwarding=True),
+        thorough(Bounds(servers=2, terms=1, writes=1, reads=1, compactions=1, transfers=1, forwarding=True)),
     ],
     ids=lambda bounds: bounds.in_words()[:60],
 )
@@ -99,7 +100,7 @@ def test_every_property_holds_and_every_situation_is_reached(bounds: Bounds) -> 
 
 
 @pytest.mark.parametrize("network", [Network.UNORDERED, Network.FIFO])
-@pytest.mark.parametrize("lossy", [True, False])
+@pytest.mark.parametrize("lossy", [True, thorough(False)])
 def test_other_networks(network: Network, lossy: bool) -> None:
     bounds = Bounds(servers=2, terms=2, writes=1, network=network, lossy=lossy)
     assert_holds(check(raft_system(bounds), raft_properties(bounds), mode="bfs"))
@@ -221,6 +222,7 @@ FIVE = Bounds(
 )  # fmt: skip
 
 
+@pytest.mark.thorough
 @settings(max_examples=cases(100, part=20))
 @given(st.lists(st.integers(0, 10**6), min_size=40, max_size=120))
 def test_random_schedules_on_five_servers_keep_every_property(choices: list[int]) -> None:

@@ -9,6 +9,7 @@ from raftproof import check
 from raftproof.raft import Bounds, raft_system
 from raftproof.raft.mutants.contract import without
 from raftproof.raft.properties import property_named
+from tests.support.marks import thorough
 
 
 class AppliesTwice(Raft):
@@ -106,7 +107,7 @@ TIMER = "Election Timer Follows the Leader"
     ("variant", "name", "bounds"),
     [
         (AppliesTwice, "Applies Committed Entries in Order", TWO),
-        (
+        thorough(
             AnswersBeforeApplying,
             "Linearizable Reads",
             Bounds(terms=1, writes=0, reads=1, forwarding=True),
@@ -122,7 +123,9 @@ TIMER = "Election Timer Follows the Leader"
         (CandidateAppends, "Refines the Specification", Bounds(servers=2, terms=1)),
         (DropsCommand, "Does as Requested", Bounds(servers=2, terms=1)),
         (NeverUpdatesMembers, "Liveness Under Synchrony", TWO),
-        (IgnoresOldSnapshot, "Liveness Under Synchrony", Bounds(writes=0, compactions=1, candidates=ONE_THEN_OTHER)),
+        thorough(
+            IgnoresOldSnapshot, "Liveness Under Synchrony", Bounds(writes=0, compactions=1, candidates=ONE_THEN_OTHER)
+        ),
         (NeverTransfers, "Liveness Under Synchrony", TWO),
     ],
     ids=lambda value: getattr(value, "__name__", ""),

@@ -123,7 +123,7 @@ class AllElectAndCommit(Raft):
         thorough(HalfRoundedDown, {2: ["yes", "yes", "no"], 3: ["yes", "yes", "yes", "no"]}),
         thorough(CountOldVotes, {2: ["some", "no", "no"]}),
         thorough(OneCommits, {2: ["yes", "some", "no"], 3: ["yes", "yes", "some", "no"]}),
-        (AllElect, {3: ["yes", "some", "no", "no"]}),
+        thorough(AllElect, {3: ["yes", "some", "no", "no"]}),
         thorough(AllElectAndCommit, {3: ["yes", "no", "no", "no"]}),
     ],
     ids=lambda value: value.__name__ if isinstance(value, type) else "",
@@ -141,6 +141,7 @@ def test_other_rules_give_another_table(variant: type[Raft], differing: dict[int
         assert ("No behaviour of these servers commits a new write." in text) == (not can_continue)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("variant", "answer"), [(Raft, "yes"), (LearnerRefusesVote, "some")])
 def test_any_majority_continues_after_membership_changes(variant: type[Raft], answer: str) -> None:
     table = explore_failures(2, variant, runs=runs_with_changes(2))
@@ -151,13 +152,15 @@ def test_any_majority_continues_after_membership_changes(variant: type[Raft], an
         assert "any majority can commit a new write says yes" in next(example_lines(row, cell, example))
 
 
+@pytest.mark.thorough
 def test_a_leader_that_commits_nothing_is_found() -> None:
     table = explore_failures(2, CommitScanStops, runs={n: Bounds(servers=n, terms=2, writes=0) for n in (1, 2)})
     assert answers(table) == {1: ["yes", "no"], 2: ["some", "no", "no"]}
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
-    ("variant", "answer"), [thorough(Raft, "yes"), (PreVoteKeepsTerm, "some"), thorough(StaysWithDeadLeader, "some")]
+    ("variant", "answer"), [(Raft, "yes"), (PreVoteKeepsTerm, "some"), (StaysWithDeadLeader, "some")]
 )
 def test_pre_vote_does_not_make_servers_refuse_each_other_for_ever(variant: type[Raft], answer: str) -> None:
     table = explore_failures(3, variant, runs={**SMALL, 3: Bounds(terms=2, writes=0)}, pre_vote=True)
@@ -205,6 +208,7 @@ def replay(situation: Situation, found: Counterexample, variant: type[Raft]) -> 
     assert NEW_WRITE in [output.entry.command for output in outputs if isinstance(output, Apply)]
 
 
+@pytest.mark.thorough
 def test_every_yes_is_a_behaviour_of_the_core() -> None:
     bounds = Bounds(servers=3, terms=1, writes=1)
     continuations = Continuations(bounds, Raft, lambda: None)
@@ -238,6 +242,7 @@ def test_another_engine_gives_the_same_answers(bounds: Bounds, variant: type[Raf
         assert (continuations.search(situation) is not None) == (result.verdict == "violated"), situation
 
 
+@pytest.mark.thorough
 def test_the_order_of_the_search_changes_no_answer(monkeypatch: pytest.MonkeyPatch) -> None:
     """A bad order leads into dead ends; the search must come back out of them."""
     bounds = SMALL[2]
@@ -249,6 +254,7 @@ def test_the_order_of_the_search_changes_no_answer(monkeypatch: pytest.MonkeyPat
         assert (continuations.search(situation) is not None) == (FAILED not in situation)
 
 
+@pytest.mark.thorough
 def test_successors_of_a_hopeless_state_are_hopeless() -> None:
     """So a search that meets such a state need not go on there."""
     for variant in (Raft, AllElect):
@@ -311,6 +317,7 @@ def test_an_unforeseen_error_after_the_failure_is_no_answer() -> None:
     assert table.limit == "a server raised ValueError: a bug"
 
 
+@pytest.mark.thorough
 def test_ctrl_c_keeps_the_rows_that_are_finished(monkeypatch: pytest.MonkeyPatch) -> None:
     search = Continuations.search
 

@@ -14,7 +14,7 @@ from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_system, safety
 from raftproof.raft.mutants.runner import explore_mutant, is_as_expected
 from raftproof.raft.properties import property_named
 from raftproof.report.counterexample_file import load, recorded, replay
-from tests.support.marks import thorough_except
+from tests.support.marks import thorough, thorough_among, thorough_except
 
 HARMFUL = [mutant for mutant in MUTANTS.values() if mutant.violates]
 HARMLESS = [mutant for mutant in MUTANTS.values() if not mutant.violates]
@@ -129,7 +129,10 @@ SLOW = {
     "compact-uncommitted", "compare-index-only", "compare-term-only", "forget-log", "heartbeat-truncates",
     "install-stale-snapshot", "last-term-of-no-entry", "late-heartbeat-confirms", "no-consistency-check",
     "persist-vote-later", "read-before-own-commit", "snapshot-drops-suffix", "step-down-clears-vote", "truncate-always",
-    "joint-election-by-union", "leave-joint-early", "learner-never-campaigns",
+    "joint-election-by-union", "leave-joint-early", "learner-never-campaigns", "commit-scan-stops",
+    "read-without-confirming", "change-while-pending", "joint-commit-by-new-voters", "reject-behind-snapshot",
+    "count-old-refusals", "send-before-persist", "pre-vote-keeps-term", "sticky-server-grants-votes",
+    "rejection-keeps-timer", "stays-with-dead-leader", "removed-leader-never-campaigns",
 }  # fmt: skip
 """They take most of the time of all; others violate the same properties."""
 
@@ -140,7 +143,7 @@ def name_of(mutant: Mutant) -> str:
 
 @pytest.mark.parametrize(
     "mutant",
-    [pytest.param(mutant, marks=pytest.mark.thorough if mutant.name in SLOW else ()) for mutant in HARMFUL],
+    thorough_among(HARMFUL, *SLOW, key=name_of),
     ids=name_of,
 )
 def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
@@ -217,7 +220,7 @@ class PersistVoteMuchLater(Raft):
     ("variant", "servers", "name"),
     [
         (ApplyBeforePersist, 1, "Acknowledged Writes Are Never Lost"),
-        (PersistVoteMuchLater, 3, "Election Safety"),
+        thorough(PersistVoteMuchLater, 3, "Election Safety"),
     ],
 )
 def test_a_step_has_a_crash_point_wherever_it_matters(variant: type[Raft], servers: int, name: str) -> None:

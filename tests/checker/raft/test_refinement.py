@@ -57,7 +57,7 @@ from tests.checker.raft.refinement_steps import (
 )
 from tests.conftest import cases
 from tests.impl.core import strategies as s
-from tests.support.marks import thorough_except
+from tests.support.marks import thorough, thorough_except
 
 
 @pytest.mark.parametrize("name", STEPS)
@@ -154,11 +154,7 @@ def test_a_message_sent_before_its_disk_write_violates_refinement(name: str) -> 
 @pytest.mark.parametrize(
     "mutant",
     thorough_except(
-        MUTANTS.values(),
-        "vote-for-whoever-asks-first",
-        "commit-old-terms",
-        "half-rounded-down",
-        key=lambda mutant: mutant.name,
+        MUTANTS.values(), "vote-for-whoever-asks-first", "half-rounded-down", key=lambda mutant: mutant.name
     ),
     ids=lambda mutant: mutant.name,
 )
@@ -355,18 +351,20 @@ def test_more_bugs_are_refused(name: str) -> None:
         Bounds(servers=2, terms=2, writes=1, crashes=1),
         Bounds(servers=2, terms=1, writes=1, crashes=1, crash_points=True, network=Network.FIFO, lossy=False),
         Bounds(servers=2, terms=2, writes=0, crashes=1, crash_points=True, network=Network.UNORDERED, lossy=False),
-        Bounds(
-            terms=1,
-            writes=0,
-            heartbeats=1,
-            compactions=1,
-            crashes=1,
-            crash_points=True,
-            candidates={1: 0},
-            network=Network.UNORDERED,
-            lossy=False,
+        thorough(
+            Bounds(
+                terms=1,
+                writes=0,
+                heartbeats=1,
+                compactions=1,
+                crashes=1,
+                crash_points=True,
+                candidates={1: 0},
+                network=Network.UNORDERED,
+                lossy=False,
+            )
         ),
-        Bounds(servers=2, terms=2, writes=1, reads=1, forwarding=True, network=Network.FIFO),
+        thorough(Bounds(servers=2, terms=2, writes=1, reads=1, forwarding=True, network=Network.FIFO)),
         Bounds(servers=2, terms=1, writes=2, forwarding=True, batch=1),
         Bounds(servers=2, terms=2, writes=0, heartbeats=1, reads=1),
         Bounds(servers=3, terms=1, writes=1, batch=1),

@@ -76,7 +76,7 @@ def test_a_harmless_mutant_is_not_blamed(name: str, capsys: pytest.CaptureFixtur
     ids=" ".join,
 )
 def test_raft_is_not_violated(options: list[str], capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["simulate", "--seed", "3", "--walks", str(cases(12, part=4)), "--json", "-", *options]) == 0
+    assert main(["simulate", "--seed", "3", "--walks", str(cases(12, part=12)), "--json", "-", *options]) == 0
     document = json.loads(capsys.readouterr().out)
     assert (document["verdict"], document["exhaustive"], document["counterexample"]) == ("not violated", False, None)
     assert document["changes"] > 1_000
@@ -100,6 +100,7 @@ def test_walks_meet_every_reachability_property_and_many_terms() -> None:
     assert found.statistics["terms"].greatest > 20
 
 
+@pytest.mark.thorough
 def test_walks_stay_within_the_bounds() -> None:
     """All that walks of a small cluster count is within what the exploration of it finds."""
     bounds = Bounds(servers=2, terms=2, writes=1, crashes=1)

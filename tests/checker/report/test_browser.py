@@ -154,6 +154,7 @@ def test_a_long_search_can_be_stopped(page: Page) -> None:
         click(page, *ELECTION[:1])
 
 
+@pytest.mark.thorough
 def test_figure_8_by_clicks_and_as_a_report(page: Page, tmp_path: Path) -> None:
     options = "--mutant commit-old-terms --terms 4 --writes 0 --crashes 0 --batch 1"
     report = tmp_path / "report.html"
@@ -185,6 +186,7 @@ def test_a_saved_counterexample_opens_and_can_be_left(page: Page, tmp_path: Path
         expect(page.locator("h1")).to_have_text("Explore a cluster")
 
 
+@pytest.mark.thorough
 def test_five_servers_with_thirty_messages_fit(page: Page) -> None:
     with served("--servers 5 --terms 3 --writes 2") as large:
         page.goto(large)

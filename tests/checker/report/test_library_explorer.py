@@ -12,6 +12,7 @@ from raftproof.raft import MUTANTS, Bounds
 from raftproof.report.web.goals import find
 from raftproof.report.web.library_explorer import LibraryExplorer
 from tests.checker.conformance.lockstep.adapters import COMMAND
+from tests.support.marks import thorough
 
 
 def test_a_way_is_found_and_no_way_is_audited() -> None:
@@ -32,9 +33,9 @@ def test_a_way_is_found_and_no_way_is_audited() -> None:
 @pytest.mark.parametrize(
     ("name", "rule"),
     [
-        ("compare-term-only", "Leader Completeness"),
+        thorough("compare-term-only", "Leader Completeness"),
         ("persist-vote-later", "One Vote per Term"),
-        ("read-locally-without-leader", "Linearizable Reads"),
+        thorough("read-locally-without-leader", "Linearizable Reads"),
     ],
 )
 def test_a_schedule_can_be_continued_in_other_ways(name: str, rule: str, tmp_path: Path) -> None:

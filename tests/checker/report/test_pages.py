@@ -46,7 +46,7 @@ def test_an_address_is_the_behaviour_and_a_search_continues_it(system: System, s
     assert successors == {(each.event, each.step, each.after) for each in cursor.options().values()}
 
 
-@pytest.mark.parametrize("mutant", thorough_except([None, *MUTANTS], None, "snapshot-one-too-late"))
+@pytest.mark.parametrize("mutant", thorough_except([None, *MUTANTS], "snapshot-one-too-late"))
 def test_every_kind_of_step_has_a_page(mutant: str | None) -> None:
     counts = dict.fromkeys(["writes", "crashes", "reads", "heartbeats", "compactions", "transfers", "changes"], 2)
     for seed in range(4):

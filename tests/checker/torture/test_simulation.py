@@ -64,6 +64,7 @@ def test_nothing_is_found(tmp_path: Path, seed: int, servers: int) -> None:
     assert run.counts["majorities left alone"] > 0
 
 
+@pytest.mark.thorough
 def test_the_same_seed_does_the_same(tmp_path: Path) -> None:
     for name in ("one", "two"):
         torture(TorturePlan(7, 3), tmp_path / name)
@@ -87,7 +88,7 @@ def test_fewer_faults_are_the_first_ones() -> None:
     assert TorturePlan(1, faults=5).schedule == TorturePlan(1).schedule[:5]
 
 
-@pytest.mark.parametrize("name", thorough_except(CAUGHT, "skips-syncs", "confirms-reads-at-once"))
+@pytest.mark.parametrize("name", thorough_except(CAUGHT, "confirms-reads-at-once"))
 def test_a_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(history_judge, "MAX_EXPLANATION_STEPS", 10_000)
     monkeypatch.setattr("raftproof.torture.checks.MIN_CONFIGURATIONS", 10_000)
@@ -100,6 +101,7 @@ def test_a_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.Monke
     pytest.fail(f"not found in {RUNS} runs")
 
 
+@pytest.mark.thorough
 def test_a_history_that_is_too_hard_ends_its_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A faulty store may fit no order of the writes that time out. Without a limit, the search fills the memory."""
     monkeypatch.setattr("raftproof.torture.checks.MIN_CONFIGURATIONS", 20)
@@ -119,6 +121,7 @@ def test_mutants_of_the_driver_override_existing_methods() -> None:
             assert not callable(value) or any(hasattr(base, name) for base in broken.__mro__[1:]), (broken, name)
 
 
+@pytest.mark.thorough
 def test_the_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["torture", "--simulated", "--seed", "1", "--runs", "1", "--keep", str(tmp_path)]) == 0
     shown = capsys.readouterr().out

@@ -162,6 +162,7 @@ def restored_in_memory(system: MemoryFileSystem) -> None:
     restore_directory(PATH, iter([b"some ", b"content"]), lambda _: members(), system)
 
 
+@pytest.mark.thorough
 def test_stop_before_every_system_call() -> None:
     """With or without a power failure, the directory is then complete, or refused, or still empty."""
     system = MemoryFileSystem()

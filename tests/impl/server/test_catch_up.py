@@ -10,6 +10,7 @@ from structlog.testing import capture_logs
 from raftimpl.store.requests import DeleteRange, Put
 from raftproof.torture.simulated.server import LIMITS
 from tests.impl.server.machines import Machines, on_machines, until
+from tests.support.marks import thorough
 
 
 async def fall_behind(cluster: Machines, value: bytes = b"") -> None:
@@ -44,7 +45,7 @@ async def until_caught_up(cluster: Machines) -> None:
     await until(lambda: cluster.node(2).replica.applied_index >= cluster.node(0).state.commit_index)
 
 
-@pytest.mark.parametrize("obstacle", ["slow restore", "narrow link", "pause", "resets"])
+@pytest.mark.parametrize("obstacle", [thorough("slow restore"), thorough("narrow link"), "pause", "resets"])
 def test_one_snapshot_is_enough(obstacle: str) -> None:
     @on_machines
     async def scenario(cluster: Machines) -> None:

@@ -181,6 +181,7 @@ def test_removing_a_snapshot_harms_no_hard_link_and_no_reader(tmp_path: Path, mo
 # Real processes
 
 
+@pytest.mark.thorough
 def test_the_survivor_of_three_has_all_keys(tmp_path: Path) -> None:
     with running(tmp_path) as cluster:
         written = {f"k{number}": "x" for number in range(50)}
@@ -204,6 +205,7 @@ def test_the_survivor_of_three_has_all_keys(tmp_path: Path) -> None:
         assert cluster.exit_code(1) == 2
 
 
+@pytest.mark.thorough
 def test_a_cluster_whose_logs_are_all_torn_is_salvaged(tmp_path: Path) -> None:
     """A power failure under disks that ignore flushes (etcd-io/etcd#6191)."""
     directories = [tmp_path / name for name in ("s0", "s1", "s2")]

@@ -266,6 +266,7 @@ def test_a_server_that_nobody_has_added_does_not_start(tmp_path: Path) -> None:
         assert not (tmp_path / "s3").exists()
 
 
+@pytest.mark.thorough
 def test_the_answer_to_its_own_removal_reaches_the_client_of_a_server(tmp_path: Path) -> None:
     with running(tmp_path, options=["--strict-reconfig-check=false"]) as cluster:
         leader = cluster.leader()

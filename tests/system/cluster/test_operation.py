@@ -155,6 +155,7 @@ def test_the_quota_stops_puts_everywhere_until_the_alarm_is_disarmed(tmp_path: P
             assert channel.unary_unary("/grpc.health.v1.Health/Check")(b"") == b"\x08\x01"
 
 
+@pytest.mark.thorough
 def test_the_limits_of_requests_are_options(tmp_path: Path) -> None:
     def puts(count: int) -> bytes:
         return rpc.TxnRequest(

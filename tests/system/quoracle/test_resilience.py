@@ -24,6 +24,7 @@ def random_tree(random: Random, names: list[str], depth: int) -> Tree:
     return random.randint(1, sum(weight for weight, _ in parts)), parts
 
 
+@pytest.mark.thorough
 def test_random_expressions() -> None:
     try:
         command = python_command(Path(__file__).with_name("resilience.py"))

@@ -20,6 +20,7 @@ TINY = ("--servers", "2", "--terms", "1", "--writes", "0", "--crashes", "0")
 PLAIN = Capabilities("plain", Network.UNORDERED, frozenset({"run"}))
 
 
+@pytest.mark.thorough
 def test_a_suite_that_holds(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setattr("raftproof.cli.check.command.SUITE", [each for each in SUITE if each.name == "one server"])
     assert main(["check", "--adapter", ADAPTER, "--workers", "1", "--json", "-"]) == 0

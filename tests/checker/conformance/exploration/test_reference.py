@@ -22,7 +22,7 @@ CORRECT = {
 }
 
 
-@pytest.mark.parametrize("subject", thorough_except(CORRECT, "reads", "members"))
+@pytest.mark.parametrize("subject", thorough_except(CORRECT, "members"))
 def test_the_reference_holds(subject: str) -> None:
     result = explored(ReferenceAdapter(), CORRECT[subject])
     assert (result.verdict, result.differences) == ("holds", ())
@@ -45,10 +45,8 @@ def test_the_states_are_those_of_the_direct_model(network: Network, symmetry: bo
         "half-rounded-down",
         "send-before-persist",
         "overwrite-uncommitted",
-        "read-locally-without-leader",
         "followers-apply-garbage",
         "sticky-server-grants-votes",
-        "leave-joint-early",
     ),
 )
 def test_an_unsafe_mutant_is_violated(name: str) -> None:

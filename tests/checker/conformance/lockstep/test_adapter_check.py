@@ -134,6 +134,7 @@ def test_options() -> None:
     assert check_adapter(Mistaken("reports next as match"), allow=["count-acknowledgements-nobody-sent"]).is_accepted
 
 
+@pytest.mark.thorough
 def test_the_command(capsys: pytest.CaptureFixture[str]) -> None:
     assert lockstep("--check-adapter", "--json", "-") == 0
     results = json.loads(capsys.readouterr().out)["details"]["questions"]

@@ -23,6 +23,7 @@ def mutant(name: str) -> ReferenceAdapter:
     return ReferenceAdapter(MUTANTS[name].variant, name)
 
 
+@pytest.mark.thorough
 def test_figure_8_is_not_accepted_by_the_name_of_its_action() -> None:
     adapter = [*COMMAND, "--mutant", "commit-old-terms"]
     judgement = judge_lockstep(adapter, steps=1200, seed=1, allow=["RefuseAppendEntries", "AdvanceCommitIndex"])
@@ -37,6 +38,7 @@ def test_the_search_finds_the_harm_of_an_allowed_difference() -> None:
     assert "of a search that began with the differences" in rejection.where
 
 
+@pytest.mark.thorough
 def test_a_harmless_difference_is_accepted_after_the_search() -> None:
     judgement = judge_adapter(
         mutant("match-goes-back"), LockstepPlan(steps=800, seed=1, allow=("HandleAcknowledgement",))

@@ -18,6 +18,7 @@ def lockstep(*arguments: str) -> int:
     return main(["judge", "lockstep", "--adapter", PEER, *arguments])
 
 
+@pytest.mark.thorough
 def test_a_correct_adapter(capsys: pytest.CaptureFixture[str]) -> None:
     assert lockstep("--steps", "800", "--seed", "1", "--json", "-") == 0
     document = json.loads(capsys.readouterr().out)

@@ -76,9 +76,7 @@ def test_a_needed_event_without_a_visible_effect_stays_in_the_schedule() -> None
 
 @pytest.mark.parametrize(
     "fault",
-    thorough_except(
-        [fault for fault in FAULTS if fault != "double-vote"], "drop-vote", "raise-commit", "lose-entry-on-restart"
-    ),
+    thorough_except([fault for fault in FAULTS if fault != "double-vote"], "drop-vote", "lose-entry-on-restart"),
 )
 def test_a_lying_adapter_is_found(fault: str) -> None:
     """Without "double-vote": it changes responses that the reference does not send."""

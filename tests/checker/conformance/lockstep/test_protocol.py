@@ -302,6 +302,7 @@ def test_unsupported_events_are_left_out_and_reported() -> None:
     assert judgement.details.statistics["restarts"].count == 0
 
 
+@pytest.mark.thorough
 def test_crashes_within_steps_are_asked_only_of_who_can() -> None:
     asked: list[Mapping[str, Any]] = []
 

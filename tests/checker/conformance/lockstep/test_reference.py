@@ -16,10 +16,10 @@ from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.errors import UsageError
 from raftproof.model import Network
 from tests.checker.conformance.lockstep.adapters import COMMAND, Ask, Changed
-from tests.support.marks import thorough
+from tests.support.marks import thorough, thorough_except
 
 
-@pytest.mark.parametrize("network", Network)
+@pytest.mark.parametrize("network", thorough_except(Network, Network.DUPLICATING))
 @pytest.mark.parametrize("servers", [thorough(1), thorough(2), 3, thorough(5)])
 def test_the_reference_is_accepted(network: Network, servers: int) -> None:
     judgement = judge_adapter(ReferenceAdapter(), LockstepPlan(servers, 1_200, 5, network=network))
@@ -27,6 +27,7 @@ def test_the_reference_is_accepted(network: Network, servers: int) -> None:
     assert judgement.checked > 500
 
 
+@pytest.mark.thorough
 def test_much_happens() -> None:
     outcome = drive(ReferenceAdapter(), LockstepPlan(seed=1))
     assert dict(outcome.figures) == {
@@ -84,6 +85,7 @@ def test_an_adapter_that_does_nothing_is_not_accepted(change: Any, lacks: str) -
     assert judgement.inconclusive_reason.startswith(f"{lacks}: 0, but ")
 
 
+@pytest.mark.thorough
 def test_an_adapter_that_does_not_recover_is_not_accepted() -> None:
     """It loses whatever is delivered late in the last run."""
 

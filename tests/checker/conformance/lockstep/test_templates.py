@@ -18,10 +18,10 @@ from raftproof.conformance.lockstep.driver import LockstepPlan
 from raftproof.conformance.scripts.api import judge_script_on
 from raftproof.raft import Bounds
 from tests.support import toolchains
-from tests.support.marks import thorough
 
 
-@pytest.mark.parametrize("language", ["c", thorough("go"), thorough("go_threads"), thorough("rust"), thorough("java")])
+@pytest.mark.thorough
+@pytest.mark.parametrize("language", ["c", "go", "go_threads", "rust", "java"])
 def test_a_template_is_correct(language: str) -> None:
     with closing(AdapterProcess(toolchains.adapter(f"templates/{language}"))) as adapter:
         judgement = check_adapter(adapter)

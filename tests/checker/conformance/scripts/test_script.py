@@ -14,6 +14,7 @@ from raftproof.conformance.scripts.api import judge_script_on
 from raftproof.errors import UsageError
 from raftproof.raft.rules import variant_named
 from tests.checker.conformance.lockstep.adapters import COMMAND, Ask, Changed, lying
+from tests.support.marks import thorough_except
 
 
 def committing_old_terms() -> ReferenceAdapter:
@@ -68,7 +69,7 @@ def test_figure_8_shows_the_harm_of_committing_old_terms(allow: tuple[str, ...])
     assert [difference.guard for difference in judgement.deviations] == ["commit-of-old-terms"]
 
 
-@pytest.mark.parametrize("batch", range(1, 9))
+@pytest.mark.parametrize("batch", thorough_except(range(1, 9), 1, 8))
 def test_figure_8_accepts_the_bug_with_no_size_of_messages(batch: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """The log has five old entries. A message with room for more also has the no-op of the new term."""
     monkeypatch.setattr(reference_adapter, "BATCH", batch)

@@ -23,16 +23,14 @@ from raftproof.conformance.suite.api import judge_suite_on
 from raftproof.judgement import Judgement
 from raftproof.raft import MUTANTS
 from tests.checker.conformance.lockstep.adapters import COMMAND, Ask, Changed
-from tests.support.marks import thorough
 
 
 def judged(adapter: Adapter, effort: float = 0.02, sizes: tuple[int, ...] = (3,), **more: Any) -> Judgement:
     return judge_suite_on(adapter, LockstepPlan(servers=sizes[0], seed=1), sizes, effort, **more)
 
 
-@pytest.mark.parametrize(
-    ("sizes", "effort"), [((3,), 0.01), thorough((1,), 0.02), thorough((2,), 0.1), thorough((3, 4, 5), 0.2)]
-)
+@pytest.mark.thorough
+@pytest.mark.parametrize(("sizes", "effort"), [((3,), 0.01), ((1,), 0.02), ((2,), 0.1), ((3, 4, 5), 0.2)])
 def test_the_reference_is_accepted(sizes: tuple[int, ...], effort: float) -> None:
     judgement = judged(ReferenceAdapter(), effort, sizes)
     assert judgement.is_accepted, str(judgement)
@@ -43,6 +41,7 @@ class TwoBugs(MUTANTS["forget-log"].variant, MUTANTS["read-locally-without-leade
     pass
 
 
+@pytest.mark.thorough
 def test_two_bugs_are_both_listed_and_saved(tmp_path: Path) -> None:
     judgement = judged(ReferenceAdapter(TwoBugs), save=tmp_path / "found.json")
     schedules = [read_schedule(file) for file in tmp_path.iterdir()]
@@ -68,6 +67,7 @@ def test_the_report_names_missing_capabilities() -> None:
     assert judgement.details.lacking[:4] == ("change", "learners", "compact", "read")
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("ignored", "figure"),
     [("read", "reads answered"), ("change", "membership changes"), ("propose", "did not recover")],
@@ -106,6 +106,7 @@ def test_a_script_that_the_library_cannot_follow_is_named(monkeypatch: pytest.Mo
     assert details.unfollowed == ("script figure-8, 5 servers",)
 
 
+@pytest.mark.thorough
 def test_a_panic_in_an_undeclared_change_is_rejected() -> None:
     def change(request: Mapping[str, Any], ask: Ask) -> Any:
         assert request.get("to") != "learner"

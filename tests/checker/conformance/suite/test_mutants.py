@@ -90,14 +90,7 @@ def test_the_guide_has_the_table(request: pytest.FixtureRequest) -> None:
 
 @pytest.mark.parametrize(
     "name",
-    thorough_except(
-        REJECTED,
-        "commit-old-terms",
-        "change-before-own-commit",
-        "read-without-confirming",
-        "forget-snapshot",
-        "sticky-server-grants-votes",
-    ),
+    thorough_except(REJECTED, "change-before-own-commit", "forget-snapshot", "sticky-server-grants-votes"),
 )
 def test_a_mutant_is_rejected(name: str) -> None:
     violated, title = REJECTED[name]

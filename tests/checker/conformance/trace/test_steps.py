@@ -367,7 +367,8 @@ def test_the_example_of_the_document_is_accepted(tmp_path: Path) -> None:
 WALK = ["simulate", "--servers", "3", "--walks", "1", "--steps", "3000"]
 
 
-@pytest.mark.parametrize("seed", ["1", thorough("2")])
+@pytest.mark.thorough
+@pytest.mark.parametrize("seed", ["1", "2"])
 def test_simulated_traces_are_accepted(seed: str, tmp_path: Path) -> None:
     file = tmp_path / "walk.jsonl"
     assert main([*WALK, "--seed", seed, "--trace", str(file)]) == 0

@@ -16,7 +16,7 @@ from raftproof.engine.subsumption.search import SubsumptionSearch
 from raftproof.errors import UsageError
 from raftproof.raft import MUTANTS, Bounds, raft_properties, raft_system, safety
 from tests.conftest import cases
-from tests.support.marks import thorough, thorough_except
+from tests.support.marks import thorough_except
 from tests.support.models import tables
 
 local_keys = st.sampled_from(
@@ -41,14 +41,14 @@ def vectors(search: SubsumptionSearch | AbstractionSearch) -> set[GlobalState]:
     }
 
 
-@settings(max_examples=cases(400))
+@settings(max_examples=cases(400, part=20))
 @given(systems, st.booleans())
 def test_every_reachable_vector_is_in_an_abstract_state(system: System, symmetry: bool) -> None:
     abstract = vectors(AbstractionSearch(system, [], SearchOptions(symmetry=symmetry)))
     assert abstract >= vectors(SubsumptionSearch(system, [], SearchOptions()))
 
 
-@settings(max_examples=cases(400))
+@settings(max_examples=cases(400, part=20))
 @given(systems, tables.properties(), st.booleans())
 def test_verdicts_are_those_of_subsumption_mode(system: System, properties: list[Property], symmetry: bool) -> None:
     abstraction, subsumption = (
@@ -58,13 +58,14 @@ def test_verdicts_are_those_of_subsumption_mode(system: System, properties: list
     assert [p.verdict for p in abstraction.properties] == [p.verdict for p in subsumption.properties]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "bounds",
     [
         Bounds(servers=2, writes=0, changes=1, spares=1),
-        thorough(Bounds(writes=0, changes=1, spares=1)),
-        thorough(Bounds(servers=2, crashes=1, compactions=1)),
-        thorough(Bounds()),
+        Bounds(writes=0, changes=1, spares=1),
+        Bounds(servers=2, crashes=1, compactions=1),
+        Bounds(),
     ],
     ids=Bounds.in_short,
 )

@@ -28,6 +28,7 @@ from raftproof.errors import ModelError
 from raftproof.model.system import labelled
 from raftproof.raft import Bounds, raft_system
 from raftproof.report import PlainLabels, result_document
+from tests.support.marks import thorough
 from tests.support.models.small import FunctionConstraint, Rules, every_engine, every_mode, is_violated, run
 
 # State outside the states
@@ -167,7 +168,7 @@ def one_follows(count: int, pid: int, before: Any, input: Any, step: Step) -> An
 
 
 @pytest.mark.parametrize("mode", ["subsumption", "bfs", "abstraction"])
-@pytest.mark.parametrize("count", [5, 6])
+@pytest.mark.parametrize("count", [5, thorough(6)])
 def test_every_permutation_of_many_processes_is_verified(count: int, mode: str) -> None:
     symmetric = System([Follower(count, None)] * count, constraint=FunctionConstraint(one_follows), permute=rename)
     assert not is_violated(mode, symmetric)

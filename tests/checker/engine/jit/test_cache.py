@@ -5,6 +5,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.conftest import ROOT
 
 MODULE = """
@@ -18,6 +20,7 @@ print(twice(21), sum(twice.stats.cache_misses.values()))
 """
 
 
+@pytest.mark.thorough
 def test_installations_that_start_together_compile_a_kernel_once(tmp_path: Path) -> None:
     processes = []
     for installation in ("one", "another", "third"):

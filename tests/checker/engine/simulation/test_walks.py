@@ -388,7 +388,7 @@ def test_ctrl_c_while_a_violation_is_shrunk_keeps_the_shortest_so_far(monkeypatc
     assert found.verdict == "violated"
     assert found.counterexample is not None
     assert found.counterexample.length > 5
-    monkeypatch.setattr(shrinking.Shrinker, "violating", interrupt)
+    monkeypatch.setattr(shrinking.SequenceShrinker, "violating", interrupt)
     found = simulate(chat(3), properties, seed=1, steps=1_000)
     assert (found.verdict, str(found.limit), found.counterexample) == ("violated", "interrupted", None)
 

@@ -20,7 +20,7 @@ from raftproof.prove.interpreter.terms import all_of
 from raftproof.raft.mutants import MUTANTS
 from tests.checker.prove.code.wrong_rules import WRONG
 from tests.conftest import ROOT
-from tests.support.marks import thorough_except
+from tests.support.marks import thorough, thorough_except
 
 UNSAFE = {
     "Start": "forget-snapshot",
@@ -55,7 +55,17 @@ def result_of(variant: type[Raft], theorem: str, compare: bool = False) -> CodeO
 
 
 @pytest.mark.parametrize(
-    "theorem", ["Start", "Questions", "RequestVote", "Lemmas", "Quorums", "Other servers", "Induction", "Safety"]
+    "theorem",
+    [
+        "Start",
+        "Questions",
+        thorough("RequestVote"),
+        "Lemmas",
+        "Quorums",
+        thorough("Other servers"),
+        "Induction",
+        "Safety",
+    ],
 )
 def test_a_part_of_the_proof(theorem: str) -> None:
     result = result_of(Raft, theorem, compare=True)
@@ -78,9 +88,7 @@ def test_the_core_is_proved_and_every_statement_is_on_a_path() -> None:
     assert {type(node) for node in statements if node.lineno not in executed} == {ast.Raise}
 
 
-@pytest.mark.parametrize(
-    "name", thorough_except(THEOREM_OF, "compare-index-only", "read-locally-without-leader", "compact-uncommitted")
-)
+@pytest.mark.parametrize("name", thorough_except(THEOREM_OF, "read-locally-without-leader", "compact-uncommitted"))
 def test_an_unsafe_mutant_is_refuted(name: str) -> None:
     result = result_of(MUTANTS[name].variant, THEOREM_OF[name])
     assert result.outcome.verdict == ("inconclusive" if name in INCONCLUSIVE else "refuted"), result.outcome.detail
@@ -133,13 +141,8 @@ def test_a_search_by_position_is_proved() -> None:
         "ReturnsAList",
         "CommitsItsLogAtTheStart",
         "GarbageAtTheStart",
-        "HidesBehindAnImpossibleOutput",
-        "RemembersVotesOutsideItsState",
-        "Patched",
         "PatchedInLargeClusters",
         "InterceptsItsRules",
-        "PatchedReplace",
-        "PatchedNew",
         key=lambda each: each.__name__,
     ),
     ids=lambda variant: variant.__name__,
@@ -158,7 +161,7 @@ def test_a_comparison_needs_examples(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "no small example" in result_of(Raft, "CheckQuorum", compare=True).outcome.detail
 
 
-@pytest.mark.parametrize("compare", [False, True])
+@pytest.mark.parametrize("compare", [False, thorough(True)])
 def test_contradictory_assumptions_prove_nothing(monkeypatch: pytest.MonkeyPatch, compare: bool) -> None:
     monkeypatch.setattr("raftproof.prove.code.assumptions.MAX_SERVERS", 0)
     outcome = result_of(Raft, "Start", compare).outcome
@@ -211,6 +214,7 @@ def test_half_of_the_voters_are_no_quorum(monkeypatch: pytest.MonkeyPatch) -> No
     assert not is_proved(argument.quorums_intersect)
 
 
+@pytest.mark.thorough
 def test_quorums_of_any_two_configurations_need_not_intersect(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(argument, "may_follow", lambda g, h: spec_state.GREATEST_ID(g) <= spec_state.GREATEST_ID(h))
     assert not is_proved(argument.quorums_intersect)

@@ -22,7 +22,6 @@ from raftspec.logic import Specification
 from raftspec.logic.evaluator import FormulaEvaluator, State
 from raftspec.proof import RAFT
 from raftspec.universe import cluster
-from tests.support.marks import thorough
 
 FOUND_BY_TLC = [
     (TlcModel(servers=2, terms=1, indexes=1, with_changes=False), 823, 17),
@@ -85,9 +84,8 @@ class Search:
         return found
 
 
-@pytest.mark.parametrize(
-    ("model", "states", "depth"), [FOUND_BY_TLC[0], *(thorough(*each) for each in FOUND_BY_TLC[1:])], ids=str
-)
+@pytest.mark.thorough
+@pytest.mark.parametrize(("model", "states", "depth"), FOUND_BY_TLC, ids=str)
 def test_the_specification_has_the_states_that_tlc_finds(model: TlcModel, states: int, depth: int) -> None:
     search = Search(model)
     assert (len(search.visited), search.depth) == (states, depth)

@@ -169,6 +169,7 @@ def test_an_invariant_that_is_false_at_first_is_refuted_by_the_initial_state() -
     assert outcome.counterexample.startswith("The initial state of 1 server:")
 
 
+@pytest.mark.thorough
 @pytest.mark.usefixtures("hasty")
 def test_a_lemma_that_is_false_stops_the_proof_of_its_action(monkeypatch: pytest.MonkeyPatch) -> None:
     """It is not used for what comes after it."""

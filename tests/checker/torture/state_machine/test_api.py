@@ -223,6 +223,7 @@ class InheritsACache(WithACache):
     pass
 
 
+@pytest.mark.thorough
 def test_a_cache_can_be_left_out() -> None:
     result = torture_machine(InheritsACache, COMMANDS, left_out=["WithACache.last_used"], runs=1)
     assert result.verdict == "not violated", str(result)

@@ -439,6 +439,7 @@ async def write_all_the_time(node: StoreDriver) -> None:
         await node.write(Put(KEY))
 
 
+@pytest.mark.thorough
 @in_virtual_time
 async def test_leadership_is_transferred_while_others_forward_writes() -> None:
     for seed in range(10):

@@ -13,6 +13,7 @@ from raftimpl.core.types import Persist, Snapshot
 from raftimpl.node.errors import DiskError
 from raftimpl.node.storage.data_dir import DataDir
 from raftproof.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
+from tests.conftest import cases
 from tests.impl.node.storage import directories
 from tests.impl.node.storage.writes import folded, next_write
 from tests.support.marks import thorough, thorough_except
@@ -162,7 +163,7 @@ def check_after_power_loss(life: Life, system: MemoryFileSystem) -> None:
         directory.close()
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", range(cases(40, part=4)))
 def test_crash_after_crash(seed: int) -> None:
     """Crashes and power failures, also while the directory is opened and repaired."""
     random = Random(seed)
