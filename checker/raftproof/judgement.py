@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, fields
 from typing import Any
 
 from raftproof.verdict import Verdict
+from raftproof.wording import counted
 
 UNSAFE_MEANS = (
     "unsafe: the proof needs the guard, so a longer run may violate a property; --allow accepts only its own name"
@@ -93,11 +94,11 @@ class Judgement:
     """The answer about one trace, history or adapter. `verdict` has it in a word, `str()` as a report.
 
     Attributes:
-        subject: What was judged, such as the name of a file.
+        subject: The input, such as the name of a file.
         checked: How many events were judged; after a violation, only those before it.
         unit: The word for them: "events", "operations" or "steps".
         against: The specification or model.
-        assumptions: What the answer depends on, besides the recording.
+        assumptions: The premises of the answer, besides the recording.
         violation: The first event that violates a property, if there is one.
         inconclusive_reason: The reason if the answer is inconclusive; otherwise "".
         details: Further facts, which depend on the judge.
@@ -138,24 +139,28 @@ class Judgement:
     def __str__(self) -> str:
         return "\n".join(self._lines())
 
-    def _summary(self, counted: str) -> str:
+    def _summary(self, checked: str) -> str:
         if self.violation:
             return self.violation.where
-        passed = f"no property violated in {counted}" if self.deviations else f"all {counted} are allowed"
+        allowed = f"{checked} is allowed" if self.checked == 1 else f"all {checked} are allowed"
+        passed = f"no property violated in {checked}" if self.deviations else allowed
         summary = self.inconclusive_reason or passed
         names = [f"{one.guard} (allowed)" if one.is_allowed else one.guard for one in self.unsafe]
         return f"unsafe: {', '.join(names)}; {summary}" if names else summary
 
     def _lines(self) -> Iterator[str]:
         """Yield the report line by line; the first line has the answer."""
-        counted = f"{self.checked:,} {self.unit}"
-        yield f"{self.verdict.upper()}: {self.subject}: {self._summary(counted)} ({self.seconds:.1f} s)"
+        checked = counted(self.checked, self.unit.removesuffix("s"))
+        is_one = self.checked == 1
+        yield f"{self.verdict.upper()}: {self.subject}: {self._summary(checked)} ({self.seconds:.1f} s)"
         if self.violation:
             yield from self.violation.lines()
-            if self.checked:
-                yield f"  the {counted} before it " + ("violate no property" if self.deviations else "are allowed")
+            if self.checked and self.deviations:
+                yield f"  the {checked} before it {'violates' if is_one else 'violate'} no property"
+            elif self.checked:
+                yield f"  the {checked} before it {'is' if is_one else 'are'} allowed"
         elif self.inconclusive_reason:
-            yield f"  {counted} were checked before that"
+            yield f"  {checked} {'was' if is_one else 'were'} checked before that"
         if self.deviations:
             yield "deviations from the specification:"
             yield from (f"  {deviation}" for deviation in self.deviations)

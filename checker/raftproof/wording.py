@@ -10,6 +10,11 @@ def counted(number: int, noun: str, plural: str | None = None) -> str:
     return f"{number:,} {plural or noun + 's'}"
 
 
+def span(first: int, last: int) -> str:
+    """Return a range of numbers, such as "2-5"; a single number if both ends are equal."""
+    return str(first) if first == last else f"{first}-{last}"
+
+
 def listed(items: Sequence[str], last: str = "and") -> str:
     """Return items as a part of a sentence, such as "a, b and c"."""
     return f" {last} ".join(filter(None, (", ".join(items[:-1]), *items[-1:])))

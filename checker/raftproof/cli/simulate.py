@@ -26,6 +26,7 @@ from raftproof.raft.walks import RaftWalks
 from raftproof.report.json_text import json_lines
 from raftproof.tasks import tasks_on
 from raftproof.version import __version__
+from raftproof.wording import counted
 
 DEFAULT_TOTAL_STEPS = 50_000
 """Steps of all walks together, unless --walks is given."""
@@ -121,5 +122,5 @@ def simulate_model(argument: str, only: list[str] | None, json: str | None, save
 def walk_progress(progress: SearchProgress) -> str:
     return (
         f"{progress.states:,} steps so far ({rate(progress.states, progress.seconds)}), "
-        f"{progress.frontier:,} walks to come, {progress.seconds:.0f} s"
+        f"{counted(progress.frontier, 'walk')} to come, {progress.seconds:.0f} s"
     )

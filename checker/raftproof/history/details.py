@@ -15,6 +15,7 @@ from raftproof.history.parts import HistoryPart
 from raftproof.history.result import HistoryJudgement, JudgedPart
 from raftproof.history.values import short_text, text_of
 from raftproof.judgement import Details, Violation, titled
+from raftproof.wording import counted
 
 MAX_STATES = 5
 MAX_KEYS = 5
@@ -113,7 +114,7 @@ class ContradictionDetails:
         if self.is_first:
             tried = "the writes and their reads cannot be ordered"
             if self.configurations is not None:
-                tried = f"all {self.configurations:,} configurations were tried"
+                tried = f"every configuration was tried ({self.configurations:,})"
             before = "the history up to the event before it has a linearization"
             yield f"first impossible event: {before}; with it, {tried}"
         else:
@@ -123,13 +124,13 @@ class ContradictionDetails:
             yield from titled(title, self.outcomes)
             yield "can one of these be left out: " + ("no" if self.is_minimal else f"perhaps: {NOT_MINIMAL}")
         earlier = ["..."] if self.longest_order_length > len(self.longest_order) else []
-        title = f"longest order before it ({self.longest_order_length} operations)"
+        title = f"longest order before it ({counted(self.longest_order_length, 'operation')})"
         yield from titled(title, [*earlier, *self.longest_order])
 
 
 @dataclass(frozen=True)
 class HistoryDetails(Details):
-    """The evidence for a violation, and statistics that show what was judged.
+    """The evidence for a violation, and statistics about the history.
 
     Attributes:
         anomaly: The evidence if an invariant or an isolation level is violated.
@@ -178,7 +179,7 @@ class HistoryDetails(Details):
         if self.judged_together:
             yield f"judged together: {self.judged_together}"
         elif self.groups > 1:
-            yield f"judged apart: {self.groups} groups of keys, of at most {self.largest_group} operations"
+            yield f"judged apart: {self.groups} groups of keys, of at most {counted(self.largest_group, 'operation')}"
         unfinished = f", {self.unfinished} of them without a completion" if self.unfinished else ""
         yield f"unknown outcome: {self.unknown}{unfinished}"
         yield f"failed (no effect): {self.failed}"
@@ -199,7 +200,7 @@ def details(judgement: HistoryJudgement) -> HistoryDetails:
     anomaly = judgement.anomaly
     parts = judgement.parts
     return HistoryDetails(
-        anomaly=AnomalyDetails(call_lines(anomaly.calls), tuple(cycle_lines(anomaly))) if anomaly else None,
+        anomaly=AnomalyDetails(anomaly_lines(anomaly), tuple(cycle_lines(anomaly))) if anomaly else None,
         contradiction=contradiction_details(judgement.explanation) if judgement.explanation else None,
         operations=len(history.calls) + len(history.failed),
         keys=len({key for part, _ in parts for key in part.keys} - {None}),
@@ -243,12 +244,26 @@ def needed_lines(explanation: HistoryExplanation) -> tuple[str, ...]:
     )
 
 
+def transaction_names(anomaly: Anomaly) -> dict[ClientCall, str]:
+    """Name the transactions T1, T2, ... in the order of their invocations. Their lines need not be unique."""
+    in_order = sorted(anomaly.calls, key=lambda call: call.invoked)
+    return {call: f"T{number}" for number, call in enumerate(in_order, 1)}
+
+
+def anomaly_lines(anomaly: Anomaly) -> tuple[str, ...]:
+    """Return the operations of an anomaly; for cycles all of them, because the dependencies refer to their names."""
+    if not anomaly.cycles:
+        return call_lines(anomaly.calls)
+    return tuple(f"{name} = {call_line(call)}" for call, name in transaction_names(anomaly).items())
+
+
 def cycle_lines(anomaly: Anomaly) -> Iterator[str]:
+    names = transaction_names(anomaly)
     for number, cycle in enumerate(anomaly.cycles):
         if len(anomaly.cycles) > 1:
             yield f"{'or' if number else 'either'} {cycle.name}:"
         for edge in cycle.edges:
-            yield f"line {edge.earlier.line} precedes line {edge.later.line}, {edge.reason}"
+            yield edge.in_words(names[edge.earlier], names[edge.later])
     if anomaly.has_more_cycles:
         yield "..."
 

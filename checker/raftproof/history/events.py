@@ -140,7 +140,9 @@ class ClientCall:
     @property
     def lines(self) -> str:
         """The lines of the invocation and the completion as text."""
-        return f"lines {self.line}-{self.completion_line}" if self.completion_line else f"line {self.line}-"
+        if self.completion_line and self.completion_line != self.line:
+            return f"lines {self.line}-{self.completion_line}"
+        return f"line {self.line}" if self.completion_line else f"line {self.line}-"
 
     @property
     def summary(self) -> str:

@@ -12,6 +12,7 @@ from raftproof.history.events import ClientCall
 from raftproof.history.linearizability import IMPOSSIBLE, INITIAL_STATE, ModelSteps
 from raftproof.history.models.base import Anomaly, StepCounter
 from raftproof.history.parts import HistoryPart
+from raftproof.wording import counted
 
 PROCESSES_PER_STEP = 16
 """A configuration counts once more for this many processes and parts, because it is that much larger."""
@@ -79,7 +80,8 @@ class SequentialSearch:
                 furthest = found if found.known > furthest.known else furthest
         if furthest.known == self._known:
             return None
-        reason = f"no order keeps that of each process; after {furthest.known:,} operations at most, none of these fits"
+        most = counted(furthest.known, "operation")
+        reason = f"no order keeps that of each process; after {most} at most, none of these fits"
         blocked = tuple(call for call, _ in self._waiting(furthest) if call.completed is not None)
         return Anomaly("no-sequential-order", reason, blocked)
 

@@ -8,6 +8,8 @@ from collections.abc import Iterable, Iterator
 from operator import attrgetter
 from typing import Any, NamedTuple
 
+from raftproof.wording import span
+
 
 class LoggedChange(NamedTuple):
     """A configuration change, and the index of its entry."""
@@ -155,5 +157,5 @@ class SpecLog(NamedTuple):
 
     def __str__(self) -> str:
         runs = zip(self.firsts, self.terms, strict=True)
-        texts = (f"{first}-{self.end_of_run(first)}: term {term}" for first, term in runs)
+        texts = (f"{span(first, self.end_of_run(first))}: term {term}" for first, term in runs)
         return f"[{', '.join(texts)}]"

@@ -202,7 +202,7 @@ class ActionSequence:
         log = self.now.log
         match = dict(self.now.match_index).get(to, 0)
         if commit > match:
-            reason = f"a heartbeat says that {commit} entries are committed, but {to} is known to have {match}"
+            reason = f"a heartbeat has commit index {commit}, but {to} is known to match only up to {match}"
             self.deviate(StepViolation("AppendEntries", reason, "heartbeat"))
         return self.send(Append(term, self.n, log.term_at(commit), log.part(commit, commit), commit))
 

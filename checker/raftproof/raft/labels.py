@@ -14,6 +14,7 @@ import msgspec
 from raftimpl.core import types as core
 from raftproof.model import Deliver
 from raftproof.raft.process import Crash, CrashWithin, HearsLeader, ModelNode, entries_in, whole
+from raftproof.wording import counted
 
 INPUT_TEXTS: dict[type, str] = {
     core.ElectionTimeout: "has an election timeout",
@@ -155,7 +156,7 @@ class RaftLabels:
         changed = changed_fields(core.ServerState(server.id, role=server.role), server)
         texts = [self.value(server.role), *(f"{name} {self.field(name, now)}" for name, _, now in changed)]
         if state.crash_after is not None:
-            texts.append(f"will crash after {state.crash_after} outputs")
+            texts.append(f"will crash after {counted(state.crash_after, 'output')}")
         if state.hears_leader:
             texts.append("hears a leader")
         return ", ".join([*texts, *self._deviations(state)])

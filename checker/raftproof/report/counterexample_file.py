@@ -26,6 +26,7 @@ from raftproof.raft.system import raft_system
 from raftproof.report.document import SCHEMA, counterexample_document
 from raftproof.report.narration.raft import RaftNarrator
 from raftproof.report.narration.records import Narration
+from raftproof.wording import counted
 from raftspec.properties import FORMER_NAMES
 
 
@@ -142,7 +143,7 @@ def replay(read: Recorded, rules: str | None = None) -> Replayed:
 
 def _event(read: RecordedEvent, bounds: Bounds) -> Event:
     if not 0 <= read.pid < bounds.all_servers:
-        raise UsageError(f"an event names server {read.pid}; there are {bounds.all_servers} servers")
+        raise UsageError(f"an event names server {read.pid}; the cluster has {counted(bounds.all_servers, 'server')}")
     if isinstance(read.input, Receive):
         return Event(read.pid, Deliver(read.input.sender, read.input.message), read.lost)
     return Event(read.pid, read.input, read.lost)

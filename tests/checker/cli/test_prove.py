@@ -148,7 +148,7 @@ def test_an_unknown_from_z3_exits_as_inconclusive(
         (["quorum", "--weights", ""], "expected a list such as 3,1,1,1"),
         (["quorum", "--weights", "3,x"], "invalid --weights '3,x': expected a list such as 3,1,1,1"),
         (["quorum", "--weights", "-1,2"], "expected a list such as 3,1,1,1"),
-        (["quorum", "--weights", "0,0"], "nobody has a vote"),
+        (["quorum", "--weights", "0,0"], "no server has a vote"),
         (["quorum", "--weights", ",".join("1" * 101)], "expected 1 to 100 servers, got 101"),
         (["quorum", "--rule"], "requires an argument"),
         (["quorum", "--json", "/dev/null/x"], "cannot write"),

@@ -20,7 +20,7 @@ QUESTIONS = {
         ("--commit-rule (n+1)//2", 1, ["also fails for n = 3, 5,", "also fails for n = 4, 6,"]),
     ],
     "Five servers in two sites? (etcd-io/website #779)": [
-        ("--zones 3,2 --survive zone", 1, ["without z0, it cannot elect, commit or keep all writes"]),
+        ("--zones 3,2 --survive zone", 1, ["without z0, it cannot elect or commit, and may lose data"]),
     ],
     "2-2-1 in three zones? (hashicorp/web-unified-docs #1705)": [
         ("--zones 2,2,1 --survive zone", 0, ["of a zone, but not of a zone and a server", "no: z0, s2"]),
@@ -61,7 +61,7 @@ QUESTIONS = {
     "Others": [
         ("--smallest --survive zone+server --max-zones 3", 0, ["has 9 servers: 3,3,3"]),
         ("--smallest --survive zone --max-zones 2", 1, ["none, with any number of servers"]),
-        ("--zones 1,1,1 --server-failure 1%", 0, ["Availability: 99.9702%", "2.61 hours a year"]),
+        ("--zones 1,1,1 --server-failure 1%", 0, ["Availability: 99.9702%", "2.61 hours per year"]),
         ("--zones 1,1,1 --server-failure s0=1,0.5 --zone-failure z1=0", 0, ["Availability: 25%"]),
         ("--zones 2,2 --learner s3 --weights 2,1,2,1", 0, ["majority(2*s0, s1, 2*s2)"]),
         ("--zones us-1a=2,us-1b=1 --rule \"any('us-1a') and s2\"", 0, ["all(any(s0, s1), s2)"]),
@@ -114,7 +114,7 @@ def test_a_question(options: str, code: int, says: list[str], capsys: pytest.Cap
         ("--zones n+m", "invalid name 'n'"),
         ("--zones 2,1 --witness s3", "unknown server 's3'"),
         ("--zones 2,1 --witness s1 --learner s1", "not both"),
-        ("--zones 1 --witness s0", "nobody has a vote"),
+        ("--zones 1 --witness s0", "no server has a vote"),
         ("--zones 2,1 --weights 1,2", "one for each of 3 servers"),
         ("--zones 2,1 --rule 'majority(s0, s1, t2)'", "unknown server or zone in a rule 't2'"),
         ("--zones 2,1 --rule 'any(s0, s1)' --learner s1", "names the learner s1"),

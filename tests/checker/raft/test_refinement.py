@@ -283,8 +283,8 @@ BROKEN: dict[str, tuple[type[Raft] | Change, Bounds, str, str]] = {
     ),
     "keeps what conflicts": (
         KeepsConflicts, Bounds(terms=2, writes=0), "HandleAppendEntries",
-        "HandleAppendEntries is violated: after UpdateTerm, HandleAppendEntries the log is [1-1: term 2], but "
-        "[1-1: term 1] is reported",
+        "HandleAppendEntries is violated: after UpdateTerm, HandleAppendEntries the log is [1: term 2], but "
+        "[1: term 1] is reported",
     ),
     "votes for everybody": (
         VotesForAll, Bounds(terms=1, writes=0), "HandleRequestVote",

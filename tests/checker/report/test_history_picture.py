@@ -121,8 +121,8 @@ def test_the_time_between_distant_operations_is_visibly_left_out() -> None:
 def test_a_cycle_has_arrows_and_their_reasons() -> None:
     svg = picture(CONTRADICTIONS["stale-transaction"]())
     assert svg.count('class="arrow"') == 2
-    assert "A precedes B, which begins after it has completed" in svg
-    assert 'B precedes A, whose write of key "x" it does not see' in svg
+    assert "A &lt; B, because A completed before B began" in svg
+    assert 'B &lt; A, because B did not observe A\'s append of 1 to key "x"' in svg
 
 
 def test_a_contradiction_that_is_too_large_says_so() -> None:

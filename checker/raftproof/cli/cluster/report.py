@@ -7,6 +7,7 @@ from rich.console import Console
 from rich.live import Live
 
 from raftproof.launcher import ServerProcess
+from raftproof.wording import counted
 
 STATUS_INTERVAL_S = 1.0
 
@@ -22,7 +23,7 @@ paste this:
 
 
 def introduction(servers: Sequence[ServerProcess], is_temporary: bool) -> str:
-    lines = [f"a cluster of {len(servers)} servers is running; Ctrl-C ends it"]
+    lines = [f"a cluster of {counted(len(servers), 'server')} is running; Ctrl-C ends it"]
     lines += [f"  {each.name}  {each.client_url}  process {each.process.pid}  log {each.log}" for each in servers]
     if is_temporary:
         lines.append("its data is deleted when it ends; --data-dir DIR keeps it")

@@ -10,6 +10,7 @@ from raftimpl.core.types import MalformedInputError
 from raftimpl.node.salvage import salvaged_replica
 from raftimpl.node.storage.inspection import Inspection
 from raftimpl.store.machine import StoreMachine
+from raftproof.wording import counted
 
 MAX_SHOWN_DAMAGE = 10
 """For each directory in the text. The JSON document has all."""
@@ -143,7 +144,7 @@ def directory_text(report: DirectoryReport) -> str:
     rows = [("server", f"{report.server or 'unknown'}, of cluster {report.cluster_id or 'unknown'}")]
     rows += [("damage", description) for description in report.damage[:MAX_SHOWN_DAMAGE]]
     if len(report.damage) > MAX_SHOWN_DAMAGE:
-        rows.append(("damage", f"and {len(report.damage) - MAX_SHOWN_DAMAGE} more places"))
+        rows.append(("damage", f"and {counted(len(report.damage) - MAX_SHOWN_DAMAGE, 'more place')}"))
     vote = "no vote" if report.voted_for is None else f"voted for server number {report.voted_for}"
     rows.append(("term", f"{report.current_term}, {vote}" + ("" if report.knows_end else "; later ones may be lost")))
     rows.append(("readable", readable_text(report)))

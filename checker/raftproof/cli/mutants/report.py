@@ -86,7 +86,7 @@ def last_line(rows: Sequence[CheckedMutant], unchecked: Sequence[str]) -> str:
         return f"Inconclusive: {', '.join(inconclusive)}"
     if unchecked:
         return f"Interrupted. Not checked: {', '.join(unchecked)}"
-    return f"All {len(rows)} rows are as the table says."
+    return "The row is as the table says." if len(rows) == 1 else f"All {len(rows)} rows are as the table says."
 
 
 def mutant_document(row: CheckedMutant, counterexample: dict[str, Any] | None) -> dict[str, Any]:

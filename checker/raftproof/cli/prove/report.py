@@ -16,13 +16,14 @@ from raftproof.prove import CodeProof, TheoremResult, verdict_of
 from raftproof.prove.code.replay import Refutation
 from raftproof.report.tables import number_column, plain_table, table_text
 from raftproof.verdict import Verdict
+from raftproof.wording import counted
 
 SYMBOLS = {"proved": "✓", "refuted": "✗", "inconclusive": "?"}
 
 RAFT_ASSUMPTION = "quorums at most one configuration change apart share a server; raftproof prove quorum proves this"
 """The assumption of the proof of Raft's safety."""
 
-QUORUM_ASSUMPTION = "each voter has one vote, and servers may stop, but do not lie"
+QUORUM_ASSUMPTION = "each voter has one vote, and servers may crash, but are not Byzantine"
 
 CODE_ASSUMPTION = "the specification is safe; raftproof prove raft proves this"
 
@@ -102,7 +103,7 @@ def code_report(subject: str, earlier: Sequence[TheoremResult], proof: CodeProof
         lines += ["", *refutation_lines(proof.refutation), ""]
     lines.append(theorems_verdict_line(verdict, outcomes))
     if verdict == "proved":
-        lines.append(f"The code of {rules or 'the core'} has {paths:,} paths.")
+        lines.append(f"The code of {rules or 'the core'} has {counted(paths, 'path')}.")
         if examples:
             lines.append(f"CPython agrees on an example of {examples:,} of them; the others are proved impossible.")
     assumption = CODE_ASSUMPTION if subject == "code" else None

@@ -36,7 +36,9 @@ COMMIT_RULE = RULES.option("RULE", "The quorums for commits.")
 READ_RULE = RULES.option("RULE", "The quorums of clients that read the newest copy among several servers.")
 WRITE_RULE = RULES.option("RULE", "The quorums for writes in a store without elections, such as Aurora.")
 FAST_RULE = EVERY_SIZE.option("FORMULA", "The size of fast quorums, as in Fast Paxos.")
-BYZANTINE = EVERY_SIZE.option("FORMULA", "How many servers may lie, such as (n-1)//3. Quorums must share one more.")
+BYZANTINE = EVERY_SIZE.option(
+    "FORMULA", "How many servers may be Byzantine, such as (n-1)//3. Quorums must share one more."
+)
 FIXED_MEMBERS = EVERY_SIZE.flag("Assume that members never change.", "--fixed-members")
 ZONES = SERVERS.option("ZONES", "The servers of each zone: 2,2,1 or east=2,west=1 or east=a+b,west=c.")
 WEIGHTS = SERVERS.option("W,W,...", "The weight of each server. In a formula, n is then the total weight.")
@@ -115,7 +117,7 @@ def prove_quorum(
     A RULE is a formula or an expression. A formula is arithmetic in n, the number of voters: + - * // %, min, max, and
     'a if n > 3 else b'. Alone, it is proved for every n >= 1, also while a server joins or leaves; or refuted in the
     smallest cluster. An expression nests majority(...), all(...), any(...) and at_least(K, ...) over the names of
-    servers and zones; 2*a has weight 2. If a rule breaks Raft, the report has a command that shows the harm.
+    servers and zones; 2*a has weight 2. If a rule breaks Raft, the report has a command that shows a safety violation.
 
     Without options, it proves the theorems about the functions that the implementation calls: any two quorums share a
     server, 2k+1 servers survive k failures, two zones are never enough, and others.

@@ -25,7 +25,7 @@ MAX_LISTED_SERVERS = 1_000
 """Larger quorums are null in JSON documents."""
 
 SECONDS_BY_UNIT = {"days": 86_400, "hours": 3_600, "minutes": 60, "seconds": 1}
-SECONDS_A_YEAR = 365 * 86_400
+SECONDS_PER_YEAR = 365 * 86_400
 
 
 def wrapped(text: str, indent: int = 0, hang: int = 2) -> str:
@@ -47,9 +47,9 @@ def assumption_lines(assumptions: Iterable[str]) -> list[str]:
 def demonstration_lines(found: Demonstration | None) -> list[str]:
     """Commands are not wrapped: they get copied."""
     if found is None:
-        return ["\nThere is no command that shows harm in the real core: none is known with at most nine servers."]
-    harm = "elect two leaders in a term" if found.violated == ELECTION_SAFETY.name else "lose a committed entry"
-    return [f"\nTo see the real core {harm} with this rule:", f"  {found.command}"]
+        return ["\nNo command is known that shows a safety violation in the real core with at most nine servers."]
+    violation = "elect two leaders in a term" if found.violated == ELECTION_SAFETY.name else "lose a committed entry"
+    return [f"\nTo see the real core {violation} with this rule:", f"  {found.command}"]
 
 
 # A rule for every size
@@ -86,7 +86,7 @@ def rule_lines(result: RuleResult) -> Iterator[str]:
     yield rule_headline(result)
     yield from outcome_lines(result.outcomes)
     if result.without_empty:
-        pair = f"With {result.without_empty.servers:,} servers, {result.without_empty.as_clause()}"
+        pair = f"With {counted(result.without_empty.servers, 'server')}, {result.without_empty.as_clause()}"
         yield f"\n{pair}: the smallest such cluster whose quorums are not empty."
     if result.tolerance:
         yield f"\n{tolerance_table(result.tolerance, None if result.same_rule else list(result.rules)[:2])}"
@@ -193,8 +193,8 @@ def deployment_headline(result: DeploymentResult) -> str:
     others = [loss for loss in result.failures if loss not in survived]
     if not survived:
         return f"PROVED: the quorums overlap. But it does not survive the loss of {others[0]}."
-    but = f", but not of {listed(list(map(str, others)), 'or of')}" if others else ""
-    return f"PROVED: the quorums overlap. It survives the loss of {listed(list(map(str, survived)), 'or of')}{but}."
+    but = f", but not {of_losses(others)}" if others else ""
+    return f"PROVED: the quorums overlap. It survives {losses_text(survived)}{but}."
 
 
 def deployment_lines(deployment: Deployment) -> Iterator[str]:
@@ -213,7 +213,8 @@ def deployment_lines(deployment: Deployment) -> Iterator[str]:
 
 def survival_lines(result: DeploymentResult) -> Iterator[str]:
     abilities = next(iter(result.failures.values()))
-    table = plain_table("after the loss of", *(f"can it {ability}?" for ability in abilities))
+    questions = ("is data durable?" if ability == "durability" else f"can it {ability}?" for ability in abilities)
+    table = plain_table("after the loss of", *questions)
     for loss, failures in result.failures.items():
         table.add_row(str(loss), *(f"no: {failure}" if failure else "yes" for failure in failures.values()))
     if result.resilience.keys() == abilities.keys():
@@ -227,8 +228,8 @@ def survival_lines(result: DeploymentResult) -> Iterator[str]:
         yield 'After "no" is the smallest such failure.'
     if result.availability:
         serves = result.availability["serve"]
-        outage = duration((1 - serves) * SECONDS_A_YEAR)
-        yield f"\nAvailability: {percentage(serves)}. A quorum is lacking for {outage} a year."
+        outage = duration((1 - serves) * SECONDS_PER_YEAR)
+        yield f"\nAvailability: {percentage(serves)}. Expected downtime: {outage} per year."
 
 
 def percentage(probability: Fraction) -> str:
@@ -300,7 +301,12 @@ def plan_headline(result: PlanResult) -> str:
 
 
 def losses_text(losses: Sequence[Loss]) -> str:
-    return f"the loss of {listed(list(map(str, losses)), 'or of')}"
+    return f"the loss {of_losses(losses)}"
+
+
+def of_losses(losses: Sequence[Loss]) -> str:
+    """Each loss has its own "of", because a loss may contain an "and"."""
+    return listed([f"of {loss}" for loss in losses], "or")
 
 
 def plan_lines(plan: ChangePlan) -> Iterator[str]:

@@ -8,6 +8,7 @@ from raftproof.report import counterexample_file
 from raftproof.report.steps_text import counterexample_text
 from raftproof.report.wrapping import wrapped, wrapped_list
 from raftproof.verdict import Verdict
+from raftproof.wording import counted
 
 
 def replay_report(file: Path, rules: str | None) -> tuple[Verdict, str]:
@@ -27,7 +28,7 @@ def replay_report(file: Path, rules: str | None) -> tuple[Verdict, str]:
         )
         return "inconclusive", "\n".join(lines)
     if replayed.violated is None:
-        lines += wrapped(f"NO LONGER VIOLATED: {saved.property}, by this one behaviour of {events} events.")
+        lines += wrapped(f"NO LONGER VIOLATED: {saved.property}, by this one behaviour of {counted(events, 'event')}.")
         return "not violated", "\n".join(lines)
     narration = counterexample_file.narrated(replayed.found, bounds, variant)
     lines += ["VIOLATED: it still fails.", "", counterexample_text(replayed.found, narration, details=True)]

@@ -9,6 +9,7 @@ from raftproof.raft.rules import variant_text
 from raftproof.torture.checks import HISTORY_FILE, TRACE_FILE
 from raftproof.torture.mutants import MUTANTS
 from raftproof.torture.runs import TorturePlan, TortureRun, verdict_of_runs
+from raftproof.wording import counted
 
 CHECKS = (
     "the clients' history: linearizable, revisions included (raftproof judge history, model etcd)",
@@ -32,7 +33,7 @@ def mutant_list() -> str:
 
 def cluster_text(plan: TorturePlan) -> str:
     kind = "simulated" if plan.seconds is None else "real processes"
-    return f"{plan.servers} servers, {kind}{variant_text(plan.mutant.name if plan.mutant else None)}"
+    return f"{counted(plan.servers, 'server')}, {kind}{variant_text(plan.mutant.name if plan.mutant else None)}"
 
 
 def totals(runs: Sequence[TortureRun]) -> dict[str, Counter[str]]:

@@ -7,6 +7,7 @@ from raftimpl.core import types as core
 from raftproof.conformance.errors import MalformedStepError
 from raftproof.oracle.steps import InstallSnapshot, LogChange, TracedEntry, TraceStep
 from raftproof.raft.process import ModelNode
+from raftproof.wording import counted
 
 
 class View(NamedTuple):
@@ -77,5 +78,7 @@ class Viewer:
 
 def changed(log: tuple[TracedEntry, ...], change: LogChange) -> tuple[TracedEntry, ...]:
     if change.keep > len(log):
-        raise MalformedStepError(f"a step keeps {change.keep} entries of a log that ends at {len(log)}")
+        raise MalformedStepError(
+            f"a step keeps {counted(change.keep, 'entry', 'entries')} of a log that ends at {len(log)}"
+        )
     return log[: change.keep] + change.entries

@@ -187,7 +187,9 @@ class Scripts:
             sent = sum(len(step.sends) for step in run.steps_of("propose", leader, effects))
             run.steps_of("restart", leader)
             written = int(run.states[leader].last > last)
-            expect(written + sent <= effects, f"crash_after {effects}: {written} entries written, {sent} messages sent")
+            expect(
+                written + sent <= effects, f"crash_after {effects}: entries written: {written}, messages sent: {sent}"
+            )
 
 
 def proposal(run: ScriptedRun, leader: str) -> ProposedEntry:

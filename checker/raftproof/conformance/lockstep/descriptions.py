@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from raftproof.conformance.lockstep.protocol import EventKind, LockstepEvent
 from raftproof.conformance.lockstep.sent_messages import SentMessage
 from raftproof.oracle.steps import Message, TraceStep, in_braces
+from raftproof.wording import counted
 
 EVENT_WORDS: Mapping[EventKind, str] = {
     "timeout": "has an election timeout",
@@ -43,7 +44,7 @@ def describe_input(event: LockstepEvent, message: Message | None) -> str:
     if event.hears_leader:
         text += ", while it hears a leader"
     if event.crash_after is not None:
-        text += f", and crashes after {event.crash_after} effects"
+        text += f", and crashes after {counted(event.crash_after, 'effect')}"
     return text
 
 
@@ -54,7 +55,7 @@ def describe_result(step: TraceStep) -> str:
     if step.log:
         text += f", log from {step.log.keep + 1}: {[entry.term for entry in step.log.entries]}"
     for answer in step.answers:
-        text += f", answers read {answer.read} with {answer.applied} entries applied"
+        text += f", answers read {answer.read} with {counted(answer.applied, 'entry', 'entries')} applied"
     if step.sends:
         types = dict.fromkeys(type(message).__name__ for message in step.sends)
         text += f", sends {', '.join(types)}"

@@ -17,6 +17,7 @@ from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.server import SpecServer, TermIndex
+from raftproof.wording import counted
 from raftspec import properties
 
 
@@ -247,7 +248,7 @@ class SafetyProperties:
             commit = self._commits[server]
             if commit.term < led.term and led.log.common_with(self._committed.cut(commit.index)) < commit.index:
                 reason = (
-                    f"{server} has committed {commit.index} entries in term {commit.term}, "
+                    f"{server} has committed {counted(commit.index, 'entry', 'entries')} in term {commit.term}, "
                     f"but {leader} leads term {led.term} with {led.log}"
                 )
                 raise violation(properties.LEADER_COMPLETENESS, reason)
@@ -269,7 +270,7 @@ class SafetyProperties:
         last = keep + len(step.applied.entries)
         may_restore = starts or isinstance(step.message, msg.InstallSnapshot)
         if keep < had or (keep > had and not may_restore):
-            reason = f"the state machine has {had} entries, but continues after entry {keep}"
+            reason = f"the state machine has {counted(had, 'entry', 'entries')}, but continues after entry {keep}"
             raise violation(properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER, reason)
         if last > after.commit_index:
             reason = f"it applies entry {last}, but its commit index is {after.commit_index}"

@@ -47,5 +47,5 @@ def require_applied(step: TraceStep, applied: int) -> None:
     for answer in step.answers:
         if answer.applied > applied:
             raise MalformedStepError(
-                f'an answer has {answer.applied} entries, but the field "applied" has reported only {applied}'
+                f'an answer has the entries up to {answer.applied}, but the field "applied" has reported only {applied}'
             )

@@ -34,6 +34,7 @@ from raftproof.oracle.inference import Content, check_sent, content_of, infer_ac
 from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.sequence import ActionSequence
 from raftproof.oracle.server import AppliedConfiguration, SpecServer
+from raftproof.wording import counted
 
 HEADER = msgspec.json.Decoder(msg.TraceHeader)
 STEP = msgspec.json.Decoder(msg.TraceStep)
@@ -254,7 +255,9 @@ class TraceValidator:
                     return sent
             return log
         if change.keep > log.last:
-            raise MalformedStepError(f"a step keeps {change.keep} entries of a log that ends at {log.last}")
+            raise MalformedStepError(
+                f"a step keeps {counted(change.keep, 'entry', 'entries')} of a log that ends at {log.last}"
+            )
         self._properties.check_entries(change.keep, change.entries)
         entries = (LogEntry(entry.term, entry.configuration) for entry in change.entries)
         return log.cut(change.keep).followed_by(entries)

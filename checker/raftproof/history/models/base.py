@@ -36,13 +36,26 @@ MIN_LOST_WRITES = 3
 class Precedence(NamedTuple):
     """Why one transaction must precede another.
 
-    `kind` is "wr", "ww", "rw", "realtime" or "process". `reason` continues the sentence "earlier precedes later, ...".
+    `kind` is "wr", "ww", "rw", "realtime" or "process". For the first three, `write` names the write that matters, such
+    as "append of 2 to key :x". `is_assumed` is set if the edge exists only in one of the possible orders of the writes.
     """
 
     earlier: ClientCall
     later: ClientCall
     kind: str
-    reason: str
+    write: str = ""
+    is_assumed: bool = False
+
+    def in_words(self, earlier: str, later: str) -> str:
+        """Return the edge as Elle explains it, given names for its two transactions."""
+        reason = {
+            "wr": f"{later} observed {earlier}'s {self.write}",
+            "ww": f"{later}'s {self.write} came after {earlier}'s",
+            "rw": f"{earlier} did not observe {later}'s {self.write}",
+            "realtime": f"{earlier} completed before {later} began",
+            "process": f"one process executed {earlier} before {later}",
+        }[self.kind]
+        return f"{earlier} < {later}, because {reason}" + (" (in this order of the writes)" if self.is_assumed else "")
 
 
 class DependencyCycle(NamedTuple):

@@ -94,7 +94,7 @@ class Deployment:
             if type(weight) is not int or not 0 <= weight <= MAX_WEIGHT:
                 yield f"invalid weight {weight!r}: expected an integer from 0 to {MAX_WEIGHT:,}"
         if not self.leaders:
-            yield "invalid deployment: nobody has a vote and data; expected a voter with a weight that is no witness"
+            yield "invalid deployment: no server has a vote and data; expected a weighted voter that is not a witness"
 
     @cached_property
     def rules(self) -> dict[QuorumKind, Rule | None]:

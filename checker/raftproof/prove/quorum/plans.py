@@ -63,7 +63,7 @@ class PlanResult:
         survive: The losses that every stage must survive.
         plans: Those that were tried, the simplest first. If the first or the last deployment has a flaw, only that one.
         has_no_order: Whether all orders of single changes were tried, and none works.
-        inconclusive_reason: For "inconclusive", what has kept other plans from being tried.
+        inconclusive_reason: For "inconclusive", the reason why other plans were not tried.
     """
 
     verdict: Verdict
@@ -80,7 +80,7 @@ class PlanResult:
 
     @property
     def assumptions(self) -> list[str]:
-        """What the verdict rests on."""
+        """The assumptions of the verdict."""
         return [
             "a new server catches up before it votes, and each step is committed before the next",
             "no other servers join or leave for a while",

@@ -64,7 +64,7 @@ class DisjointQuorums:
         return f"{in_words(self.first)} and {in_words(self.second)}{change}"
 
     def as_clause(self) -> str:
-        """Return the sets, and what is wrong with them."""
+        """Return the sets, and the overlap that they lack."""
         shared = range(self.second.start, min(self.first.stop, self.second.stop))
         if not shared:
             return f"{self.in_words()} are disjoint"
@@ -100,9 +100,13 @@ class RuleResult:
 
     @property
     def assumptions(self) -> list[str]:
-        """What the verdict rests on."""
+        """The assumptions of the verdict."""
         changes = "the members do not change" if self.fixed_members else "one server joins or leaves at a time"
-        faults = f"at most {self.byzantine} servers lie" if self.byzantine else "servers may stop, but do not lie"
+        faults = (
+            f"at most {self.byzantine} servers are Byzantine"
+            if self.byzantine
+            else "servers may crash, but are not Byzantine"
+        )
         return ["all servers have one vote", changes, faults, *[WITHOUT_ELECTIONS] * ("write" in self.rules)]
 
 
@@ -169,7 +173,7 @@ def check_quorum_rule(
         read_rule: The rule for clients that read the newest copy among a quorum, if there are such.
         write_rule: The rule for the writes of a store without elections.
         fast_rule: The rule for fast quorums, which accept a value without a leader.
-        byzantine: How many of n servers may lie.
+        byzantine: How many of n servers may be Byzantine.
         fixed_members: Do not require that quorums also intersect while one server is added or removed. The last three
             arguments imply this.
 

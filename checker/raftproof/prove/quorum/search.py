@@ -24,7 +24,7 @@ class SearchLimitError(Exception):
 
 
 class Loss(NamedTuple):
-    """A kind of failure: at most so many whole zones, and so many other servers."""
+    """A kind of failure: at most `zones` whole zones, and `servers` other servers."""
 
     zones: int = 0
     servers: int = 0

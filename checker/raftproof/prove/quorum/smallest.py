@@ -22,7 +22,7 @@ MAX_ZONES = 20
 
 
 class Placement(NamedTuple):
-    """The fewest servers in at most so many zones. The `verdict` is "refuted" if no number of servers is enough."""
+    """The fewest servers in at most `zones` zones. The `verdict` is "refuted" if no number of servers is enough."""
 
     zones: int
     verdict: Verdict
@@ -101,7 +101,7 @@ def smallest_deployment(
     ]
     assumptions = [
         "all servers are voters of equal weight, and the members do not change",
-        "a lost server stops and loses its disk, but does not lie; the others reach each other",
+        "a lost server stops and loses its disk, but is not Byzantine; the others reach each other",
     ]
     return SmallestResult(losses, tuple(placements), (*assumptions, *[WITHOUT_ELECTIONS] * ("write" in rules)))
 

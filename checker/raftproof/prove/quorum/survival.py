@@ -16,8 +16,8 @@ from raftproof.prove.results import TheoremResult, verdict_of
 from raftproof.verdict import Verdict
 from raftproof.wording import listed
 
-Ability = Literal["elect", "commit", "read", "write", "keep all writes"]
-"""What the servers that are left may be able to do. The last one is about acknowledged writes."""
+Ability = Literal["elect", "commit", "read", "write", "durability"]
+"""The guarantees that a failure may end. "durability": the other servers have every acknowledged write."""
 
 ABILITY_OF: dict[QuorumKind, Ability] = {"election": "elect", "commit": "commit", "read": "read", "write": "write"}
 
@@ -51,11 +51,12 @@ class DeploymentResult:
 
     Attributes:
         verdict: "proved" if the quorums overlap, and the required losses are survived. Otherwise "refuted"; "vacuous"
-            if some kind has no quorum at all; "inconclusive" if the search has reached its limit. Then answers lack.
+            if some kind has no quorum at all; "inconclusive" if the search has reached its limit. Then answers are
+            missing.
         outcomes: The overlaps and the requirements.
         counterexample: Two quorums that do not overlap.
         failures: For each loss and ability, the smallest failure that ends the ability.
-        resilience: For each ability, how many servers may fail, whichever they are; -1 if it is always lacking.
+        resilience: For each ability, the number of arbitrary servers that may fail; -1 if it is never there.
         availability: The exact probability of each ability, and under "serve" that of all quorums at once.
     """
 
@@ -73,13 +74,13 @@ class DeploymentResult:
 
     @property
     def assumptions(self) -> list[str]:
-        """What the verdict rests on."""
+        """The assumptions of the verdict."""
         independence = "zones and servers fail independently" if self.availability else None
         return list(filter(None, ["the members do not change", *assumptions_of(self.deployment), independence]))
 
 
 def assumptions_of(deployment: Deployment) -> Iterator[str]:
-    yield "a lost server stops and loses its disk, but does not lie; the others reach each other"
+    yield "a lost server stops and loses its disk, but is not Byzantine; the others reach each other"
     if "write" in deployment.quorums:
         yield WITHOUT_ELECTIONS
     if deployment.witnesses:
@@ -196,7 +197,7 @@ def fatal_sets(deployment: Deployment) -> dict[Ability, QuorumSystem]:
     fatal = {ABILITY_OF[kind]: system.dual() for kind, system in quorums.items()}
     # A write may be on just one quorum, and its witnesses have no copy.
     acknowledging = quorums["write" if "write" in quorums else "commit"]
-    return fatal | {"keep all writes": acknowledging.given(deployment.witnesses, True)}
+    return fatal | {"durability": acknowledging.given(deployment.witnesses, True)}
 
 
 def failures_of(search: QuorumSearch, deployment: Deployment, loss: Loss) -> Failures:
@@ -211,9 +212,13 @@ def inability(failures: Failures) -> tuple[str, Failure] | None:
     smallest = min(filter(None, failures.values()), key=lambda failure: failure.size, default=None)
     if smallest is None:
         return None
-    lacking = listed([ability for ability, failure in failures.items() if failure == smallest], "or")
+    ended = [ability for ability, failure in failures.items() if failure == smallest]
+    verbs = [ability for ability in ended if ability != "durability"]
+    effects = [f"cannot {listed(verbs, 'or')}"] if verbs else []
+    if "durability" in ended:
+        effects.append("may lose data")
     when = f"without {listed((*smallest.zones, *smallest.servers))}" if smallest.lost else "even with all servers"
-    return f"{when}, it cannot {lacking}", smallest
+    return f"{when}, it {', and '.join(effects)}", smallest
 
 
 def survival_outcome(loss: Loss, failures: Failures, seconds: float) -> TheoremResult:
@@ -226,7 +231,7 @@ def survival_outcome(loss: Loss, failures: Failures, seconds: float) -> TheoremR
 
 def availability_of(search: QuorumSearch, deployment: Deployment, risks: Sequence[ZoneRisk]) -> dict[str, Fraction]:
     fatal = fatal_sets(deployment)
-    stopping = dict.fromkeys(system for ability, system in fatal.items() if ability != "keep all writes")
+    stopping = dict.fromkeys(system for ability, system in fatal.items() if ability != "durability")
     systems: dict[str, QuorumSystem] = {"serve": any_of(*stopping), **{str(name): fatal[name] for name in fatal}}
     found = {system: 1 - search.probability(system, risks) for system in set(systems.values())}
     return {name: found[system] for name, system in systems.items()}

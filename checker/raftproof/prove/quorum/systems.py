@@ -1,4 +1,4 @@
-"""Quorum systems as nested thresholds: at least so much weight of some servers, or of other systems.
+"""Quorum systems as nested thresholds: a minimum weight of some servers, or of other systems.
 
 Majorities, weights (Gifford, "Weighted Voting for Replicated Data", 1979), joint consensus, ZooKeeper's groups and
 grids are all of this form. See Whittaker et al., "Read-Write Quorum Systems Made Practical" (2021).
@@ -135,7 +135,7 @@ def text_of(part: Part) -> str:
 
 
 def at_least(threshold: int, *parts: "Part | Weighted") -> QuorumSystem:
-    """Return the system that needs so many of the parts. A part may be a pair of a weight and a part."""
+    """Return the system that needs `threshold` of the parts. A part may be a pair of a weight and a part."""
     weighted = (part if isinstance(part, tuple) else (1, part) for part in parts)
     return QuorumSystem(threshold, tuple((weight, part) for weight, part in weighted if weight > 0))
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
+from raftproof.wording import counted
 from raftspec.logic import Specification
 from raftspec.logic.evaluator import FormulaEvaluator, State, Value
 from raftspec.universe import Entry, VoterSets, cluster
@@ -26,7 +27,7 @@ class GuardError(Exception):
     """A disabled action. `position` is the number of steps before it."""
 
     def __init__(self, step: ActionStep, guard: str, position: int) -> None:
-        super().__init__(f"after {position} steps, {step} is not possible: the guard {guard!r} is false")
+        super().__init__(f"after {counted(position, 'step')}, {step} is not possible: the guard {guard!r} is false")
         self.step = step
         self.guard = guard
         self.position = position

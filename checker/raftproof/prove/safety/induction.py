@@ -25,6 +25,7 @@ from raftproof.prove.safety.portfolio import (
     load_certificate,
 )
 from raftproof.tasks import Tasks
+from raftproof.wording import counted
 from raftspec.logic import Specification, SpecificationError
 from raftspec.logic.well_formed import faults
 from raftspec.proof import RAFT
@@ -157,7 +158,7 @@ def every_action_happens(specification: Specification) -> TheoremResult:
         return replace(
             outcome, verdict="refuted", detail=f"false in a state that is reached: {', '.join(sorted(broken))}"
         )
-    detail = f"executed from the initial state, in {len(run.steps)} steps"
+    detail = f"executed from the initial state, in {counted(len(run.steps), 'step')}"
     return replace(outcome, detail=detail, seconds=time.perf_counter() - started)
 
 

@@ -24,6 +24,7 @@ from raftproof.raft.process import (
     members_in,
     whole,
 )
+from raftproof.wording import counted
 from raftspec import properties
 
 text_of = RaftLabels().value
@@ -152,16 +153,17 @@ def reads_count_current_answers(call: CoreCall) -> Iterator[str]:
     after = call.after.server
     is_answer = isinstance(call.input, core.AppendEntriesResponse) and call.input.term == after.current_term
     known = dict(enumerate(before.acked_round)) if before.current_term == after.current_term else {}
-    for server, counted in enumerate(after.acked_round):
+    for server, acked in enumerate(after.acked_round):
         answered = call.input.read_round if is_answer and server == call.sender else 0
-        if server != after.id and counted > max(known.get(server, 0), answered):
-            yield f"it counts heartbeat round {counted} for s{server}, which has not answered it in this term"
+        if server != after.id and acked > max(known.get(server, 0), answered):
+            yield f"it counts heartbeat round {acked} for s{server}, which has not answered it in this term"
 
 
 def messages_within_limits(call: CoreCall) -> Iterator[str]:
     for request in call.sent(core.AppendEntries):
         if exceeds_limits(request.entries, call.bounds):
-            yield f"it sends {len(request.entries)} entries with {size_of(request.entries)} bytes in one message"
+            entries = counted(len(request.entries), "entry", "entries")
+            yield f"it sends {entries} with {counted(size_of(request.entries), 'byte')} in one message"
 
 
 def exceeds_limits(entries: core.Entries, bounds: Bounds, messages: int = 1) -> bool:

@@ -150,6 +150,6 @@ def cycle_notes(anomaly: Anomaly, marked: Mapping[ClientCall, str]) -> Iterator[
         return
     for edge in anomaly.cycles[0].edges:
         if edge.earlier in marked and edge.later in marked:
-            yield f"{marked[edge.earlier]} precedes {marked[edge.later]}, {edge.reason} ({edge.kind})"
+            yield f"{edge.in_words(marked[edge.earlier], marked[edge.later])} ({edge.kind})"
     if len(anomaly.cycles) > 1:
         yield "Every other order of the writes leads to another cycle; see the report."

@@ -18,6 +18,7 @@ from raftproof.report.narration.narrator import Narrator
 from raftproof.report.narration.raft import values_of
 from raftproof.report.narration.records import NarratedStep, Note, ShownEntry, ShownMessage, ShownState
 from raftproof.report.narration.sentences import add_sentence, message_text
+from raftproof.wording import counted
 from raftspec import properties
 
 
@@ -64,7 +65,7 @@ class LibraryNarrator(Narrator):
         node = cast(LibraryNode, transition.before.processes[told.lane])
         input: Any = transition.event.input
         if isinstance(input, CrashWithin):
-            told.text = told.input = f"will crash in its next step, after {input.outputs} writes and messages"
+            told.text = told.input = f"will crash in its next step, after {counted(input.outputs, 'output')}"
             return
         if transition.event.lost:
             return

@@ -166,6 +166,8 @@ def ending_of(found: Counterexample) -> str:
     """Return the part of a counterexample that violates the property, as the beginning of a sentence."""
     if found.loop_start is None:
         return f"Step {found.length}" if found.length else "At the start"
+    if found.loop_start + 1 == found.length:
+        return f"Step {found.length} repeats forever"
     if found.loop_start < found.length:
         return f"Steps {found.loop_start + 1} to {found.length} repeat forever"
     return "Nothing more happens"

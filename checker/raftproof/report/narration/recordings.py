@@ -226,7 +226,7 @@ def narrate_trace(path: Path, format: FormatName, end: int | None = None) -> Nar
     narration = window.narration(VERDICTS[judgement.verdict], str(judgement))
     skipped = narration.skipped
     if skipped:
-        narration.remarks.append(f"The first {skipped:,} steps are not shown. --at NUMBER ends at another step.")
+        narration.remarks.append(f"Not shown: the steps before step {skipped + 1:,}. --at NUMBER ends at another step.")
     if judgement.violation and skipped + len(narration.steps) > judgement.checked:
         add_violation(narration, judgement.violation.rule, judgement.violation.reason)
     return narration

@@ -20,6 +20,7 @@ from raftproof.errors import RaftproofError
 from raftproof.report.web.goals import find
 from raftproof.report.web.page import Page, html, to_json
 from raftproof.report.web.system_explorer import Explorer
+from raftproof.wording import counted
 
 MAX_REQUEST_BYTES = 10_000
 HEADERS = {"Content-Security-Policy": "frame-ancestors 'none'", "Cache-Control": "no-store"}
@@ -67,7 +68,9 @@ class ExplorerServer(uvicorn.Server):
         def on_progress(progress: SearchProgress) -> None:
             if self.should_exit or number != self._questions:
                 raise LimitError(Limit(LimitKind.INTERRUPTED, "stopped"))
-            self._progress = progress.note or f"{progress.states:,} states, {progress.depth} steps deep"
+            self._progress = (
+                progress.note or f"{counted(progress.states, 'state')}, {counted(progress.depth, 'step')} deep"
+            )
 
         if question.condition is None:
             return Response(to_json(explorer.page(question.address)), media_type="application/json")

@@ -66,7 +66,7 @@ class Case(NamedTuple):
     def can(self, ability: str, lost: Set) -> bool:
         everyone = frozenset(self.deployment.servers)
         with_data = everyone - {*self.deployment.witnesses}
-        if ability == "keep all writes":
+        if ability == "durability":
             kind = "write" if "write" in self.quorums else "commit"
             return all(chosen & with_data - lost for chosen in subsets(everyone) if self.works(kind, chosen))
         return self.works("election" if ability == "elect" else ability, everyone - lost)

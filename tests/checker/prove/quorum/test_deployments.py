@@ -103,9 +103,9 @@ PROBABILITIES = st.fractions(0, 1, max_denominator=10)
 def test_availability(case: Case, of_servers: list[Fraction], of_zone: Fraction) -> None:
     by_server = dict(zip(case.deployment.servers, of_servers, strict=False))
     found = check_deployment(case.deployment, server_failure=by_server, zone_failure=of_zone).availability
-    quorums = found.keys() - {"serve", "keep all writes"}
+    quorums = found.keys() - {"serve", "durability"}
     assert found["serve"] == case.probability(quorums, by_server, of_zone)
-    assert found["keep all writes"] == case.probability(["keep all writes"], by_server, of_zone)
+    assert found["durability"] == case.probability(["durability"], by_server, of_zone)
 
 
 def of_size(rule: str, voters: Set) -> Test:

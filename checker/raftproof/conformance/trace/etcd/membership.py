@@ -16,6 +16,7 @@ from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.server import AppliedConfiguration, SpecServer
 from raftproof.oracle.steps import TraceConfiguration
+from raftproof.wording import counted
 from raftspec import properties
 
 
@@ -148,7 +149,8 @@ def bootstrapped_member(event: EtcdEvent, node: EtcdServer) -> str:
     adds_one = event.members == TraceConfiguration(old) and old < new and len(new - old) == 1
     if not (is_untouched and adds_one and len(node.bootstrapped) < event.log):
         raise StepViolation(
-            "Bootstrap", f"{sorted(new)} follow {list(node.bootstrapped)} in a log of {event.log} entries"
+            "Bootstrap",
+            f"{sorted(new)} follow {list(node.bootstrapped)} in a log of {counted(event.log, 'entry', 'entries')}",
         )
     (added,) = new - old
     return added

@@ -6,6 +6,7 @@ from raftproof.conformance.trace.etcd.events import NO_VOTE, EtcdMessage
 from raftproof.conformance.trace.etcd.node import PendingMessage
 from raftproof.oracle.actions import Append, Fact, StepViolation
 from raftproof.oracle.sequence import ActionSequence
+from raftproof.wording import counted
 
 
 def send_request(sequence: ActionSequence, message: EtcdMessage) -> Append | None:
@@ -27,7 +28,9 @@ def send_request(sequence: ActionSequence, message: EtcdMessage) -> Append | Non
             return sequence.send_snapshot(term, message.entries)
     entries = log.part(index, index + message.entries)
     if len(entries) != message.entries:
-        raise StepViolation("AppendEntries", f"{message.entries} entries after {index} are not in the log {log}")
+        raise StepViolation(
+            "AppendEntries", f"the log {log} lacks the {counted(message.entries, 'entry', 'entries')} after {index}"
+        )
     return sequence.send(Append(term, sequence.n, message.log_term, entries, message.commit))
 
 

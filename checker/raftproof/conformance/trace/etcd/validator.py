@@ -50,6 +50,7 @@ from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.sequence import ActionSequence
 from raftproof.oracle.server import AppliedConfiguration, SpecServer
 from raftproof.oracle.steps import TraceConfiguration
+from raftproof.wording import counted
 
 STORAGE = "a vote or an acknowledgement is fsynced before anybody receives it"
 COMPLETE = "the trace has every event that etcd's raft can record; an id always belongs to the same server"
@@ -171,7 +172,9 @@ class EtcdTraceValidator:
             raise StepViolation("Restart", f"entry {event.state.commit} is committed, but the log ends at {event.log}")
         if node is None:
             if event.log or event.state.commit:
-                raise InconclusiveError(f"server {event.nid} starts with a log of {event.log} entries of unknown terms")
+                raise InconclusiveError(
+                    f"server {event.nid} starts with a log of {counted(event.log, 'entry', 'entries')} of unknown terms"
+                )
             self._nodes[event.nid] = EtcdServer(event.nid, self._actions)
             return
         on_disk = node.on_disk(event.log)
@@ -312,7 +315,10 @@ class EtcdTraceValidator:
             changes.append(LogEntry(term, ()))  # the end of joint consensus is not recorded
         proposed = node.proposed + len(changes)
         if grown != proposed:
-            raise StepViolation("ClientRequest", f"the log grows by {grown}, but {proposed} entries were proposed")
+            raise StepViolation(
+                "ClientRequest",
+                f"the log grows by {grown}, but the proposal has {counted(proposed, 'entry', 'entries')}",
+            )
         places = list(combinations(range(grown), len(changes)))
         if len(places) > MAX_ORDERS:
             raise InconclusiveError(f"{len(changes)} membership changes among {grown} entries at once")

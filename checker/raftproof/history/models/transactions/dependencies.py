@@ -32,13 +32,8 @@ MAX_CLOSING_EDGES = 100
 CLOCK = 1 << 62
 """In place of a transaction: the real time just after a completion. It sorts after all transactions."""
 
-REASONS = {
-    "wr": "which reads its write of key {}",
-    "ww": "which writes key {} after it",
-    "rw": "whose write of key {} it does not see",
-    "realtime": "which begins after it has completed",
-    "process": "which is a later transaction of its process",
-}
+DATA_KINDS = ("wr", "ww", "rw")
+KINDS = (*DATA_KINDS, "realtime", "process")
 
 
 class Moment(msgspec.Struct, frozen=True, order=True, cache_hash=True, gc=False):
@@ -63,7 +58,7 @@ class WriteOrder(NamedTuple):
 
 
 class Dependency(msgspec.Struct, frozen=True, gc=False):
-    """An edge: `kind` is in REASONS, or "" within a transaction. It may exist only because of a `choice`."""
+    """An edge: `kind` is in KINDS, or "" within a transaction. It may exist only because of a `choice`."""
 
     source: Moment
     target: Moment
@@ -115,7 +110,7 @@ class DependencyGraph:
         self._add_all(self._data_edges())
         self._add_all(self._time_edges(max_staleness))
         if not self._sort():
-            cycle = self._short_cycle(("wr", "ww", "rw")) or self._short_cycle(REASONS)
+            cycle = self._short_cycle(DATA_KINDS) or self._short_cycle(KINDS)
             assert cycle is not None
             return self._anomaly([cycle])
         if self._level in (READ_COMMITTED, READ_UNCOMMITTED):
@@ -357,13 +352,19 @@ class DependencyGraph:
         edges = [edge for edge in cycle if edge.kind]
         precedences = []
         for previous, edge in pairwise([edges[-1], *edges]):
-            reason = REASONS[edge.kind].format(short_text(self._keys[edge.key].key))
-            if edge.choice:
-                reason += " (in this order of the writes)"
             earlier = self._calls[previous.target.transaction]
             later = self._calls[edge.target.transaction]
-            precedences.append(Precedence(earlier, later, edge.kind, reason))
+            precedences.append(Precedence(earlier, later, edge.kind, self._write_of(edge), edge.choice is not None))
         return DependencyCycle(name_of_cycle(edges), tuple(precedences))
+
+    def _write_of(self, edge: Dependency) -> str:
+        """Return in words the write that an edge is about: its writer's last one of the key. "" for an edge of time."""
+        if edge.kind not in DATA_KINDS:
+            return ""
+        versions = self._keys[edge.key]
+        writer = edge.source if edge.kind == "wr" else edge.target
+        value = versions.writes[writer.transaction][-1]
+        return f"{versions.write_noun} of {short_text(value)} to key {short_text(versions.key)}"
 
 
 def name_of_cycle(cycle: Sequence[Dependency]) -> str:

@@ -139,6 +139,7 @@ class ReadWriteRegister(MultiRegister):
     """Registers with `txn` [[:w key value] [:r key nil] ...], for an isolation level."""
 
     name = "rw-register"
+    write_noun = "write"
     consistencies = ISOLATION_LEVELS
     needs_search = False
     likely_staleness: tuple[int, ...] = (0, 64)
@@ -169,7 +170,7 @@ class ReadWriteRegister(MultiRegister):
         keys: dict[Hashable, Versions] = {}
         for number, call in enumerate(calls):
             for is_read, key, value in actions(call.operation, call.result):
-                versions = keys.get(distinct(key)) or keys.setdefault(distinct(key), Versions(key))
+                versions = keys.get(distinct(key)) or keys.setdefault(distinct(key), Versions(key, self.write_noun))
                 if not is_read:
                     versions.writes.setdefault(number, []).append(value)
                 elif not self._add_read(versions, number, value, is_weak):
@@ -240,6 +241,7 @@ class ListAppend(ReadWriteRegister):
 
     name = "list-append"
     writes = spellings("append")
+    write_noun = "append"
     likely_staleness = ()
     with_initial_value = Model.with_initial_value
 

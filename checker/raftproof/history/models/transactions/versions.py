@@ -1,4 +1,4 @@
-"""The versions of a key: who wrote them, who read them, and what the reads show of their order.
+"""The versions of a key: their writers, their readers, and the part of their order that the reads show.
 
 A transaction is named by its index in the list of calls. A version is named by the transaction that wrote it.
 """
@@ -31,6 +31,7 @@ class Versions:
 
     Attributes:
         key: The key.
+        write_noun: The name of a write in reports: "write" or "append".
         writes: For each writer, its values in order.
         reads: In the order of their transactions.
         ordered: The first versions, whose order the reads show. All others follow them, in an unknown order.
@@ -38,6 +39,7 @@ class Versions:
     """
 
     key: Hashable
+    write_noun: str
     writes: dict[int, list[Any]] = field(default_factory=dict)
     reads: list[VersionRead] = field(default_factory=list)
     ordered: list[int] = field(default_factory=lambda: [INITIAL])
