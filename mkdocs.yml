@@ -80,7 +80,7 @@ nav:
       - Python API: reference/python.md
       - Histories: reference/histories.md
       - Traces: reference/traces.md
-      - Conditions: reference/guards.md
+      - Guards: reference/guards.md
       - Compatibility with etcd: reference/compatibility.md
       - The specification of Raft: reference/specification.md
       - Supported Python: reference/supported-python.md

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class Judge:
-    """Judges histories and traces. On a reject, a difference or an invalid file, the test fails with the report.
+    """Judges histories and traces. On a reject, a deviation or an invalid file, the test fails with the report.
 
     It fails on an inconclusive answer, too, unless `allow_inconclusive`.
     """

@@ -51,7 +51,7 @@ class UniqueValues:
             cluster.first_completion = min(cluster.first_completion, end)
             cluster.last_invocation = max(cluster.last_invocation, read.invoked)
             cluster.calls.append(read)
-        # A write of unknown outcome that nobody has read need not take effect.
+        # An unread write of unknown outcome need not take effect.
         needed = [cluster for cluster in clusters.values() if cluster.first_completion < math.inf]
         order: list[ClientCall] = []
         last_invocation = BEFORE_ALL

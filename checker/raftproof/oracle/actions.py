@@ -65,7 +65,7 @@ class StepViolation(Exception):  # noqa: N818 - a result of the judgement, not a
 
     Attributes:
         action: The name of the action or the property.
-        reason: The false condition, with the values of this step.
+        reason: The false guard, with the values of this step.
         guard: A key that is the same for all refusals of this kind; by default the reason.
     """
 
@@ -77,7 +77,7 @@ class StepViolation(Exception):  # noqa: N818 - a result of the judgement, not a
 
 
 OnDeviation = Callable[[StepViolation], None]
-"""Receives each false condition. If it returns, the action is taken all the same."""
+"""Receives each false guard. If it returns, the action is taken all the same."""
 
 
 def raise_violation(violation: StepViolation) -> None:
@@ -198,6 +198,7 @@ class ActionEvaluator:
         bindings = {"n": n, **arguments}
         if append:
             bindings["m"] = append
+        # Most steps pass. Otherwise every false guard is reported, so that one that is waived hides no other.
         if self._concrete.false_guard(action, self._state, bindings) is not None:
             for guard, formula in action.guard.items():
                 if not self._concrete.value(formula, self._state, **bindings):

@@ -51,7 +51,7 @@ class ActionSequence:
     Attributes:
         n: The name of the server, as in the specification.
         now: Its state after the actions so far.
-        deviate: Receives each false condition; by default it raises it.
+        deviate: Receives each false guard; by default it raises it.
         led: Its last state as a leader, if it has stepped down in this step.
         sent_facts: The messages that the actions have sent.
         taken: The names of the actions, in order.
@@ -89,6 +89,7 @@ class ActionSequence:
     def allows(self, action: Callable[["ActionSequence"], None]) -> bool:
         """Return whether an action is possible now, without taking it."""
         try:
+            # Without `deviate`: a trial must stop at its first false guard, and must not be recorded as a deviation.
             action(ActionSequence(self._actions, self.n, self.now))
         except StepViolation:
             return False

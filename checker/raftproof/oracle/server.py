@@ -9,7 +9,7 @@ from raftproof.oracle.steps import TraceConfiguration, in_braces
 
 
 class TermIndex(msgspec.Struct, frozen=True, order=True):
-    """An index that belongs to a term. A later term is greater, whatever its index."""
+    """An index that belongs to a term. A later term is greater, regardless of its index."""
 
     term: int = 0
     index: int = 0

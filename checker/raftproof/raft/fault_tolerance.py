@@ -169,6 +169,7 @@ class RowBuilder:
         run = self._run(bounds)
         self._note(f"failures of {size}")
         reached = dict.fromkeys(Reached(nodes, entries_committed(history)) for nodes, history in run.configurations())  # type: ignore[arg-type]
+        # One for all cells: a state that cannot reach a new write need not be searched again from another situation.
         continuations = Continuations(bounds, self._variant, self._tick)
         found = (self._cell(failures, reached, continuations, bounds) for failures in range(bounds.all_servers + 1))
         cells = tuple(cell for cell in found if cell.situations)

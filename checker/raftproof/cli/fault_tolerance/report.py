@@ -81,7 +81,7 @@ def verdict_of(table: FailureTable) -> Verdict:
 
 def fault_tolerance_text(table: FailureTable, max_servers: int, variant: str | None) -> str:
     """Return the verdict, both tables, and an example for each cell that differs from the specification."""
-    paragraphs = [headline(table, variant), answers_table(table, max_servers), figures_table(table), EXPLANATION]
+    paragraphs = [headline(table, variant), answers_table(table, max_servers), statistics_table(table), EXPLANATION]
     for row, cell, example in wrong_cells(table):
         paragraphs.append("\n".join(example_lines(row, cell, example)))
     return "\n\n".join(paragraphs)
@@ -105,7 +105,7 @@ def answers_table(table: FailureTable, max_servers: int) -> str:
     return table_text(shown)
 
 
-def figures_table(table: FailureTable) -> str:
+def statistics_table(table: FailureTable) -> str:
     titles = ("servers", "terms", "writes", "states", "vectors", "situations", "different", "longest", "hopeless")
     shown = plain_table(*map(number_column, titles), number_column("took"))
     for row in table.rows:

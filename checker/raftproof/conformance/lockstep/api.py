@@ -139,7 +139,7 @@ def judge_adapter(
         shortest = search.first_difference()
 
     findings = distinct_findings(adapter, plan, outcome.rejected, is_over)
-    deviating = [] if shortest is None or findings else [finding_of(shortest, "lead to the first difference")]
+    deviating = [] if shortest is None or findings else [finding_of(shortest, "lead to the first deviation")]
     details = with_findings(details, findings or deviating, adapter.name, save)
     return Judgement(
         subject=f"{run.implementation} in lockstep, seed {plan.seed}",

@@ -35,7 +35,9 @@ class ScheduleDetails(Details):
             yield f"found: {self.found_in}; shrunk in {counted(self.shrink_runs, 'run')}"
         if not self.is_repeatable:
             yield "repeated: no, the same requests did not break the rule again: the adapter is not deterministic"
-        yield f"schedule: {len(self.requests)} requests that {self.effect}"
+        verb, rest = self.effect.split(" ", 1)
+        ending = "s" if len(self.requests) == 1 else ""
+        yield f"schedule: {counted(len(self.requests), 'request')} that {verb}{ending} {rest}"
         lines = [f"  {number}: {request}" for number, request in enumerate(self.requests, 1)]
         if len(lines) > SHOWN_FIRST + 1 + SHOWN_LAST:
             numbers = f"{SHOWN_FIRST + 1} to {len(lines) - SHOWN_LAST}"
@@ -136,7 +138,7 @@ class LockstepDetails(Details):
         for name, compared in self.statistics.items():
             yield f"{name.replace('_', ' ')}: {compared.count:,} (the reference: {compared.reference:,})"
         if self.search_requests is not None:
-            yield f"search for a violation: {self.search_requests:,} further requests"
+            yield f"search for a violation: {counted(self.search_requests, 'further request')}"
 
     def _lines_of_findings(self) -> Iterator[str]:
         if not self.findings:

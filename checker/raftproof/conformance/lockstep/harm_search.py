@@ -50,7 +50,7 @@ class HarmSearch:
         for name, run in outcome.schedules.items():
             shortest = self._shrink(name, run)
             if shortest is None:
-                self.why = "the search for a violation cannot repeat a difference: the adapter is not deterministic"
+                self.why = "the search for a violation cannot repeat a deviation: the adapter is not deterministic"
             else:
                 self._shortest[name] = shortest
 
@@ -75,7 +75,7 @@ class HarmSearch:
                 run = replay(partial(self._plan.begin, self._adapter, start.seed), start.events)
                 self._continue(run, seed_of_walk(self._plan.seed, number))
                 if run.rejection is not None:
-                    place = f"request {self.requests:,} of a search that began with the differences"
+                    place = f"request {self.requests:,} of a search that began with the deviations"
                     self._outcome.keep_if_rejected(run, place)
                     return
             except NoResponseError as error:

@@ -236,7 +236,7 @@ class PartRunner:
             outcome.why = search.why
         shortest = search.first_difference()
         if shortest is not None:
-            self._result.first_difference = finding_of(shortest, "lead to the first difference")
+            self._result.first_difference = finding_of(shortest, "lead to the first deviation")
 
 
 def run_part(adapter: Adapter, part: Part, deadline: float | None = None) -> PartResult:

@@ -194,6 +194,8 @@ def split_quorums(search: QuorumSearch, overlap: Overlap, one: Deployment, other
 def fatal_sets(deployment: Deployment) -> dict[Ability, QuorumSystem]:
     """Return for each ability the sets of servers whose loss ends it, as the quorums of a system."""
     quorums = deployment.usable_quorums
+    # A loss ends an ability exactly if it meets every quorum. Those sets are the quorums of the dual system, so the
+    # same searches answer questions about quorums and about failures.
     fatal = {ABILITY_OF[kind]: system.dual() for kind, system in quorums.items()}
     # A write may be on just one quorum, and its witnesses have no copy.
     acknowledging = quorums["write" if "write" in quorums else "commit"]

@@ -50,7 +50,7 @@ def counterexample_text(found: InductionCounterexample) -> str:
     after = found.after
     servers = len(found.universe.domain(SERVER))
     cluster = f"{servers} {'server' if servers == 1 else 'servers'}"
-    lines = [f"A state of {cluster} in which every invariant is true (what is not listed is false, 0, s0 ...):"]
+    lines = [f"A state of {cluster} in which every invariant is true (unlisted values are false, 0, s0 ...):"]
     if found.is_initial:
         lines = [f"The initial state of {cluster}:"]
     if found.universe.constants[when_appended.name]():

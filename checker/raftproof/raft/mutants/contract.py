@@ -65,7 +65,7 @@ class RejectionKeepsTimer(Raft):
 
 @mutant(properties.NO_DISRUPTIVE_ELECTION, Bounds(terms=2, writes=0), "openraft #1839", "Timeout")
 class CampaigningLeaderSendsHeartbeats(Raft):
-    """A leader starts an election, and goes on with the heartbeats of its old term."""
+    """A leader starts an election, and continues the heartbeats of its old term."""
 
     def handle_election_timeout(self, state: core.ServerState) -> core.Step:
         if state.role is not core.Role.LEADER:

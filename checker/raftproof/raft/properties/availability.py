@@ -288,7 +288,7 @@ def has_live_quorum(situation: Situation, committed: core.Entries, bounds: Bound
     """Return whether the survivors are a quorum of the last committed configuration, and of each pending one.
 
     A configuration is pending if it is the last one in the log of a survivor that has all committed entries. This does
-    not depend on the rules that are checked: rules under which nobody campaigns must not excuse themselves.
+    not depend on the rules that are checked: rules under which no server campaigns must not excuse themselves.
     """
     logs = {node.server.id: log_of(node) for node in situation if node is not FAILED}
     complete_logs = [log for log in logs.values() if log[: len(committed)] == committed]

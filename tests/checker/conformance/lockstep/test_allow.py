@@ -35,7 +35,7 @@ def test_the_search_finds_the_harm_of_an_allowed_difference() -> None:
     plan = LockstepPlan(steps=200, seed=3, allow=("no-up-to-date-check",))
     rejection = judge_adapter(mutant("vote-for-whoever-asks-first"), plan).violation
     assert rejection is not None
-    assert "of a search that began with the differences" in rejection.where
+    assert "of a search that began with the deviations" in rejection.where
 
 
 @pytest.mark.thorough

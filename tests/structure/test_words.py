@@ -1,0 +1,62 @@
+"""One meaning for each name, and the field's word for each thing: see docs/reference/glossary.md."""
+
+import ast
+import re
+from collections import defaultdict
+
+from tests.conftest import ROOT
+
+SOURCES = [path for top in ("spec", "impl", "checker") for path in sorted((ROOT / top).rglob("*.py"))]
+
+MESSAGE = {"raftimpl/core/types.py", "raftproof/oracle/steps.py"}
+STEP = {"raftimpl/core/types.py", "raftproof/model/process.py"}
+ONE_MEANING = {
+    "AppendEntries": MESSAGE,
+    "AppendEntriesResponse": MESSAGE,
+    "InstallSnapshot": MESSAGE,
+    "PreVoteResponse": MESSAGE,
+    "RequestVote": MESSAGE,
+    "RequestVoteResponse": MESSAGE,
+    "TimeoutNow": MESSAGE,
+    "Entry": {"raftimpl/core/types.py", "raftspec/universe.py"},
+    "Send": STEP,
+    "Step": STEP,
+}
+"""The same thing in two layers that must not share a class."""
+
+TWO_MEANINGS = {
+    "Leadership": {"raftimpl/node/api.py", "raftproof/conformance/trace/properties.py"},
+    "Limits": {"raftimpl/node/limits.py", "raftproof/conformance/suite/search.py"},
+    "Member": {"raftimpl/node/records.py", "raftproof/conformance/kit/cluster.py"},
+    "View": {"raftproof/conformance/exploration/views.py", "raftproof/conformance/suite/predictions.py"},
+}
+"""Clashes that remain until the classes of `conformance` are renamed. Do not add any."""
+
+RETIRED = {
+    "calm network": "synchronous network",
+    "change of the members": "membership change",
+    "data folder": "data directory",
+    "in the end": "eventually",
+    "keep all writes": "durability",
+    "under way": "in flight",
+}
+
+
+def test_no_two_classes_share_a_name() -> None:
+    files = defaultdict(set)
+    for path in SOURCES:
+        for node in ast.parse(path.read_text(encoding="utf-8")).body:
+            if isinstance(node, ast.ClassDef):
+                files[node.name].add("/".join(path.relative_to(ROOT).parts[1:]))
+    assert {name: found for name, found in files.items() if len(found) > 1} == ONE_MEANING | TWO_MEANINGS
+
+
+def test_retired_words_do_not_come_back() -> None:
+    documents = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
+    retired = re.compile(rf"\b({'|'.join(RETIRED)})s?\b")
+    found = [
+        f"{path.relative_to(ROOT)}: write {RETIRED[word]!r}, not {word!r}"
+        for path in (*SOURCES, *documents)
+        for word in retired.findall(" ".join(path.read_text(encoding="utf-8").lower().split()))
+    ]
+    assert found == []
