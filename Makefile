@@ -1,4 +1,4 @@
-# make run    install, and explore every behaviour of a suite of small clusters
+# make run    install, then check a small cluster, prove the specification, and judge a faulty Raft
 # make test   install what the tests need, and run those that find each kind of bug once
 # make thorough   run all tests with all their cases, for hours; PART=NAME runs one part, of at most 15 minutes
 # make thorough-list   describe the parts
@@ -25,7 +25,7 @@ unexport PYTHONDONTWRITEBYTECODE
 .PHONY: run install test thorough thorough-list coverage kubernetes lint lint-pages bench docs wheel lock proto clean
 
 run: install
-	$(BIN)/raftproof check
+	@$(BIN)/raftproof demo
 
 install: $(VENV)/installed
 

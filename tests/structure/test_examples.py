@@ -35,7 +35,7 @@ BLOCK = re.compile(
 )
 FAILED = re.compile(r"VIOLATED|REFUTED|REJECT|DEVIATES|violated")
 INSTEAD = {
-    "make run": "raftproof check",
+    "make run": "raftproof demo",
     "make test": "true",  # this is one of its tests
     "source .venv/bin/activate": "true",
 }

@@ -25,6 +25,7 @@ class Command(NamedTuple):
 
 
 USES = {
+    "Start here": (Command("demo", "demo.demo", "Check, prove and judge, in under a minute"),),
     "Check Raft, or your changes to its rules": (
         Command("check", "check.command.check", "Explore every behaviour of small clusters"),
         Command("simulate", "simulate.simulate", "Check random behaviours of a large cluster"),

@@ -24,7 +24,7 @@ MAX_UNGROUPED_OPTIONS = 8
 
 PROGRAM_DESCRIPTION = """\
 A Raft that is model-checked and proved, runs as a key-value store, and judges other Rafts.
-Start with `raftproof check`. `raftproof COMMAND -h` has the options and examples of a command."""
+`raftproof COMMAND -h` has the options and examples of a command."""
 
 
 class HelpRow(NamedTuple):

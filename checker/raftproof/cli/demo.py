@@ -1,0 +1,132 @@
+"""`raftproof demo`: check, prove and judge, on one screen. `make run` runs it."""
+
+import sys
+import time
+from collections.abc import Callable, Sequence
+from operator import call
+from typing import NamedTuple
+
+import typer
+
+from raftproof.cli import options as o
+from raftproof.cli.exits import EXIT_CODES, INCONCLUSIVE, SUCCESS, VIOLATED
+from raftproof.cli.progress import status_on_stderr
+from raftproof.conformance.lockstep import reference_adapter
+from raftproof.conformance.scripts.api import judge_script
+from raftproof.engine import PropertyResult, check
+from raftproof.prove import TheoremResult, prove_quorums, prove_raft, verdict_of
+from raftproof.raft import Bounds, raft_properties, raft_system
+from raftproof.report.wrapping import wrapped
+from raftproof.tasks import tasks_on
+
+BOUNDS = Bounds(servers=3, terms=2, writes=1, crashes=1)
+
+FAULTY_RAFT = "commit-old-terms"
+
+PAPER_PROPERTIES = (
+    "Election Safety",
+    "Leader Append-Only",
+    "Log Matching",
+    "Leader Completeness",
+    "State Machine Safety",
+)
+"""Those of Figure 3."""
+
+FAULT_TOLERANCE = (
+    "Any two quorums share a server",
+    "2k+1 servers survive k failures",
+    "2k servers survive k-1 failures",
+)
+
+NEXT_COMMANDS = """\
+Next, after `source .venv/bin/activate` in a clone:
+  raftproof check        the whole suite: also reads, snapshots, membership changes and liveness
+  raftproof prove code   the proof that the Python code of the core refines the specification"""
+
+INDENT = "  "
+
+
+class Section(NamedTuple):
+    """The report on one use. Its exit code is 0 only for the expected verdict."""
+
+    lines: list[str]
+    exit_code: int
+
+
+def demo(workers: o.WorkersOption = None) -> int:
+    """Show the three uses in under a minute: check, prove and judge.
+
+    It explores every behaviour of three servers with a write and a crash. It proves the quorum rules and the safety of
+    the specification, for every cluster size. And it drives a Raft with the bug of the paper's Figure 8, which the
+    oracle must reject. Nothing is cached: each verdict is computed anew.
+
+    Exit codes:
+      0  the cluster holds, the theorems are proved, and the faulty Raft is rejected
+      1  one of them is not
+      2  invalid options
+      3  inconclusive: Z3 gave up, or Ctrl-C
+
+    Examples:
+      raftproof demo
+    """
+    uses: dict[str, Callable[[], Section]] = {
+        f"check: every behaviour of our code with {BOUNDS.in_brief()}, and a faulty network": check_cluster,
+        "prove: the quorum rules and the specification, for every cluster size": prove_theorems,
+        "judge: a faulty Raft in another process, whose leader commits entries of earlier terms": judge_faulty_raft,
+    }
+    exit_codes = []
+    with tasks_on(workers) as tasks:
+        sections = tasks.map(call, uses.values())
+        for title in uses:
+            typer.echo(title)
+            with status_on_stderr(title.partition(":")[0]) as status:
+                status.show("working ...")
+                section = next(sections)
+            typer.echo("\n".join(section.lines) + "\n")
+            exit_codes.append(section.exit_code)
+    typer.echo(NEXT_COMMANDS)
+    return min(filter(None, exit_codes), default=SUCCESS)  # a wrong verdict counts more than a missing one
+
+
+def check_cluster() -> Section:
+    result = check(raft_system(BOUNDS), raft_properties(BOUNDS))
+    size = f"{len(result.properties)} properties, {result.states:,} states in {result.mode} mode"
+    lines = [f"{INDENT}{result.verdict.upper()}: {size} ({result.seconds:.1f} s)"]
+    lines += verdict_lines(result.properties, [PAPER_PROPERTIES])
+    return Section(lines, EXIT_CODES[result.verdict])
+
+
+def prove_theorems() -> Section:
+    started = time.monotonic()
+    quorums = prove_quorums()
+    safety = prove_raft().outcomes
+    theorems = [*quorums, *safety]
+    verdict = verdict_of(theorems)
+    size = f"{len(quorums)} theorems about quorums, {len(safety)} about the specification"
+    lines = [f"{INDENT}{verdict.upper()}: {size} ({time.monotonic() - started:.1f} s)"]
+    lines += verdict_lines(theorems, [*([name] for name in FAULT_TOLERANCE), PAPER_PROPERTIES])
+    return Section(lines, EXIT_CODES[verdict])
+
+
+def verdict_lines(results: Sequence[PropertyResult | TheoremResult], rows: Sequence[Sequence[str]]) -> list[str]:
+    """Return a line for each row of names if all results are true; otherwise one for each result that is not."""
+    failed = [each for each in results if each.verdict not in ("holds", "proved")]
+    if failed:
+        return [f"{INDENT}{each.name}: {each.verdict}" for each in failed]
+    assert {name for row in rows for name in row} <= {each.name for each in results}
+    return [f"{INDENT}✓ {', '.join(row)}" for row in rows]
+
+
+def judge_faulty_raft() -> Section:
+    adapter = [sys.executable, "-m", reference_adapter.__name__, "--mutant", FAULTY_RAFT]
+    judgement = judge_script(adapter, "figure-8")
+    violation = judgement.violation
+    if violation is None:
+        exit_code = INCONCLUSIVE if judgement.verdict == "inconclusive" else VIOLATED
+        return Section(wrapped(f"{judgement.verdict.upper()}: the oracle has not found the bug", INDENT), exit_code)
+    lines = [f"{INDENT}REJECT, as expected: in the schedule of the paper's Figure 8, it loses committed entries"]
+    for deviation in judgement.unsafe:
+        cause = deviation.first
+        lines += wrapped(f"{cause.where}, {cause.rule}: {cause.reason}", f"{INDENT}cause   ")
+    lines += wrapped(f"{violation.where}, {violation.rule}: {violation.reason}", f"{INDENT}effect  ")
+    return Section(lines, SUCCESS)

@@ -1,0 +1,49 @@
+"""`raftproof demo` computes its verdicts. tests/structure/test_examples.py runs it at full size, from the README."""
+
+from functools import partial
+
+import pytest
+
+from raftproof.cli import demo
+from raftproof.raft import MUTANTS, Bounds, raft_system
+from tests.checker.cli.test_cli import run
+
+SMALL = Bounds(servers=2, terms=1, writes=1, crashes=1)
+
+
+def test_a_small_cluster_holds(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(demo, "BOUNDS", SMALL)
+    lines, exit_code = demo.check_cluster()
+    assert (exit_code, lines[0].split(":")[0]) == (0, "  HOLDS")
+    assert lines[1].startswith("  ✓ Election Safety, ")
+
+
+def test_a_broken_core_gets_no_check_mark(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(demo, "BOUNDS", Bounds(servers=2, terms=1, writes=0))
+    monkeypatch.setattr(demo, "raft_system", lambda bounds: raft_system(bounds, MUTANTS["half-rounded-down"].variant))
+    lines, exit_code = demo.check_cluster()
+    assert (exit_code, lines[0].split(":")[0]) == (1, "  VIOLATED")
+    assert "✓" not in "".join(lines)
+
+
+def test_the_faulty_raft_is_rejected_with_cause_and_effect() -> None:
+    (verdict, cause, effect, *_), exit_code = demo.judge_faulty_raft()
+    assert (exit_code, verdict.split(",")[0]) == (0, "  REJECT")
+    assert "AdvanceCommitIndex" in cause
+    assert "Leader Completeness" in effect
+
+
+def test_an_oracle_that_rejects_nothing_fails_the_demo(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(demo, "FAULTY_RAFT", "learner-never-campaigns")  # Figure 8 has no learner
+    assert demo.judge_faulty_raft() == (["  ACCEPT: the oracle has not found the bug"], 1)
+
+
+@pytest.mark.parametrize(("codes", "expected"), [((0, 0, 0), 0), ((0, 3, 0), 3), ((3, 0, 1), 1)])
+def test_the_worst_section_decides_the_exit_code(
+    codes: tuple[int, ...], expected: int, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    for name, code in zip(("check_cluster", "prove_theorems", "judge_faulty_raft"), codes, strict=True):
+        monkeypatch.setattr(demo, name, partial(demo.Section, [name], code))
+    code, out, _ = run(["demo", "--workers", "1"], capsys)
+    assert code == expected
+    assert out.index("check_cluster") < out.index("prove_theorems") < out.index("raftproof prove code")
