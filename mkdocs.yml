@@ -48,7 +48,7 @@ plugins:
 validation:
   links: {anchors: warn, unrecognized_links: warn}
 nav:
-  - Home: README.md
+  - Start here: README.md
   - Tutorials:
       - Check a cluster: tutorials/check.md
       - Step through a cluster: tutorials/explorer.md

@@ -59,14 +59,13 @@ def resolves(dotted: str) -> bool:
     return False
 
 
-def test_the_changelog_counts_the_mutants() -> None:
-    assert f"{len(MUTANTS)} changed rules" in (ROOT / "CHANGELOG.md").read_text(encoding="utf-8")
-
-
-def test_the_readme_counts_right() -> None:
-    text = (ROOT / "README.md").read_text(encoding="utf-8")
-    assert f"{len(MUTANTS)} changed rules" in text
-    assert f"{len(SAFETY)} safety properties hold in [{len(SUITE)} complete explorations]" in text
+def test_the_document_of_the_suite_counts_right() -> None:
+    text = " ".join((ROOT / "docs/reference/suite.md").read_text(encoding="utf-8").split())
+    restricted = sum(bool(part.bounds.candidates or part.bounds.cut) for part in SUITE)
+    harmful = sum(bool(mutant.violates) for mutant in MUTANTS.values())
+    assert f"{restricted} of the {len(SUITE)} explorations are *restricted*" in text
+    assert f"all {harmful} harmful variants" in text
+    assert f"the {len(MUTANTS) - harmful} harmless ones" in text
 
 
 def test_the_document_of_the_suite_names_every_exploration() -> None:

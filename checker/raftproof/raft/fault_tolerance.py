@@ -43,7 +43,7 @@ RUNS = {
     4: Bounds(servers=4, terms=1, writes=1),
     5: Bounds(servers=5, terms=1, writes=0),
 }
-"""Bounds of the run before the failure, by cluster size; they take under a minute in all."""
+"""Bounds of the run before the failure, by cluster size."""
 
 
 def runs_with_changes(changes: int) -> dict[int, Bounds]:
