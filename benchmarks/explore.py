@@ -99,7 +99,7 @@ MODELS = [
 
 
 @dataclass(frozen=True)
-class Figures:
+class Measurement:
     """What one exploration took. `memory` is the peak of the process, in bytes."""
 
     states: int
@@ -108,7 +108,7 @@ class Figures:
     memory: int
 
 
-def measure_here(model: Model, way: Way) -> Figures:
+def measure_here(model: Model, way: Way) -> Measurement:
     """Explore once in this process. Raises AssertionError unless everything was explored, or as much as was wanted."""
     import_module("raftproof.engine.jit.compiler")  # imports are not measured
     system, properties = model.build()
@@ -116,18 +116,18 @@ def measure_here(model: Model, way: Way) -> Figures:
         system, properties, mode=way.mode, workers=way.workers, symmetry=way.symmetry, max_states=way.max_states
     )
     assert result.complete or way.max_states, result.verdict
-    return Figures(result.states, result.transitions, result.seconds, result.peak_memory)
+    return Measurement(result.states, result.transitions, result.seconds, result.peak_memory)
 
 
-def measure(number: int, way: Way) -> Figures:
+def measure(number: int, way: Way) -> Measurement:
     """Explore in fresh processes, more than once if that is short; return the median."""
     command = [sys.executable, "-m", "benchmarks.explore", "--measure", json.dumps([number, asdict(way)])]
-    runs: list[Figures] = []
+    runs: list[Measurement] = []
     while not runs or (len(runs) < RUNS and runs[0].seconds < SHORT_SECONDS):
         output = subprocess.run(command, cwd=ROOT, check=True, capture_output=True, text=True).stdout
-        runs.append(Figures(**json.loads(output)))
+        runs.append(Measurement(**json.loads(output)))
     middle = [statistics.median_low(getattr(run, name) for run in runs) for name in ("seconds", "memory")]
-    return Figures(runs[0].states, runs[0].transitions, *middle)
+    return Measurement(runs[0].states, runs[0].transitions, *middle)
 
 
 def rows(quick: bool) -> Iterator[list[str]]:
@@ -135,20 +135,20 @@ def rows(quick: bool) -> Iterator[list[str]]:
     measure(0, ONE)  # compiles
     measure(0, SUBSUMPTION)
     for number, model in enumerate(MODELS):
-        reference: Figures | None = None
+        reference: Measurement | None = None
         for way in () if quick and model.is_long else model.ways:
             print(f"{model.name}: {way.mode} {way.workers or ''}", file=sys.stderr)
-            figures = measure(number, way)
-            reference = figures if way.mode == "reference" else reference
+            measurement = measure(number, way)
+            reference = measurement if way.mode == "reference" else reference
             mode = f"{way.mode}, cut off" if way.max_states else way.mode
-            yield [model.name, mode, str(way.workers or ""), *cells(figures, reference, way)]
+            yield [model.name, mode, str(way.workers or ""), *cells(measurement, reference, way)]
 
 
-def cells(figures: Figures, reference: Figures | None, way: Way) -> list[str]:
-    """Return figures as text. Transitions per second are compared where engines take the same ones, else seconds."""
-    states = figures.states
-    transitions = figures.transitions
-    seconds = figures.seconds
+def cells(measurement: Measurement, reference: Measurement | None, way: Way) -> list[str]:
+    """Return a measurement as text. Transitions per second are compared where engines take the same ones, else seconds."""
+    states = measurement.states
+    transitions = measurement.transitions
+    seconds = measurement.seconds
     ratio = ""
     if reference:
         rates = transitions / seconds / (reference.transitions / reference.seconds)
@@ -159,7 +159,7 @@ def cells(figures: Figures, reference: Figures | None, way: Way) -> list[str]:
         f"{seconds:.2f}" if seconds < SHORT_SECONDS else f"{seconds:.0f}",
         f"{states / seconds:,.0f}",
         f"{transitions / seconds:,.0f}",
-        f"{figures.memory / states:,.0f}",
+        f"{measurement.memory / states:,.0f}",
         ratio,
     ]
 

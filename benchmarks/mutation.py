@@ -223,7 +223,7 @@ def finding_of(mutation: Mutation, seconds: float, without: Collection[str] = ()
     return Finding(verdict)
 
 
-def first_doubt(likely: Collection[str]) -> str | None:
+def first_unproved(likely: Collection[str]) -> str | None:
     """Return why the installed code is not proved; None if it is. This saves the search for a counterexample."""
     with patch.multiple(theorems, refutation=lambda *_: None, MAX_OPEN_PATHS=1):
         for name in sorted(theorems.THEOREMS, key=lambda name: name not in likely):
@@ -242,7 +242,7 @@ def measure(options: argparse.Namespace, mutation: Mutation) -> dict[str, Any]:
             found = finding_of(mutation, options.seconds, without=not_proved(mutation))
             row["without_progress"] = found.verdict
         if options.prove and found.is_unsafe:
-            row |= {"violates": found.reason, "doubt": first_doubt(found.inputs)}
+            row |= {"violates": found.reason, "unproved": first_unproved(found.inputs)}
     return row | {"cpu_s": round(time.process_time(), 1)}
 
 
@@ -279,8 +279,8 @@ def report(rows: list[dict[str, Any]]) -> int:
 
 
 def report_proofs(rows: list[dict[str, Any]]) -> int:
-    unsafe = [row for row in rows if "doubt" in row]
-    proved = [row for row in unsafe if row["doubt"] is None]
+    unsafe = [row for row in rows if "unproved" in row]
+    proved = [row for row in unsafe if row["unproved"] is None]
     for row in proved:
         print(f"is proved, but violates {row['violates']}: {row['name']}")
     for verdict, count in Counter(row["without_progress"] for row in rows if "without_progress" in row).most_common():

@@ -33,7 +33,7 @@ print(json.dumps([judgement.verdict, judgement.checked, time.process_time() - st
 
 
 @dataclass(frozen=True)
-class Figures:
+class Measurement:
     """What judging a trace took: seconds of processor time, and the peak of memory in bytes."""
 
     name: str
@@ -50,21 +50,21 @@ class Figures:
         )
 
 
-def measured(name: str, trace: Any) -> Figures:
+def measured(name: str, trace: Any) -> Measurement:
     """Judge what comes out of a stream."""
     done = subprocess.run([sys.executable, "-c", JUDGE], stdin=trace, capture_output=True, check=True, cwd=ROOT)
     answer, events, seconds, memory = json.loads(done.stdout)
-    return Figures(name, answer, events, seconds, memory)
+    return Measurement(name, answer, events, seconds, memory)
 
 
-def generated(events: int) -> Figures:
+def generated(events: int) -> Measurement:
     """Judge a generated trace while it is generated."""
     command = [sys.executable, "-m", "tests.checker.conformance.trace.steady", str(events)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, cwd=ROOT) as generator:
         return measured("generated", generator.stdout)
 
 
-def of_example(file: Path) -> Iterator[Figures]:
+def of_example(file: Path) -> Iterator[Measurement]:
     """Judge the beginning of the example, and all of it."""
     head = ["head", "-n", str(FIRST), str(file)]
     with subprocess.Popen(head, stdout=subprocess.PIPE) as beginning:
@@ -80,8 +80,8 @@ def main(arguments: Sequence[str] | None = None) -> None:
     parser.add_argument("--example", type=Path, default=EXAMPLE)
     options = parser.parse_args(arguments)
     if options.example.exists():
-        for figures in of_example(options.example):
-            print(figures, flush=True)
+        for measurement in of_example(options.example):
+            print(measurement, flush=True)
     for events in options.events:
         print(generated(events), flush=True)
 

@@ -37,7 +37,7 @@ def explain(impossible: HistoryExplanation, model: Model, searcher: LimitedSearc
     writes = [call for call in others if not model.is_read(call.operation, UNKNOWN)]
     needed = shrinker.reduced(needed, reads)
     needed = shrinker.reduced(needed, writes)
-    is_minimal = impossible.is_first and not shrinker.has_doubts
+    is_minimal = impossible.is_first and not shrinker.has_reached_limit
     return replace(impossible, needed=tuple(shrinker.calls_of(needed)), is_minimal=is_minimal)
 
 
@@ -48,7 +48,7 @@ def numbers_of(calls: Iterable[ClientCall]) -> Numbers:
 class HistoryShrinker:
     """Tries sets of outcomes of the history up to its impossible event.
 
-    `has_doubts` is set when `reduced` keeps an operation only because of a limit.
+    `has_reached_limit` is set when `reduced` keeps an operation only because of a limit.
     """
 
     def __init__(self, impossible: HistoryExplanation, model: Model, searcher: LimitedSearcher) -> None:
@@ -60,7 +60,7 @@ class HistoryShrinker:
         self._forgotten_writes = {
             call.number: forgotten(call) for call in self._calls if not model.is_read(call.operation, UNKNOWN)
         }
-        self.has_doubts = False
+        self.has_reached_limit = False
 
     def calls_of(self, numbers: Numbers) -> list[ClientCall]:
         return [call for call in self._known if call.number in numbers]
@@ -107,14 +107,14 @@ class HistoryShrinker:
             left = [call for call in candidates if call.number in needed]
             for start in range(0, len(left), chunk_size):
                 if self._searcher.is_used_up:
-                    self.has_doubts = True
+                    self.has_reached_limit = True
                     return needed
                 kept = needed - numbers_of(left[start : start + chunk_size])
                 linearizable = self._search(kept).linearizable
                 if linearizable is False:
                     needed = kept
                 elif linearizable is None and chunk_size == 1:
-                    self.has_doubts = True
+                    self.has_reached_limit = True
             chunk_size //= 2
         return needed
 

@@ -28,7 +28,7 @@ from raftproof import (
     shared_variables,
 )
 from raftproof.engine import MODES, Mode, checking
-from raftproof.engine.jit.cache import cache_folder, claim_first_use
+from raftproof.engine.jit.cache import cache_directory, claim_first_use
 from raftproof.engine.protocol import SearchAborted
 from raftproof.engine.tables.search import ANNOUNCEMENT
 from tests.conftest import ROOT, cases
@@ -117,7 +117,7 @@ def test_an_aborted_search_is_inconclusive(place: str, mode: Mode) -> None:
 
 
 def test_each_mode_has_one_first_use(tmp_path: Path) -> None:
-    with patch(f"{cache_folder.__module__}.cache_folder", return_value=tmp_path):
+    with patch(f"{cache_directory.__module__}.cache_directory", return_value=tmp_path):
         assert [claim_first_use(mode) for mode in ("bfs", "bfs", "subsumption")] == [True, False, True]
 
 

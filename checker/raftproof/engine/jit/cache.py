@@ -1,8 +1,8 @@
-"""The folder in which machine code is cached. All installations of a user share it.
+"""The directory in which machine code is cached. All installations of a user share it.
 
-The folder is named after a hash of numba's version and the source of all kernels. numba alone would detect only a
+The directory is named after a hash of numba's version and the source of all kernels. numba alone would detect only a
 change of a kernel's own file, and so run it with an older version of a function that it inlines from another file.
-RAFTPROOF_CACHE sets another location for such folders.
+RAFTPROOF_CACHE sets another location for such directories.
 """
 
 import hashlib
@@ -15,15 +15,15 @@ from pathlib import Path
 
 
 @cache
-def cache_folder() -> Path | None:
-    """Return the cache folder for compiled kernels, None if it is not writable."""
+def cache_directory() -> Path | None:
+    """Return the cache directory for compiled kernels, None if it is not writable."""
     home = os.environ.get("RAFTPROOF_CACHE") or Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache", "raftproof")
-    folder = Path(home).expanduser() / f"kernels-{_source_digest()}"
+    directory = Path(home).expanduser() / f"kernels-{_source_digest()}"
     try:
-        folder.mkdir(parents=True, exist_ok=True)
+        directory.mkdir(parents=True, exist_ok=True)
     except OSError:
         return None
-    return folder if os.access(folder, os.W_OK) else None
+    return directory if os.access(directory, os.W_OK) else None
 
 
 def _source_digest() -> str:
@@ -35,11 +35,11 @@ def _source_digest() -> str:
 
 def claim_first_use(mode: str) -> bool:
     """Return whether this is the first search of a mode with this cache. Of several processes, only one gets True."""
-    folder = cache_folder()
-    if folder is None:
+    directory = cache_directory()
+    if directory is None:
         return True
     try:
-        (folder / f"{mode}.used").touch(exist_ok=False)
+        (directory / f"{mode}.used").touch(exist_ok=False)
     except OSError:
         return False
     return True
@@ -51,14 +51,14 @@ def locked(name: str) -> Iterator[None]:
 
     The lock only saves duplicate work: numba replaces its files atomically. So a system without `flock` needs none.
     """
-    folder = cache_folder()
+    directory = cache_directory()
     try:
         import fcntl
     except ImportError:
-        folder = None
-    if folder is None:
+        directory = None
+    if directory is None:
         yield
         return
-    with (folder / f"{name}.lock").open("w") as file:
+    with (directory / f"{name}.lock").open("w") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         yield

@@ -17,11 +17,11 @@ from numba.core.caching import UserProvidedCacheLocator
 from numba.extending import intrinsic
 
 from raftproof.budget import SEARCH_CLOCK
-from raftproof.engine.jit.cache import cache_folder, locked
+from raftproof.engine.jit.cache import cache_directory, locked
 
 Function = Callable[..., Any]
 
-CACHE = cache_folder()
+CACHE = cache_directory()
 
 
 class CacheLocator(UserProvidedCacheLocator):  # type: ignore[misc]

@@ -198,8 +198,8 @@ def prove_theorem(rules: type[Raft] | Callable[[], type[Raft]], options: CodeOpt
         attempt.prove(theorem)
     if options.smtlib and path.proofs is not None:
         write_file(options.smtlib / f"{name.replace(' ', '')}.smt2", smtlib.script(path.proofs))
-    verdict: Verdict = "refuted" if attempt.refutation else "inconclusive" if attempt.doubts else "proved"
-    detail = attempt.refutation.condition if attempt.refutation else next(iter(attempt.doubts), "")
+    verdict: Verdict = "refuted" if attempt.refutation else "inconclusive" if attempt.inconclusive_reasons else "proved"
+    detail = attempt.refutation.condition if attempt.refutation else next(iter(attempt.inconclusive_reasons), "")
     outcome = TheoremResult(
         name, theorem.meaning, "", verdict, time.perf_counter() - started, detail, queries=path.queries
     )
@@ -218,13 +218,13 @@ def deep_recursion() -> Iterator[None]:
 
 @dataclass
 class Attempt:
-    """The attempt to prove a theorem. `doubts` are the reasons why it is not proved."""
+    """The attempt to prove a theorem. `inconclusive_reasons` say why it is not proved."""
 
     seen: SymbolicStep
     compares: bool
     paths: int = 0
     examples: int = 0
-    doubts: list[str] = field(default_factory=list)
+    inconclusive_reasons: list[str] = field(default_factory=list)
     refutation: Refutation | None = None
 
     def prove(self, theorem: CodeTheorem) -> None:
@@ -232,14 +232,14 @@ class Attempt:
             for part in theorem.parts(self.seen):
                 for _ in path.explore(partial(self._run, part)):
                     self._judge_path()
-                    if self.refutation or len(self.doubts) >= MAX_OPEN_PATHS:
+                    if self.refutation or len(self.inconclusive_reasons) >= MAX_OPEN_PATHS:
                         return
-            if self.paths and not (self.examples or self.doubts or self._has_example(theorem)):
-                self.doubts.append("no path is possible: the assumptions contradict each other")
+            if self.paths and not (self.examples or self.inconclusive_reasons or self._has_example(theorem)):
+                self.inconclusive_reasons.append("no path is possible: the assumptions contradict each other")
         except (UnsupportedError, TooComplexError) as error:
-            self.doubts.append(f"unsupported{at(error.place)}: {error}")
+            self.inconclusive_reasons.append(f"unsupported{at(error.place)}: {error}")
         except Exception as error:  # the interpreter has met a value that it does not expect
-            self.doubts.append(
+            self.inconclusive_reasons.append(
                 f"unsupported{at(path.place)}: the interpreter fails with {type(error).__name__}: {error}"
             )
 
@@ -263,7 +263,7 @@ class Attempt:
         if path.goals:
             goals = list(path.goals)
             self.refutation = refutation(self.seen, goals)
-            self.doubts.append(doubt(goals))
+            self.inconclusive_reasons.append(unproved_text(goals))
         elif self.compares and self.seen.before and not path.proves(False, Effort.QUICK):
             self._compare_path()
 
@@ -271,12 +271,12 @@ class Attempt:
         agrees = agrees_with_cpython(self.seen)
         self.examples += bool(agrees)
         if agrees is False:
-            self.doubts.append("a bug of the interpreter: CPython computes another result on a path")
+            self.inconclusive_reasons.append("a bug of the interpreter: CPython computes another result on a path")
         elif agrees is None and not path.proves(False):  # a fork also takes a side that it cannot exclude at once
-            self.doubts.append("a path is proved, but has no small example to compare with CPython")
+            self.inconclusive_reasons.append("a path is proved, but has no small example to compare with CPython")
 
 
-def doubt(goals: list[Goal]) -> str:
+def unproved_text(goals: list[Goal]) -> str:
     goal = next((goal for goal in goals if goal.kind == "support"), goals[0])
     if goal.kind == "support":
         return f"unsupported{at(goal.place)}: {goal.name}"

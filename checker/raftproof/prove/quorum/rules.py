@@ -202,8 +202,8 @@ def check_quorum_rule(
     wanted = [requirement(overlap, sizes, faulty) for overlap in overlaps]
     wanted += [fast_requirement(first, fast)] if fast else []
     wanted += [] if fixed_members else [change_requirement(overlap, sizes) for overlap in across_a_change(overlaps)]
-    doubts = [require_defined(each) for each in (*sizes.values(), fast, faulty) if each]
-    examined = [examine(each, max(doubts)) for each in wanted]
+    inconclusive_reasons = [require_defined(each) for each in (*sizes.values(), fast, faulty) if each]
+    examined = [examine(each, max(inconclusive_reasons)) for each in wanted]
     outcomes = tuple(outcome for outcome, _ in examined)
     found = min((pair for _, pair in examined if pair), key=lambda pair: (pair.added, pair.servers), default=None)
     progress = progress_of(first, second)
