@@ -145,7 +145,7 @@ def rows(quick: bool) -> Iterator[list[str]]:
 
 
 def cells(measurement: Measurement, reference: Measurement | None, way: Way) -> list[str]:
-    """Return a measurement as text. Transitions per second are compared where engines take the same ones, else seconds."""
+    """Return the cells of a row. Engines that take the same transitions are compared by rate, others by seconds."""
     states = measurement.states
     transitions = measurement.transitions
     seconds = measurement.seconds

@@ -9,7 +9,6 @@ from typing import Annotated, Any, NamedTuple, TypeVar
 
 import typer
 
-from raftimpl.core.types import RaftError
 from raftproof.errors import UsageError, missing_extra, unknown_name
 
 Name = TypeVar("Name", bound=str)
@@ -152,6 +151,8 @@ def importing_server() -> Iterator[None]:
 
 @contextmanager
 def server_errors_as_usage_errors() -> Iterator[None]:
+    from raftimpl.core.types import RaftError  # all commands import this module, and most need no Raft
+
     try:
         yield
     except RaftError as error:

@@ -497,7 +497,7 @@ def test_progress_of_a_simulation(monkeypatch: pytest.MonkeyPatch, capsys: pytes
     monkeypatch.setattr(sys.modules["raftproof.budget"], "PROGRESS_SECONDS", 0.0)
     code, _, err = run(["simulate", "--seed", "1", "--steps", "200", "--walks", "2"], capsys)
     assert code == 0
-    line = r"^simulate: [\d,]+ steps so far \([\d,]+/s\), 1 walks to come, \d+ s$"
+    line = r"^simulate: [\d,]+ steps so far \([\d,]+/s\), 1 walk to come, \d+ s$"
     assert re.search(line, err, re.MULTILINE)
 
 

@@ -36,7 +36,8 @@ def test_a_missing_command_prints_the_help_and_fails(group: str, capsys: Capture
 
 def test_commands_are_grouped_by_use(capsys: Capture) -> None:
     _, out, _ = run(["-h"], capsys)
-    assert [heading.split()[0] for heading in headings(out)] == ["Check", "Prove", "Judge", "Run", "Options:", "Exit"]
+    uses = [heading.split()[0] for heading in headings(out)]
+    assert uses == ["Start", "Check", "Prove", "Judge", "Run", "Options:", "Exit"]
     assert "\n  70  internal error" in out
 
 

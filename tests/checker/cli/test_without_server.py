@@ -72,4 +72,5 @@ def test_a_command_is_loaded_alone() -> None:
     done = run("spec")
     assert done.returncode == 0
     loaded = done.stdout.splitlines()[-1].split()
-    assert [name for name in loaded if name.startswith("commands.")] == ["commands.spec"]
+    modules = {command.function.rpartition(".")[0] for command in COMMANDS.values()}
+    assert modules.intersection(loaded) == {"spec"}

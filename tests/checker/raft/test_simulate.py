@@ -76,7 +76,7 @@ def test_a_harmless_mutant_is_not_blamed(name: str, capsys: pytest.CaptureFixtur
     ids=" ".join,
 )
 def test_raft_is_not_violated(options: list[str], capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["simulate", "--seed", "3", "--walks", str(cases(12, part=12)), "--json", "-", *options]) == 0
+    assert main(["simulate", "--seed", "3", "--walks", str(cases(12, part=6)), "--json", "-", *options]) == 0
     document = json.loads(capsys.readouterr().out)
     assert (document["verdict"], document["exhaustive"], document["counterexample"]) == ("not violated", False, None)
     assert document["changes"] > 1_000

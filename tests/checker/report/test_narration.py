@@ -30,8 +30,8 @@ CAUSE = (
 
 
 def unwrapped(text: str) -> str:
-    """Return text as one line, after checking its width."""
-    assert max(map(len, text.splitlines())) <= 100, text
+    """Return text as one line, after checking its width. Commands may be longer, because they get copied."""
+    assert max(len(line) for line in text.splitlines() if not line.startswith("  raftproof ")) <= 100, text
     return " ".join(text.split())
 
 

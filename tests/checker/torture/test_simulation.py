@@ -169,11 +169,12 @@ def test_mutants_are_listed(capsys: pytest.CaptureFixture[str]) -> None:
     assert [line.split()[0] for line in capsys.readouterr().out.splitlines()] == list(MUTANTS)
 
 
+@pytest.mark.thorough
 def test_the_error_for_an_impossible_directory_contains_its_name(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "seed-1").touch()
-    one = ["torture", "--simulated", "--seed", "1", "--runs", "1"]
+    one = ["torture", "--simulated", "--seed", "1", "--runs", "1", "--mutant", "confirms-reads-at-once"]
     assert main([*one, "--keep", str(tmp_path)]) == 2
     assert capsys.readouterr().err == f"raftproof: --keep: cannot write to {tmp_path}/seed-1: File exists\n"
     monkeypatch.setattr("tempfile.tempdir", "/nowhere")

@@ -58,6 +58,15 @@ REMOVED = (
 WRONG_LOOP_ADVICE = "in another thread, use asyncio.run_coroutine_threadsafe; a forked process cannot use the node"
 
 
+def state_from_disk(raft: Raft, server: int, disk: Disk) -> core.ServerState:
+    """Return the state of a server that starts, with the commit index that it has recorded.
+
+    Raft may forget the commit index, but clients would then see old data until there is a leader.
+    """
+    started = raft.start(server, disk.durable)
+    return replace(started, commit_index=max(started.commit_index, disk.commit_index or 0))
+
+
 class Driver:
     """Runs the core of one server. `run` serves until `stop`; the other coroutines are for its clients.
 
@@ -94,14 +103,10 @@ class Driver:
         self.limits = limits
         self.random = random or Random()  # the source of timeouts and ids, so that a simulation can repeat them
 
-        # Raft may forget the commit index, but clients would then see old data until there is a leader.
-        started = raft.start(server, disk.durable)
-        commit_index = max(started.commit_index, disk.commit_index or 0)
-        self.state = replace(started, commit_index=commit_index)  # within a round, it is ahead of the disk
-        self.replica = replica_from_disk(disk, commit_index, new_machine)  # applied_index <= state.commit_index
+        self.state = state_from_disk(raft, server, disk)  # within a round, it is ahead of the disk
+        self.replica = replica_from_disk(disk, self.state.commit_index, new_machine)  # never ahead of the commit index
         self._recorded_members = tuple(members)  # the replica has only the members that a change has touched
-        configuration = self.state.log.configuration_at(commit_index) or raft.first_configuration
-        self.membership_view = self._view_of(configuration)  # renewed whenever a change is appended or applied
+        self.membership_view = self._view_at_start()  # renewed whenever a change is appended or applied
 
         # A round
         self._inbox = Inbox(limits)
@@ -135,6 +140,10 @@ class Driver:
         self.on_sync: Callable[[float], None] = lambda _: None
         self._recorder = recorder
         self._clock = 0  # Lamport's; it advances only with a recorder, which orders the trace by it
+
+    def _view_at_start(self) -> MembershipView:
+        committed = self.state.log.configuration_at(self.state.commit_index)
+        return self._view_of(committed or self.raft.first_configuration)
 
     # For clients
 

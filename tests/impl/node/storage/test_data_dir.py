@@ -585,6 +585,7 @@ def test_a_received_snapshot_that_ends_early(directory: DataDir) -> None:
 
 def wait(directory: DataDir) -> None:
     """Wait for the work of other threads."""
+    directory._receiving.shutdown()
     directory._storing.shutdown()
     directory._syncing.shutdown()
 
