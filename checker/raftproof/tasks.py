@@ -70,8 +70,10 @@ class Tasks:
         """
         return map(function, items)
 
-    def completed(self, function: Callable[[T], R], items: Iterable[T], width: int) -> Iterator[tuple[T, R | None]]:
-        """Run `width` tasks at a time, each in a new process; yield results as they come, None for a lost worker."""
+    def completed(
+        self, function: Callable[[T], R], items: Iterable[T], width: int, in_new_process: bool = True
+    ) -> Iterator[tuple[T, R | None]]:
+        """Run `width` tasks at a time; yield results as they come, None for a lost worker."""
         return ((item, function(item)) for item in items)
 
 
@@ -95,8 +97,10 @@ class RemoteTasks(Tasks):
         finally:
             self.close()
 
-    def completed(self, function: Callable[[T], R], items: Iterable[T], width: int) -> Iterator[tuple[T, R | None]]:
-        futures = ((self._submit(function, item, in_new_process=True), item) for item in items)
+    def completed(
+        self, function: Callable[[T], R], items: Iterable[T], width: int, in_new_process: bool = True
+    ) -> Iterator[tuple[T, R | None]]:
+        futures = ((self._submit(function, item, in_new_process), item) for item in items)
         try:
             running = dict(islice(futures, width))
             while running:

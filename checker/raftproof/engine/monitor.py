@@ -105,10 +105,10 @@ class Monitor:
         if key in self.evaluated_steps:
             return None
         self.evaluated_steps.add(key)
-        met = [each for each in self._missing_step if each.property.predicate(before, input, step)]
+        met = [each for each in self._missing_step if each.property.says(before, input, step)]
         self._record_witnesses(met, self._missing_step, depth)
         for rule in self._always_step:
-            if not rule.property.predicate(before, input, step):
+            if not rule.property.says(before, input, step):
                 return rule.property.name
         return None
 
@@ -138,8 +138,8 @@ class Monitor:
     def remark_on_step(self, before: Value, input: Value, step: Step) -> StepRemark:
         """Return whether a step breaks a property, and whether it is a missing witness, without recording it."""
         return StepRemark(
-            is_violation=not all(rule.property.predicate(before, input, step) for rule in self._always_step),
-            is_witness=any(each.property.predicate(before, input, step) for each in self._missing_step),
+            is_violation=not all(rule.property.says(before, input, step) for rule in self._always_step),
+            is_witness=any(each.property.says(before, input, step) for each in self._missing_step),
         )
 
     def forget(self, more_than: int) -> None:

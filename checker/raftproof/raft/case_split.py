@@ -93,6 +93,7 @@ class RaftCheck:
     mode: Mode | None
     symmetry: bool
     code: str
+    measures_coverage: bool = True
 
     def parts(self, case: Case) -> list[Case]:
         """Divide a case by the terms of its next events of one kind; return [] if it cannot be divided."""
@@ -122,7 +123,7 @@ class RaftCheck:
         variant = variant_named(self.variant)
         known = (*raft_properties(self.bounds), *on_request(self.bounds, variant), differs_from_raft(self.bounds))
         chosen = [checked for checked in known if checked.name in self.properties]
-        trace_arcs = partial(arcs_of, self.bounds, variant)
+        trace_arcs = partial(arcs_of, self.bounds, variant) if self.measures_coverage else None
         options = {"mode": self.mode, "bounds": self.bounds.to_dict(), "trace_arcs": trace_arcs} | options
         with suppress(AsymmetryError):  # own rules may treat the servers differently
             return check(self.system(case), chosen, symmetry=self.symmetry, **options)

@@ -6,6 +6,7 @@ Its first wrong step is enough, because each step is compared with the specifica
 `python -m benchmarks.mutation` measures how many bugs the suite finds.
 """
 
+import gc
 import signal
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import asdict, replace
@@ -14,14 +15,15 @@ from typing import Any, NamedTuple, Protocol
 from raftproof.budget import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits, default_memory
 from raftproof.engine import Mode, Result
 from raftproof.engine.case_split import MIN_CASE_BYTES, Case
+from raftproof.engine.result import Arc
 from raftproof.model import PropertyKind
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.case_split import RaftCheck
-from raftproof.raft.coverage import DIFFERS
+from raftproof.raft.coverage import DIFFERS, coverage_of
 from raftproof.raft.properties import raft_properties
 from raftproof.raft.properties.availability import AVAILABILITY
 from raftproof.raft.properties.liveness import LIVENESS
-from raftproof.raft.rules import code_of
+from raftproof.raft.rules import code_of, variant_named
 from raftproof.tasks import Tasks
 
 
@@ -184,6 +186,12 @@ SUITE = (
         Bounds(terms=1, writes=2, compactions=1, heartbeats=1, candidates=S0_LEADS),
         ("A suffix survives an installed snapshot",),
     ),
+    Exploration("a promotion is undone", PROMOTION, also=(AVAILABILITY,)),
+    Exploration(
+        "a learner leads",
+        replace(PROMOTION, terms=4, candidates={1: 0, 2: 1, 3: 0, 4: 3}),
+        ("A learner leads, commits and steps down",),
+    ),
     Exploration("three terms", Bounds(terms=3, candidates={1: 0, 2: 1, 3: 2}), also=(LIVENESS,)),
     Exploration(
         "a change is undone",
@@ -208,14 +216,11 @@ SUITE = (
     ),
     Exploration("members and snapshots", Bounds(writes=0, changes=1, compactions=1, candidates=S0_THEN_S1)),
     Exploration("snapshots and elections", Bounds(compactions=1, heartbeats=1, candidates=S0_THEN_S1)),
-    Exploration("a promotion is undone", PROMOTION, also=(AVAILABILITY,)),
-    Exploration(
-        "a learner leads",
-        replace(PROMOTION, terms=4, candidates={1: 0, 2: 1, 3: 0, 4: 3}),
-        ("A learner leads, commits and steps down",),
-    ),
 )
-"""Short explorations come first, so that most bugs are reported within seconds."""
+"""Short explorations come first, so that most bugs are reported within seconds.
+
+Those that complete the coverage are next, because the others then need not measure it.
+"""
 
 
 class Checkable(Protocol):
@@ -234,6 +239,7 @@ class SuiteTask(NamedTuple):
 
 
 def run_task(task: SuiteTask) -> Result:
+    gc.collect()  # frees the tables of this worker's previous exploration
     seconds = task.limits.max_seconds
     if seconds is not None:  # the search looks at the clock only between steps, and a rule may never return
         signal.signal(signal.SIGALRM, signal.default_int_handler)
@@ -257,15 +263,23 @@ def run_suite(
     `only` has the names of the properties to check, by default all.
     """
     must_differ = variant is not None
+    # Coverage executes each step a second time, under a tracer. Once no gap is left, that can add nothing.
+    has_gaps = True
+    arcs: set[Arc] = set()
 
     def problem_of(part: Exploration) -> RaftCheck:
         names = [name for name in part.properties if name in only or not only]
         names += [*part.must_reach, DIFFERS] if must_differ else part.must_reach
-        return RaftCheck(part.bounds, variant, tuple(names), mode, symmetry, code_of(variant))
+        return RaftCheck(part.bounds, variant, tuple(names), mode, symmetry, code_of(variant), has_gaps)
 
-    for part, result in run_explorations(suite, tasks, problem_of, limits):
+    # A new process must import everything. But own rules may change global variables, and limits are per process.
+    in_new_process = variant is not None or limits not in (None, SearchLimits())
+    for part, result in run_explorations(suite, tasks, problem_of, limits, in_new_process):
         if result and any(each.name == DIFFERS and each.verdict == "holds" for each in result.properties):
             must_differ = False
+        if result and has_gaps and not result.arcs <= arcs:
+            arcs |= result.arcs
+            has_gaps = bool(coverage_of(arcs, variant_named(variant)).gaps)
         yield part, result
 
 
@@ -274,6 +288,7 @@ def run_explorations(
     tasks: Tasks,
     problem_of: Callable[[Exploration], Checkable],
     limits: SearchLimits | None,
+    in_new_process: bool = True,
 ) -> Iterator[tuple[Exploration, Result | None]]:
     """Yield each exploration as it ends, with its result; None if its worker died.
 
@@ -293,7 +308,7 @@ def run_explorations(
         for position, part in enumerate(suite)
         if position in awaited
     )
-    for task, found in tasks.completed(run_task, waiting, width):
+    for task, found in tasks.completed(run_task, waiting, width, in_new_process):
         # A task has only the time that was left.
         result = (
             replace(found, limit=Limit.at(LimitKind.TIME, limits.max_seconds))

@@ -10,8 +10,10 @@ from typing import Any
 
 import pytest
 
-from raftproof.raft import MUTANTS, Mutant
-from raftproof.raft.suite import SUITE, Exploration
+from raftproof.raft import MUTANTS, Bounds, Mutant
+from raftproof.raft.coverage import Coverage
+from raftproof.raft.suite import SUITE, Exploration, run_suite
+from raftproof.tasks import Tasks
 from tests.checker.cli.test_cli import run
 from tests.support.marks import thorough, thorough_except
 
@@ -249,3 +251,12 @@ class LargeEntryIsNeverSent(Raft):
 def test_the_suite_finds_bugs_that_need_a_combination_of_events(name: str, capsys: Capture) -> None:
     Path("theirs.py").write_text(GAPS)
     assert checked(f"--rules theirs:{name}", capsys)[1]["verdict"] == "violated"
+
+
+@pytest.mark.parametrize(("gaps", "measured"), [((), [True, False]), (("a gap",), [True, True])])
+def test_coverage_is_measured_until_it_has_no_gap(
+    gaps: tuple[Any, ...], measured: list[bool], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("raftproof.raft.suite.coverage_of", lambda *_: Coverage(1, 1, 1, 1, gaps))
+    tiny = Exploration("tiny", Bounds(servers=1, terms=1, writes=0))
+    assert [bool(result and result.arcs) for _, result in run_suite([tiny, tiny], Tasks())] == measured

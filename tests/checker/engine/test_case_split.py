@@ -70,7 +70,7 @@ class FaultyTasks(Tasks):
     width: int = 2
     explored: list[Case] = field(default_factory=list)
 
-    def completed(self, function: Any, items: Any, width: int) -> Any:
+    def completed(self, function: Any, items: Any, width: int, in_new_process: bool = True) -> Any:
         for task in items:
             limit = self.fault(task)
             result = function(task)
