@@ -31,8 +31,9 @@ def test_nothing_is_found(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_a_mutant_is_caught(tmp_path: Path) -> None:
+def test_a_mutant_is_caught(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A read must overtake a write. With real processes, that depends on their speed, so there are several runs."""
+    monkeypatch.setattr("raftproof.history.judge.MAX_EXPLANATION_STEPS", 10_000)  # shrinking would take minutes
     options = ["--seconds", "4", "--mutant", "confirms-reads-at-once"]
     codes = (main(["torture", *options, "--seed", str(seed), "--keep", f"{tmp_path}/{seed}"]) for seed in range(1, 11))
     assert 1 in codes
