@@ -31,7 +31,6 @@ CAUGHT = {
     "refuses-unknown-members": (3, "lost leaders"),
     "obeys-uncommitted-removal": (3, "lost leaders"),
     "admits-empty-directories": (3, "empty directories"),
-    "appends-stale-changes": (3, "liveness"),
     "compacts-during-transfer": (3, "catch-up"),
     "limits-restore-time": (3, "catch-up"),
     "resends-abandoned-writes": (3, "abandoned writes"),
@@ -49,8 +48,11 @@ CAUGHT = {
 RUNS = 60
 """How many runs a mutant is given; most need one or two, but which ones may change with everything that servers do."""
 
-FIRST_SEEDS = {"appends-stale-changes": 35, "limits-restore-time": 38}
+FIRST_SEEDS = {"limits-restore-time": 38}
 """For bugs that few runs show: a seed that does, to save time."""
+
+TOO_RARE = {"appends-stale-changes"}
+"""60 seeds may miss these. `test_a_delayed_request_is_dropped_after_another_change` has the order that it needs."""
 
 
 @pytest.mark.parametrize(
@@ -113,7 +115,7 @@ def test_a_history_that_is_too_hard_ends_its_run(tmp_path: Path, monkeypatch: py
 
 
 def test_every_mutant_of_the_driver_is_caught_somewhere() -> None:
-    assert set(DRIVER_MUTANTS) <= set(CAUGHT)
+    assert set(DRIVER_MUTANTS) <= set(CAUGHT) | TOO_RARE
 
 
 def test_mutants_of_the_driver_override_existing_methods() -> None:

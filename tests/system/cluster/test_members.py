@@ -11,12 +11,14 @@ import pytest
 
 from raftimpl.codec import ENCODER
 from raftimpl.core.types import Change, ForwardedRequest, Membership, Role
+from raftimpl.node.driver.driver import Driver
 from raftimpl.node.errors import RemovedError
 from raftimpl.node.limits import Limits
 from raftimpl.node.records import Member, MemberChange
 from raftimpl.node.transport.dialer import valid_urls
 from raftimpl.store.requests import Put
 from raftproof.launcher import launch
+from raftproof.torture.mutants import AppendsStaleChanges
 from raftproof.torture.processes.ports import free_ports
 from raftproof.torture.simulated.server import moved
 from raftproof.torture.workload import RefusedError, UnknownOutcomeError
@@ -158,15 +160,22 @@ async def test_concurrent_changes_are_decided_one_after_the_other(cluster: Machi
     assert {each.number: each.id for each in results if isinstance(each, Member)} == {n: members[n].id for n in (3, 4)}
 
 
-@on_machines
-async def test_a_delayed_request_is_dropped_after_another_change(cluster: Machines) -> None:
-    await cluster.bootstrap(3)
-    leader = cluster.node(0)
-    delayed = ENCODER.encode(MemberChange(leader.membership_view.members[1], leader.replica.last_change, 7))
-    await cluster.remove(2)
-    leader.receive(1, ForwardedRequest(leader.state.current_term, delayed, Change(1, Membership.REMOVED)))
-    await cluster.put(0)
-    assert cluster.voters(0) == {0, 1}
+@pytest.mark.parametrize("has_bug", [False, True])
+def test_a_delayed_request_is_dropped_after_another_change(has_bug: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    if has_bug:
+        monkeypatch.setattr(Driver, "_is_stale_change", AppendsStaleChanges._is_stale_change)
+
+    @on_machines
+    async def scenario(cluster: Machines) -> None:
+        await cluster.bootstrap(3)
+        leader = cluster.node(0)
+        delayed = ENCODER.encode(MemberChange(leader.membership_view.members[1], leader.replica.last_change, 7))
+        await cluster.remove(2)
+        leader.receive(1, ForwardedRequest(leader.state.current_term, delayed, Change(1, Membership.REMOVED)))
+        await cluster.put(0)
+        assert cluster.voters(0) == ({0} if has_bug else {0, 1})
+
+    scenario()
 
 
 @on_machines
