@@ -174,7 +174,9 @@ def test_scripts_are_of_mutants() -> None:
     assert {m.name for m in MUTANTS if m.violates is not None} <= SCRIPTS.keys()
 
 
-@pytest.mark.parametrize("name", COUNTEREXAMPLES)
+@pytest.mark.parametrize(
+    "name", thorough_except(COUNTEREXAMPLES, "vote-twice", "half-a-quorum", "skip-conflicts", "never-truncate")
+)
 def test_counterexamples(name: str) -> None:
     """The mutated action breaks the invariants, first of all, and eventually the property; the real one does not."""
     mutant, (length, refusal) = mutant_named(name), COUNTEREXAMPLES[name]

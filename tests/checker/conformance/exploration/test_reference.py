@@ -47,6 +47,7 @@ def test_the_states_are_those_of_the_direct_model(network: Network, symmetry: bo
         "overwrite-uncommitted",
         "followers-apply-garbage",
         "sticky-server-grants-votes",
+        "leave-joint-early",
     ),
 )
 def test_an_unsafe_mutant_is_violated(name: str) -> None:

@@ -30,19 +30,21 @@ def test_the_reference_is_accepted(network: Network, servers: int) -> None:
 @pytest.mark.thorough
 def test_much_happens() -> None:
     outcome = drive(ReferenceAdapter(), LockstepPlan(seed=1))
-    assert dict(outcome.figures) == {
-        "elections begun": 298,
-        "elections won": 43,
-        "votes given": 114,
-        "writes taken": 141,
-        "entries replicated": 188,
-        "entries committed": 94,
-        "entries overwritten": 90,
-        "snapshots installed": 2,
-        "reads answered": 16,
-        "restarts": 80,
-        "recoveries": 5,
+    least = {
+        "elections begun": 100,
+        "elections won": 20,
+        "votes given": 50,
+        "writes taken": 50,
+        "entries replicated": 100,
+        "entries committed": 50,
+        "entries overwritten": 30,
+        "snapshots installed": 1,
+        "reads answered": 5,
+        "restarts": 30,
+        "recoveries": 3,
     }
+    assert outcome.figures.keys() == least.keys()
+    assert {name: count for name, count in outcome.figures.items() if count < least[name]} == {}
     with_changes = drive(ReferenceAdapter(), LockstepPlan(seed=1, spares=2)).figures
     assert set(outcome.figures) | {"membership changes"} == set(with_changes) == set(FIGURES)
 

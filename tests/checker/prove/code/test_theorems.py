@@ -62,7 +62,7 @@ def result_of(variant: type[Raft], theorem: str, compare: bool = False) -> CodeO
         thorough("RequestVote"),
         "Lemmas",
         "Quorums",
-        thorough("Other servers"),
+        "Other servers",
         "Induction",
         "Safety",
     ],

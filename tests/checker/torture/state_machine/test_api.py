@@ -17,6 +17,7 @@ from examples.job_queue import JobQueue
 
 from raftproof.errors import UsageError
 from raftproof.torture.state_machine import torture_machine
+from tests.support.marks import thorough_among
 
 COMMANDS = ["wash", "cook", "iron", "shop", "sweep", None, None]
 
@@ -203,7 +204,7 @@ FAULTS = {
 }
 
 
-@pytest.mark.parametrize("machine", FAULTS)
+@pytest.mark.parametrize("machine", thorough_among(FAULTS, KnowsItsProcess))
 def test_a_fault_is_found(machine: type) -> None:
     result = torture_machine(machine, COMMANDS)
     check, text = FAULTS[machine]
