@@ -109,7 +109,8 @@ class ReferenceSearch:
             self.growth.on_level(self.monitor.vectors, self.states, depth, partial(self._path_to_fullest, frontier))
             reached: list[GlobalState] = []
             for position, state in enumerate(frontier):
-                if position % STATES_PER_BUDGET_CHECK == 0:
+                # The budget must not erase a limit at which `_expand` has dropped a state.
+                if position % STATES_PER_BUDGET_CHECK == 0 and not self._has_ended():
                     waiting = len(frontier) - position + len(reached)
                     self.limit = self.budget.limit_reached(len(self.parents), self.transitions, depth, waiting)
                 if self._has_ended():

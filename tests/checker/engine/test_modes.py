@@ -30,6 +30,7 @@ from raftproof import (
 from raftproof.engine import MODES, Mode, checking
 from raftproof.engine.jit.cache import cache_directory, claim_first_use
 from raftproof.engine.protocol import SearchAborted
+from raftproof.engine.reference import STATES_PER_BUDGET_CHECK
 from raftproof.engine.tables.search import ANNOUNCEMENT
 from tests.conftest import ROOT, cases
 from tests.support.models import tables
@@ -77,6 +78,14 @@ def test_a_limit_of_states_counts_those_of_the_deciding_mode() -> None:
     most = check(two_phase_commit(3), [], mode="reference").states - 1
     assert check(two_phase_commit(3), [], max_states=most).verdict == "holds"
     assert check(two_phase_commit(3), [], max_states=2).has_reached(LimitKind.STATES)
+
+
+@pytest.mark.parametrize("mode", ["reference", None])
+def test_a_limit_of_states_just_before_a_check_of_the_budget_is_not_forgotten(mode: Mode | None) -> None:
+    width = STATES_PER_BUDGET_CHECK + 1
+    steps = {"root": {f"to {leaf}": Step(leaf) for leaf in range(width)}, width - 2: {"on": Step("bad")}}
+    good = always("Good", lambda state: state != "bad")
+    assert check(System([Rules("root", steps)]), [good], mode=mode, max_states=1 + width).verdict != "holds"
 
 
 class Remembers:
