@@ -55,11 +55,11 @@ def _exploration_fields(result: Result) -> dict[str, Any]:
         "depth": result.depth,
         "local_states": result.local_states,
         "local_transitions": result.local_transitions,
-        "local_tuples": result.local_vectors,
+        "local_vectors": result.local_vectors,
         "peak_memory": result.peak_memory,
         "stuck": result.stuck,
         "warning": result.warning,
-        "cells": result.cases,
+        "cases": result.cases,
     }
     if result.unused is not None:
         fields["unused"] = [asdict(each) for each in result.unused]

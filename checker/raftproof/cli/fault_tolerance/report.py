@@ -188,7 +188,7 @@ def document_of(table: FailureTable, max_servers: int, mutant: str | None) -> di
                 "bounds": row.bounds.to_dict(),
                 "survives": row.survives,
                 "states": row.states,
-                "combinations": row.vectors,
+                "vectors": row.vectors,
                 "hopeless": row.hopeless,
                 "seconds": round(row.seconds, 3),
                 "cells": [cell_document(row, cell) for cell in row.cells],
