@@ -34,8 +34,6 @@ RUNS = 3
 SHORT_SECONDS = 20.0
 """How often an exploration is measured that takes less than so many seconds."""
 
-"""The environment in which a search uses machine code from its start."""
-
 COLUMNS = ["model", "mode", "workers", "states", "transitions", "seconds", "states/s", "transitions/s", "bytes/state",
            "times reference"]  # fmt: skip
 
