@@ -12,7 +12,7 @@ from raftproof.history.explanation import (
 )
 from raftproof.history.models.base import INVARIANTS, Anomaly, Model
 from raftproof.history.parts import HistoryPart
-from raftproof.history.result import HistoryJudgement, JudgedPart
+from raftproof.history.result import HistoryJudgement, PartVerdict
 from raftproof.history.values import short_text, text_of
 from raftproof.judgement import Details, Violation, titled
 from raftproof.wording import counted
@@ -50,7 +50,7 @@ def anomaly_violation(anomaly: Anomaly, consistency: str) -> Violation:
     return Violation(where, call_line(call), consistency, anomaly.reason)
 
 
-def limit_text(judged: Sequence[JudgedPart], model: Model) -> str:
+def limit_text(judged: Sequence[PartVerdict], model: Model) -> str:
     """Return why a search is inconclusive; "" if all parts are decided."""
     inconclusive = [each for each in judged if each.found.linearizable is None]
     if not inconclusive:

@@ -33,7 +33,7 @@ from raftproof.history.linearizability import ModelSteps, SearchResult, search_a
 from raftproof.history.loading import load
 from raftproof.history.models.base import FINAL_READS, INVARIANTS, LINEARIZABLE, SEQUENTIAL, Anomaly, Model, StepCounter
 from raftproof.history.parts import HistoryPart, parts_of
-from raftproof.history.result import HistoryJudgement, JudgedPart
+from raftproof.history.result import HistoryJudgement, PartVerdict
 from raftproof.history.sequential import SequentialSearch
 from raftproof.history.shrinking import explain
 
@@ -225,7 +225,7 @@ class HistoryJudge:
         model = judgement.model
         steps = ModelSteps(model)
         results = self._search(parts, steps, guide=model.guided(judgement.history.calls))
-        judged = tuple(map(JudgedPart, parts, results))
+        judged = tuple(map(PartVerdict, parts, results))
         decided = [call for part, found in judged if found.linearizable is not None for call in part.calls]
         rejected = [each for each in judged if each.found.linearizable is False]
         if not rejected:

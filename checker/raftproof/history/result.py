@@ -16,7 +16,7 @@ from raftproof.history.parts import HistoryPart
 from raftproof.judgement import Judgement
 
 
-class JudgedPart(NamedTuple):
+class PartVerdict(NamedTuple):
     """A part of a history, and the result of its search."""
 
     part: HistoryPart
@@ -39,7 +39,7 @@ class HistoryJudgement(Judgement):
     model: Model = field(repr=False, compare=False)
     history: ClientHistory = field(repr=False, compare=False)
     consistency: str = LINEARIZABLE
-    parts: tuple[JudgedPart, ...] = field(default=(), repr=False, compare=False)
+    parts: tuple[PartVerdict, ...] = field(default=(), repr=False, compare=False)
     explanation: HistoryExplanation | None = field(default=None, repr=False, compare=False)
     anomaly: Anomaly | None = field(default=None, repr=False, compare=False)
 

@@ -27,7 +27,7 @@ class Past(NamedTuple):
     promises: Promises = Promises()
 
 
-class JudgedSteps(NamedTuple):
+class ValidatedSteps(NamedTuple):
     """The past after some steps, and the content of each message that they have sent."""
 
     past: Past
@@ -46,13 +46,13 @@ class ServerJudge(TraceValidator):
 
     def judge(
         self, past: Past, log: Sequence[msg.TracedEntry], steps: Sequence[msg.TraceStep], received: Content
-    ) -> JudgedSteps:
+    ) -> ValidatedSteps:
         """Judge consecutive steps of a server. `log` is its log before them, `received` the content of their message.
 
         Raises StepViolation, MalformedStepError and InconclusiveError.
         """
         if not steps:
-            return JudgedSteps(past, ())
+            return ValidatedSteps(past, ())
         name = steps[0].server
         self._servers = {name: past.server} if past.server else {}
         self._matches.clear()
@@ -66,7 +66,7 @@ class ServerJudge(TraceValidator):
             self._actions.reached.update((step.state.term - 1, step.state.term))
             self._judge(step, self._servers.get(name))
         after = Past(self._servers[name], self._properties.promises_of(name))
-        return JudgedSteps(without_old_facts(after, steps[-1].state), tuple(self._sent))
+        return ValidatedSteps(without_old_facts(after, steps[-1].state), tuple(self._sent))
 
     def _receive(self, step: msg.TraceStep) -> Content:
         return self._received if step.message else None

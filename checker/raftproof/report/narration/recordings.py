@@ -57,7 +57,7 @@ RecordedStep = trace.TraceStep | EtcdEvent
 RecordedMessage = trace.Message | EtcdMessage
 
 
-class JudgedStep(NamedTuple):
+class ValidatedStep(NamedTuple):
     """A step of a trace, its server with the log after it, and the new kinds of deviations in it."""
 
     step: RecordedStep
@@ -108,8 +108,8 @@ class TraceWindow:
 
     def __init__(self, end: int | None = None) -> None:
         self._end = end
-        self._steps: deque[JudgedStep] = deque()
-        self._earlier: dict[str, JudgedStep] = {}  # the last step of each server before the window
+        self._steps: deque[ValidatedStep] = deque()
+        self._earlier: dict[str, ValidatedStep] = {}  # the last step of each server before the window
         self._step_count = 0
         self._deviation_count = 0
         self._commands: dict[tuple[int, int], str] = {}  # by index and term; the validator's logs have none
@@ -122,7 +122,7 @@ class TraceWindow:
         if isinstance(step, trace.TraceStep) and step.log:  # the validator does not apply a rejected step
             log = log.cut(step.log.keep).followed_by(LogEntry(e.term, e.configuration) for e in step.log.entries)
         deviations = [each.first for each in validator.differences.values()]
-        self._steps.append(JudgedStep(step, server, log, deviations[self._deviation_count :]))
+        self._steps.append(ValidatedStep(step, server, log, deviations[self._deviation_count :]))
         self._step_count += 1
         self._deviation_count = len(deviations)
         if len(self._steps) > MAX_STEPS:
@@ -159,7 +159,7 @@ class TraceWindow:
                 for index, entry in enumerate(change.entries, change.keep + 1):
                     self._commands[index, entry.term] = (entry.data or "")[:MAX_COMMAND_LENGTH]
 
-    def _step(self, judged: JudgedStep, lane: int, before: ShownState | None) -> NarratedStep:
+    def _step(self, judged: ValidatedStep, lane: int, before: ShownState | None) -> NarratedStep:
         step = judged.step
         text = step.name if isinstance(step, EtcdEvent) else trace.EVENTS[step.event]
         told = NarratedStep(lane, "input", text, str(step), self._state_after(judged))
@@ -174,7 +174,7 @@ class TraceWindow:
         add_sentence(told, before or NEW_SERVER, step)
         return told
 
-    def _state_after(self, judged: JudgedStep) -> ShownState:
+    def _state_after(self, judged: ValidatedStep) -> ShownState:
         step = judged.step
         if isinstance(step, EtcdEvent):
             role = ROLES[step.role]
