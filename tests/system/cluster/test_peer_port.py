@@ -70,7 +70,8 @@ def said(cluster: Running, server: int, text: str) -> bool:
 def test_an_impostor_of_an_absent_member_is_refused(cluster: Running) -> None:
     async def connect(server: int, snapshot: bytes | None) -> str:
         reader, writer = await asyncio.open_connection(*cluster.peer_address(server))
-        write_frame(writer, ENCODER.encode(Handshake(VERSION, CLUSTER, 2, server, (1,), snapshot=snapshot)))
+        as_late_member = Handshake(VERSION, CLUSTER, 2, server, (1,), snapshot=snapshot, awaits_id=True)
+        write_frame(writer, ENCODER.encode(as_late_member))
         answer = decode_answer(await read_frame(reader))
         writer.close()
         return answer.refusal
@@ -102,7 +103,7 @@ class FaultyMember:
     async def send_all(self, cluster: Running) -> None:
         """Send each false message to each server until it is refused."""
         await self.transport.listen([cluster.peer_address(2)])
-        node = Mock(Driver)
+        node = Mock(Driver, replica=Mock(cluster_id=None, awaits_cluster_id=True))
         node.heard_from = node.disconnected = Mock()
         self.transport.start(node)
         self.transport.set_membership_view(membership_view_of(self.dialer.own))

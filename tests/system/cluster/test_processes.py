@@ -94,7 +94,7 @@ def test_a_directory_in_use_or_of_another_server_is_refused(tmp_path: Path, capf
 
 @pytest.mark.thorough
 def test_one_server_that_distrusts_the_others_does_not_stop_them(tmp_path: Path) -> None:
-    """Two of three servers have new data directories. The third one distrusts them, but they are the majority."""
+    """Two of three servers have new data directories. They bootstrap another cluster, which the third one refuses."""
     with running(tmp_path) as cluster:
         cluster.client(0).put("name", "x")
         for server in range(3):
@@ -104,7 +104,7 @@ def test_one_server_that_distrusts_the_others_does_not_stop_them(tmp_path: Path)
             cluster.restart(server)
         cluster.client(cluster.leader()).put("name", "y")
         cluster.restart(2)
-        cluster.wait_for_log(2, "has seen s0 with another data directory")
+        cluster.wait_for_log(2, "but to another one with the same names")
         time.sleep(3)
         cluster.client(0).put("name", "z")
         assert cluster.client(1).get("name") == "z"
