@@ -3,7 +3,7 @@
 - The model: `bounds` limits it, `process` runs one server, `system` joins the servers and records their history, and
   `symmetry` permutes them. `labels` puts their steps into words.
 - `properties`: the invariants, the refinement of the specification, and reachability. `selection` finds them by name.
-- Other rules than the core's: `mutants` has known bugs, `rules` loads your own.
+- Other rules than the core's: `mutants` has known bugs, `mutant_checks` explores them, and `rules` loads your own.
 - Ways to check: the `suite` of small explorations with its `suite_results` and its `coverage`; one large exploration in
   `case_split`; random `walks` with the rates of `simulation`; the table of `fault_tolerance`.
 """

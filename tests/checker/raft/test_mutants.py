@@ -11,7 +11,7 @@ from raftimpl.core.types import Apply, Output, Persist, ServerState
 from raftproof import Property, check
 from raftproof.cli.main import main
 from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_system, safety
-from raftproof.raft.mutants.runner import explore_mutant, is_as_expected
+from raftproof.raft.mutant_checks import explore_mutant, is_as_expected
 from raftproof.raft.properties import property_named
 from raftproof.report.counterexample_file import load, recorded, replay
 from tests.support.marks import thorough, thorough_among, thorough_except

@@ -34,7 +34,7 @@ from raftproof.errors import ModelError
 from raftproof.model import DEFER, Deliver, Property, Send, Step
 from raftproof.oracle.actions import ACTIONS, WITHOUT_GHOSTS
 from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_properties, raft_system, safety
-from raftproof.raft.mutants.runner import explore_mutant, violates_expected_action
+from raftproof.raft.mutant_checks import explore_mutant, violates_expected_action
 from raftproof.raft.process import Crash, CrashWithin, ModelNode, RaftProcess, whole
 from raftproof.raft.properties.refinement import NAME, Refinement, refinement, refines, violated_action
 from raftproof.raft.system import BoundsConstraint, permute_raft

@@ -35,7 +35,7 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.coverage import DIFFERS
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.mutants.runner import explore_mutant
+from raftproof.raft.mutant_checks import explore_mutant
 from raftproof.raft.properties import on_request, raft_properties
 from raftproof.raft.rules import code_of, variant_name, variant_named
 from raftproof.raft.selection import select_explorations, select_properties, suite_property_names

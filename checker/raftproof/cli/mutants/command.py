@@ -12,8 +12,8 @@ from raftproof.cli.mutants.report import mutant_document, mutant_list, mutants_t
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import status_on_stderr
 from raftproof.files import require_directory, require_writable
+from raftproof.raft.mutant_checks import check_mutants, mutant_of_variant, verdict_of_mutants
 from raftproof.raft.mutants import MUTANTS, mutant_named
-from raftproof.raft.mutants.runner import check_mutants, mutant_of_variant, verdict_of_mutants
 from raftproof.raft.rules import code_of, variant_name
 from raftproof.tasks import tasks_on
 

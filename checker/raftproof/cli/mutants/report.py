@@ -6,8 +6,8 @@ from typing import Any
 from rich.table import Column
 
 from raftproof.raft.labels import RaftLabels
+from raftproof.raft.mutant_checks import CheckedMutant
 from raftproof.raft.mutants import Mutant
-from raftproof.raft.mutants.runner import CheckedMutant
 from raftproof.report.counterexample_file import narrated
 from raftproof.report.document import result_document
 from raftproof.report.steps_text import counterexample_text
