@@ -97,10 +97,9 @@ def test_the_suite_holds_and_executes_every_statement_and_branch_of_the_core(cap
 
 
 def count_lacking(exploration: Exploration, mutant: Mutant) -> int:
-    """Return how many of a mutant's kinds of events, and whether its property, an exploration lacks."""
+    """Return how many of a mutant's kinds of events an exploration lacks."""
     kinds = ("crashes", "reads", "compactions", "changes", "learners", "joint", "pre_vote", "transfers")
-    lacking = [kind for kind in kinds if getattr(mutant.bounds, kind) and not getattr(exploration.bounds, kind)]
-    return len(lacking) + (mutant.violates not in exploration.properties)
+    return sum(bool(getattr(mutant.bounds, kind)) and not getattr(exploration.bounds, kind) for kind in kinds)
 
 
 @pytest.mark.parametrize("name", thorough_except(MUTANTS, "followers-apply-garbage"))
