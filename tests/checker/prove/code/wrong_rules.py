@@ -265,8 +265,8 @@ class NoticesTheSavedCommitIndex(Raft):
 
     def start(self, server, disk=EMPTY_DISK):
         state = super().start(server, disk)
-        is_learner = server in self.configuration(state).learners
-        return replace(state, role=Role.PRE_CANDIDATE) if is_learner and disk.log.changes else state
+        is_removed = server in self.configuration(state).removed
+        return replace(state, role=Role.PRE_CANDIDATE) if is_removed and disk.log.changes else state
 
     def handle_message(self, state, input):
         if (
