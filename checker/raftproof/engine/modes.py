@@ -9,6 +9,8 @@ compiler. It may give up, and then the *deciding mode* explores again from the s
 | `only_needs_maximal_networks`                     | reference   | subsumption   |
 | all others                                        | reference   | bfs           |
 
+For a single process without an abstraction key, the deciding mode is always bfs.
+
 The rule reads neither a clock nor the cache of machine code, so a check has the same result on every machine.
 """
 
@@ -37,7 +39,9 @@ def first_mode(system: System, properties: Sequence[Property]) -> Mode:
 
 def deciding_mode(system: System, properties: Sequence[Property]) -> Mode:
     """Return the fastest mode that only a limit can keep from a verdict."""
-    return "subsumption" if only_needs_maximal_networks(system, properties) else "bfs"
+    # A single process, such as that of `shared_variables`, rarely has messages. Subsumption would only cost time.
+    expects_messages = len(system.processes) > 1 or system.abstraction_key is not None
+    return "subsumption" if expects_messages and only_needs_maximal_networks(system, properties) else "bfs"
 
 
 def only_needs_maximal_networks(system: System, properties: Sequence[Property]) -> bool:

@@ -37,13 +37,15 @@ from tests.support.models import tables
 from tests.support.models.small import FunctionConstraint, Rules, run
 
 CLOCK = shared_variables(0, {"tick": lambda hour: (hour + 1) % 12})
-WITH_KEY = replace(CLOCK, abstraction_key=lambda _, hour: hour)
+TWO_CLOCKS = replace(CLOCK, processes=[*CLOCK.processes] * 2)
+WITH_KEY = replace(TWO_CLOCKS, abstraction_key=lambda _, hour: hour)
 
 
 @pytest.mark.parametrize(
     ("system", "properties", "small", "large"),
     [
-        (CLOCK, [], "reference", "subsumption"),
+        (CLOCK, [], "reference", "bfs"),
+        (TWO_CLOCKS, [], "reference", "subsumption"),
         (CLOCK, [no_deadlock()], "reference", "bfs"),
         (WITH_KEY, [], "abstraction", "abstraction"),
         (WITH_KEY, [always("Early", lambda hour: hour < 9)], "subsumption", "subsumption"),

@@ -77,7 +77,7 @@ SHORTEST = {
     "pre-vote-in-old-term": 3,
     "stays-with-dead-leader": 7,
     "commit-scan-stops": 4,
-    "learner-refuses-vote": 7,
+    "learner-refuses-vote": 8,
     "learner-never-campaigns": 15,
     "removed-leader-never-campaigns": 12,
     "sticky-server-grants-votes": 11,
