@@ -282,7 +282,7 @@ WALKER = walker(RAFT, servers=3, guided=0.95)
 
 
 @given(seed=st.integers(0, 10**6), length=st.integers(0, 60), data=st.data())
-@settings(max_examples=cases(20, part=2), derandomize=True)
+@settings(max_examples=cases(20, part=2))
 def test_any_step_after_a_random_execution_keeps_the_invariants(seed: int, length: int, data: st.DataObject) -> None:
     run = SpecExecution(WALKER.evaluator, WALKER.evaluator.initial())
     for walked in WALKER.walk(Random(seed), length):

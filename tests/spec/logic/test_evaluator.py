@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import product
+from random import Random
 from typing import Any
 
 import pytest
@@ -207,7 +208,7 @@ class Plain:
 
 
 @given(formula=formulas, state=states(), after=states())
-@settings(max_examples=cases(200, part=4), derandomize=True)
+@settings(max_examples=cases(200, part=4))
 def test_formulas_evaluate_as_defined(formula: Expression, state: State, after: State) -> None:
     found = FormulaEvaluator(SPECIFICATION, UNIVERSE).value(formula, state, after, **OUTER)
     assert isinstance(found, bool)
@@ -221,7 +222,7 @@ def test_formulas_evaluate_as_defined(formula: Expression, state: State, after: 
     state=states(),
     after=states(),
 )
-@settings(max_examples=cases(200, part=4), derandomize=True)
+@settings(max_examples=cases(200, part=4))
 def test_premises_prune_only_excluded_bindings(
     chosen: Sequence[Variable], premises: Sequence[Expression], proposition: Expression, state: State, after: State
 ) -> None:
@@ -244,9 +245,8 @@ def test_a_premise_that_is_evaluated_too_early_is_noticed(monkeypatch: pytest.Mo
         return bool(found != Plain(state, state).value(formula, OUTER))
 
     propositions = st.builds(lambda v, premise: for_all(v, implies(premise, FALSE)), variables, here)
-    find(
-        st.tuples(propositions, states()), differs, settings=settings(max_examples=200, derandomize=True, database=None)
-    )
+    fixed = settings(max_examples=200, derandomize=False, database=None)
+    find(st.tuples(propositions, states()), differs, settings=fixed, random=Random(0))
 
 
 # Assignments
@@ -289,7 +289,7 @@ UPDATES = {
 
 @pytest.mark.parametrize("name", UPDATES)
 @given(state=states(), server=st.sampled_from(range(2)), value=st.sampled_from(range(3)))
-@settings(max_examples=cases(40, part=2), derandomize=True)
+@settings(max_examples=cases(40, part=2))
 def test_assignments_evaluate_as_defined(name: str, state: State, server: int, value: int) -> None:
     action = Action("Change", "", "", (x, a), {}, (UPDATES[name],))
     arguments = {"x": server, "a": value}
