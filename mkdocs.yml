@@ -91,6 +91,7 @@ nav:
       - How exploration works: design/exploration.md
       - How the server works: design/server.md
       - The proof: design/proof.md
+      - The proof of liveness: design/liveness.md
       - Claims: design/claims.md
       - Dependencies: design/dependencies.md
   - Findings:

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from raftproof.prove.code.theorems import THEOREMS as CODE_THEOREMS
+from raftproof.prove.liveness.theorems import THEOREMS as LIVENESS_THEOREMS
 from raftproof.prove.quorum.theorems import THEOREMS as QUORUM_THEOREMS
 from raftproof.prove.safety.induction import theorems as safety_theorems
 from raftproof.raft import MUTANTS, SAFETY
@@ -20,7 +21,7 @@ ROWS = [line.split("|")[1:-1] for line in CLAIMS.splitlines() if line.startswith
 COMMANDS = ("with `raftproof fault-tolerance`",)
 
 THEOREMS = {theorem.name for theorem in QUORUM_THEOREMS} | {theorem.name for theorem in safety_theorems(RAFT)}
-THEOREMS |= CODE_THEOREMS.keys()
+THEOREMS |= CODE_THEOREMS.keys() | LIVENESS_THEOREMS.keys()
 
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row[0].strip()[:60])

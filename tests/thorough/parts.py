@@ -36,6 +36,9 @@ SUBJECTS = (
     Part("spec", "the specification, and its proof", ("spec", "checker/prove/safety", "checker/prove/export")),
     Part("provers", "quorum systems, the interpreter, and the oldest Z3", ("checker/prove",)),
     Part("proof", "the proof of the code, and wrong rules that it must refute", ("checker/prove/code",), shards=2),
+    Part(
+        "liveness", "the proof of liveness, and stuck rules that it must refute", ("checker/prove/liveness",), shards=3
+    ),
     Part("cvc5", "a second solver checks the proof of the code", ("checker/prove/code/test_cvc5.py",)),
     Part("engines", "the search algorithms, on random models", ("checker/engine", "checker/model"), shards=2),
     Part("raft", "the model of Raft: properties, refinement, simulation", ("checker/raft",), shards=2),

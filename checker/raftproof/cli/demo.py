@@ -40,8 +40,9 @@ FAULT_TOLERANCE = (
 
 NEXT_COMMANDS = """\
 Next, after `source .venv/bin/activate` in a clone:
-  raftproof check        the whole suite: also reads, snapshots, membership changes and liveness
-  raftproof prove code   the proof that the Python code of the core refines the specification"""
+  raftproof check            the whole suite: also reads, snapshots, membership changes and liveness
+  raftproof prove code       the proof that the Python code of the core refines the specification
+  raftproof prove liveness   the proof that it elects a leader and answers all requests"""
 
 INDENT = "  "
 

@@ -1,11 +1,13 @@
-"""Proofs: quorums and deployments, the safety of Raft for every cluster size, and the core's code.
+"""Proofs: quorums and deployments, the safety of Raft for every cluster size, and the safety and liveness of the core.
 
 `quorum` proves that quorums intersect. `safety` assumes this, and proves the specification `raftspec` by induction.
 `code` proves that the Python code refines that specification; `interpreter` executes the code on Z3 terms for it.
+`liveness` proves that a cluster of this code with a live quorum answers all requests.
 `export` prints the specification as Markdown or TLA+.
 """
 
 from raftproof.prove.code.theorems import CodeOptions, CodeProof, prove_code
+from raftproof.prove.liveness.theorems import prove_liveness
 from raftproof.prove.quorum.deployments import Deployment, read_zones
 from raftproof.prove.quorum.plans import PlanResult, plan_change
 from raftproof.prove.quorum.rules import DisjointQuorums, RuleResult, check_quorum_rule
@@ -38,6 +40,7 @@ __all__ = [
     "majority_of",
     "plan_change",
     "prove_code",
+    "prove_liveness",
     "prove_quorums",
     "prove_raft",
     "read_zones",

@@ -380,7 +380,8 @@ class Raft(FlowControl):
         members = self.configuration(state)
         if members.outgoing and self.may_change(state):
             return self.append(state, Entry(state.current_term, None, leaving_joint(members)))
-        return Step(state, self.broadcast(state))
+        leader, responses = self.answer_confirmed_reads(state)  # after a change, earlier answers may be a quorum
+        return Step(leader, self.broadcast(leader) + responses)
 
     def broadcast(self, leader: ServerState) -> tuple[Send, ...]:
         """Send each follower its next entries, or a heartbeat (Figure 2, Leaders)."""
@@ -721,7 +722,10 @@ class Raft(FlowControl):
         """Count a response to a heartbeat round; answer the reads that it confirms (thesis 6.4, step 3)."""
         if read_round <= state.acked_round[server]:
             return state, ()
-        leader = replace(state, acked_round=with_item(state.acked_round, server, read_round))
+        return self.answer_confirmed_reads(replace(state, acked_round=with_item(state.acked_round, server, read_round)))
+
+    def answer_confirmed_reads(self, leader: ServerState) -> tuple[ServerState, tuple[Send, ...]]:
+        """Tell the server of each read that a quorum has confirmed its read index (thesis 6.4, step 3)."""
         confirmed = [read for read in leader.pending_reads if self.is_read_confirmed(leader, read)]
         pending = tuple(read for read in leader.pending_reads if read not in confirmed)
         own = tuple(ConfirmedRead(read.request_id, read.read_index) for read in confirmed if read.origin == leader.id)

@@ -8,7 +8,9 @@ from typing import Any
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.prove import TheoremResult, check_quorum_rule, queries
+from raftproof.cli.prove.command import PROOFS_OF_RULES
+from raftproof.prove import CodeProof, TheoremResult, check_quorum_rule, queries
+from raftproof.prove.code.theorems import CodeOutcome
 from raftproof.prove.safety.portfolio import Certificate
 from raftproof.raft.mutants import MUTANTS
 from tests.support.marks import thorough
@@ -39,7 +41,8 @@ def test_the_theorems(what: list[str], capsys: pytest.CaptureFixture[str]) -> No
         else "✓  Any two quorums share a server"
     )
     assert any(line.startswith(says) for line in lines)
-    assert any(line.startswith("PROVED: all ") for line in lines[-2:])
+    assert out.index("PROVED: all ") < out.index("Assumed")
+    assert ("✓  Stable leader" in out) == (what == [])
 
 
 def test_the_theorems_as_json(capsys: pytest.CaptureFixture[str]) -> None:
@@ -131,7 +134,7 @@ def test_an_unknown_from_z3_exits_as_inconclusive(
     [
         (["everything"], "unknown proof 'everything': expected one of all, quorum"),
         (["all", "--weights", "1,2"], "unknown option '--weights'"),
-        (["raft", "--mutant", "forget-log"], "--mutant is for the proof of code alone"),
+        (["raft", "--mutant", "forget-log"], "--mutant is for the proof of code or liveness alone"),
         (["code", "--certificate", "x"], "--certificate is for the proof of raft alone"),
         (["code", "--mutant", "forget-lug"], "unknown mutant 'forget-lug'"),
         (["code", "--rules", "nowhere:Rules"], "cannot load --rules"),
@@ -170,6 +173,29 @@ def test_refuted_code(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Non
     assert f"Broken:    {found['condition']}" in out
     assert "may be unreachable" in out
     assert out.splitlines()[-1] == "REFUTED: Start."
+
+
+def test_a_refuted_law(capsys: pytest.CaptureFixture[str]) -> None:
+    rules = "tests.checker.prove.liveness.stuck_rules:RestartsWithALeader"
+    code, out, _ = run(["liveness", "--rules", rules, "--workers", "1"], capsys)
+    assert code == 1
+    assert ": in RestartsWithALeader.start\n    return replace(" in out
+    assert "This step was replayed on CPython" in out
+    assert "sufficient for liveness, not necessary" in out
+    assert f"  raftproof check --rules {rules}\n" in out
+    assert out.splitlines()[-1] == "REFUTED: Laws of Restart."
+
+
+@pytest.mark.parametrize("subject", ["code", "liveness"])
+def test_a_proof_of_the_code_prints_its_assumptions(
+    subject: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    proof = CodeProof((CodeOutcome(TheoremResult("First", "One.", "", "proved", 0.1)),), 1)
+    monkeypatch.setitem(PROOFS_OF_RULES, subject, lambda *_: proof)
+    _, out, _ = run([subject], capsys)
+    assert "- disks: no server loses its disk" in out
+    assert ("- partial synchrony: " in out) == (subject == "liveness")
+    assert len(document([subject], capsys)[1]["assumptions"]) == out.count("\n- ")
 
 
 def test_a_refuted_theorem(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:

@@ -212,3 +212,12 @@ def test_the_judge_accepts_a_trace_in_which_a_learner_leads(pre_vote: bool, tmp_
     file.write_text("".join(json.dumps(record) + "\n" for record in (header(cluster.names[:3]), *cluster.trace)))
     judgement = judge_trace(file)
     assert judgement.is_accepted, str(judgement)
+
+
+def test_a_read_is_answered_when_a_change_makes_its_answers_a_quorum() -> None:
+    """Half of four servers have failed. The removal of one makes the others a quorum; they have answered already."""
+    cluster = Cluster(Raft(4))
+    cluster.give(0, core.ElectionTimeout())
+    cluster.give(0, core.ReadRequest(7), to_any_of(0, 1))
+    cluster.give(0, core.ClientRequest(None, core.Change(3, Membership.REMOVED)), to_any_of(0, 1))
+    assert core.ReadReady(7) in cluster.raft.step(cluster.states[0], core.HeartbeatTimeout()).outputs

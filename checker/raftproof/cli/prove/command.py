@@ -11,7 +11,7 @@ from raftimpl.core.raft import Raft
 from raftproof.cli import options as o
 from raftproof.cli.exits import EXIT_CODES
 from raftproof.cli.output import print_text, write_document
-from raftproof.cli.progress import status_on_stderr
+from raftproof.cli.progress import StatusLine, status_on_stderr
 from raftproof.cli.prove.report import code_report, theorems_report
 from raftproof.errors import UsageError
 from raftproof.files import require_directory, require_writable, write_file
@@ -20,6 +20,7 @@ from raftproof.prove import (
     CodeProof,
     TheoremResult,
     prove_code,
+    prove_liveness,
     prove_quorums,
     prove_raft,
 )
@@ -28,10 +29,11 @@ from raftproof.raft.rules import code_of, variant_name, variant_named
 from raftproof.report.json_text import json_text
 from raftproof.tasks import Tasks, tasks_on
 
-SUBJECTS = ("all", "quorum", "raft", "code")
+PROOFS_OF_RULES = {"code": prove_code, "liveness": prove_liveness}
+SUBJECTS = ("all", "quorum", "raft", *PROOFS_OF_RULES)
 MAX_SEED = 2**31 - 1
 
-CODE = o.OptionGroup("The code (with `prove code`)")
+CODE = o.OptionGroup("The code (with `prove code` and `prove liveness`)")
 STORED_PROOFS = o.OptionGroup("Stored proofs (with `prove raft`)")
 
 SEED = CODE.option("N", "Random seed of the solver. [default: 0]")
@@ -44,7 +46,7 @@ WRITE_CERTIFICATE = STORED_PROOFS.option("FILE", "Store the proofs in this file.
 
 def prove(
     subject: Annotated[
-        str, typer.Argument(metavar="[THEOREMS]", help="all, quorum, raft or code. [default: all]")
+        str, typer.Argument(metavar="[THEOREMS]", help="all, quorum, raft, code or liveness. [default: all]")
     ] = "all",
     rules: o.RulesOption = None,
     mutant: o.MutantOption = None,
@@ -64,6 +66,10 @@ def prove(
     of the specification's actions, raises nothing, writes to disk first, and applies the committed entries in order.
     A bug is refuted with a small step that was replayed on CPython. It takes about three minutes of CPU time.
 
+    `prove liveness` proves of the same source that a cluster with a live quorum elects a leader, applies every write
+    and answers every read: from every reachable state, under partial synchrony and randomized timeouts. So 2k+1 servers
+    survive k failures. It proves laws about one step, and composes them. The verdict lists all assumptions.
+
     `prove raft` proves the specification safe for any number of servers, terms and entries: an invariant is true
     initially, every action preserves it, and it implies the safety properties. Stored proofs make this fast, but Z3
     still checks every query.
@@ -82,12 +88,13 @@ def prove(
       raftproof prove
       raftproof prove code --rules my_rules:MyRaft
       raftproof prove code --mutant half-rounded-up
+      raftproof prove liveness --mutant learner-never-campaigns
       raftproof prove raft --cold
     """
     subject = o.one_of("proof", subject, SUBJECTS)
     of_code = {"--rules": rules, "--mutant": mutant, "--seed": seed, "--smtlib": smtlib}
-    refuse_ignored(subject, "code", of_code | {"--compare": compare or None})
-    refuse_ignored(subject, "raft", {"--certificate": certificate, "--write-certificate": write_certificate})
+    refuse_ignored(subject, list(PROOFS_OF_RULES), of_code | {"--compare": compare or None})
+    refuse_ignored(subject, ["raft"], {"--certificate": certificate, "--write-certificate": write_certificate})
     o.require_range("--seed", seed, 0, MAX_SEED)
     variant = variant_name(mutant, rules)
     variant_named(variant)
@@ -100,32 +107,36 @@ def prove(
         if subject in ("all", "raft"):
             stored = None if cold else certificate or BUILT_IN_CERTIFICATE
             outcomes += prove_safety(stored, write_certificate, tasks)
-        if subject in ("all", "code"):
-            options = CodeOptions(seed or 0, compare, smtlib and smtlib.absolute())
-            proof = prove_rules(variant, options, tasks)
-            report = code_report(subject, outcomes, proof, variant)
-        else:
-            report = theorems_report(subject, outcomes)
+        proofs = prove_rules(subject, variant, CodeOptions(seed or 0, compare, smtlib and smtlib.absolute()), tasks)
+    report = code_report(subject, outcomes, proofs, variant) if proofs else theorems_report(subject, outcomes)
     write_document("proof", report.document, json)
     print_text(report.text, json)
     return EXIT_CODES[report.verdict]
 
 
-def refuse_ignored(subject: str, owner: str, options: dict[str, object]) -> None:
-    """Raise UsageError for an option of the subject `owner`, unless that is proved."""
+def refuse_ignored(subject: str, owners: list[str], options: dict[str, object]) -> None:
+    """Raise UsageError for an option of the subjects `owners`, unless one of them is proved."""
     for option, value in options.items():
-        if value is not None and subject not in ("all", owner):
-            raise UsageError(f"{option} is for the proof of {owner} alone: raftproof prove {owner} {option} ...")
+        if value is not None and subject not in ("all", *owners):
+            example = f"raftproof prove {owners[0]} {option} ..."
+            raise UsageError(f"{option} is for the proof of {' or '.join(owners)} alone: {example}")
 
 
-def prove_rules(variant: str | None, options: CodeOptions, tasks: Tasks) -> CodeProof:
-    started = time.monotonic()
-    with status_on_stderr("prove code") as status:
+def prove_rules(subject: str, variant: str | None, options: CodeOptions, tasks: Tasks) -> dict[str, CodeProof]:
+    """Return those of PROOFS_OF_RULES that a subject has, up to the first that is refuted."""
+    proofs = {}
+    for name, prove_it in PROOFS_OF_RULES.items():
+        if subject in ("all", name):
+            with status_on_stderr(f"prove {name}") as status:
+                progress = partial(show_progress, status, time.monotonic())
+                proofs[name] = prove_it(partial(variant_named, variant) if variant else Raft, options, progress, tasks)
+            if proofs[name].refutation:
+                break
+    return proofs
 
-        def progress(done: int, count: int, theorem: str) -> None:
-            status.show(f"{done} of {count} theorems, the last: {theorem}, {time.monotonic() - started:.0f} s")
 
-        return prove_code(partial(variant_named, variant) if variant else Raft, options, progress, tasks)
+def show_progress(status: StatusLine, started: float, done: int, count: int, theorem: str) -> None:
+    status.show(f"{done} of {count} theorems, the last: {theorem}, {time.monotonic() - started:.0f} s")
 
 
 def prove_safety(certificate: Path | None, write_certificate: Path | None, tasks: Tasks) -> tuple[TheoremResult, ...]:

@@ -1,7 +1,8 @@
 """The reports of `raftproof prove`: for theorems and for the code."""
 
 import linecache
-from collections.abc import Iterable, Iterator, Sequence
+import shlex
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import Enum
 from pathlib import Path
 from textwrap import wrap
@@ -13,8 +14,12 @@ from rich.text import Text
 
 from raftimpl.core import types as core
 from raftproof.prove import CodeProof, TheoremResult, verdict_of
+from raftproof.prove.code.assumptions import ASSUMPTIONS as SAFETY_ASSUMPTIONS
 from raftproof.prove.code.replay import Refutation
+from raftproof.prove.liveness.assumptions import ASSUMPTIONS as LIVENESS_ASSUMPTIONS
+from raftproof.raft.rules import variant_options
 from raftproof.report.tables import number_column, plain_table, table_text
+from raftproof.report.wrapping import wrapped
 from raftproof.verdict import Verdict
 from raftproof.wording import counted
 
@@ -25,7 +30,10 @@ RAFT_ASSUMPTION = "quorums at most one configuration change apart share a server
 
 QUORUM_ASSUMPTION = "each voter has one vote, and servers may crash, but are not Byzantine"
 
-CODE_ASSUMPTION = "the specification is safe; raftproof prove raft proves this"
+EARLIER_PROOF = {
+    "code": "the specification is safe; raftproof prove raft proves this",
+    "liveness": "the rules refine the specification; raftproof prove code proves this",
+}
 
 
 class ProofReport(NamedTuple):
@@ -60,7 +68,11 @@ def theorems_report(subject: str, outcomes: Sequence[TheoremResult]) -> ProofRep
     lines.append(theorems_verdict_line(verdict, outcomes))
     assumption = RAFT_ASSUMPTION if subject == "raft" else QUORUM_ASSUMPTION
     lines.append(f"Assumed: {assumption}.")
-    return ProofReport(verdict, proof_document(subject, verdict, outcomes, assumption=assumption), "\n".join(lines))
+    return ProofReport(
+        verdict,
+        proof_document(subject, verdict, outcomes, assumption=assumption, assumptions=[assumption]),
+        "\n".join(lines),
+    )
 
 
 def counterexample_lines(outcomes: Sequence[TheoremResult]) -> list[str]:
@@ -92,26 +104,56 @@ def theorems_verdict_line(verdict: Verdict, outcomes: Sequence[TheoremResult]) -
 # The code
 
 
-def code_report(subject: str, earlier: Sequence[TheoremResult], proof: CodeProof, rules: str | None) -> ProofReport:
-    """Return the report on the code of some rules. If the subject is "all", `earlier` has the other theorems."""
-    outcomes = [*earlier, *proof.outcomes]
+def code_report(
+    subject: str, earlier: Sequence[TheoremResult], proofs: Mapping[str, CodeProof], rules: str | None
+) -> ProofReport:
+    """Return the report on the proofs "code" and "liveness" of some rules. `earlier` has the theorems before them."""
+    results = [result for proof in proofs.values() for result in proof.results]
+    outcomes = [*earlier, *(result.outcome for result in results)]
     verdict = verdict_of(outcomes)
-    paths = sum(result.paths for result in proof.results)
-    examples = sum(result.examples for result in proof.results)
     lines = [theorems_table(outcomes), *counterexample_lines(earlier)]
-    if proof.refutation:
-        lines += ["", *refutation_lines(proof.refutation), ""]
+    for name, proof in proofs.items():
+        if proof.refutation:
+            advice = standstill_lines(rules) if name == "liveness" else []
+            lines += ["", *refutation_lines(proof.refutation), *advice, ""]
     lines.append(theorems_verdict_line(verdict, outcomes))
+    first = next(iter(proofs.values())).results  # both proofs follow the same code
+    paths = sum(result.paths for result in first)
+    examples = sum(result.examples for result in first)
     if verdict == "proved":
         lines.append(f"The code of {rules or 'the core'} has {counted(paths, 'path')}.")
         if examples:
             lines.append(f"CPython agrees on an example of {examples:,} of them; the others are proved impossible.")
-    assumption = CODE_ASSUMPTION if subject == "code" else None
-    if assumption and verdict == "proved":
-        lines.append(f"Assumed: {assumption}.")
-    found = proof.refutation and refutation_document(proof.refutation)
-    more = {"assumption": assumption, "rules": rules, "paths": paths, "compared_paths": examples, "refutation": found}
+    assumptions = assumptions_of(subject)
+    if verdict != "refuted":
+        for heading, texts in assumptions.items():
+            lines += ["", f"Assumed {heading}:", *(line for text in texts for line in wrapped(text, "- "))]
+    found = next(filter(None, (proof.refutation for proof in proofs.values())), None)
+    more = {
+        "assumption": EARLIER_PROOF.get(subject),
+        "assumptions": [text for texts in assumptions.values() for text in texts],
+        "rules": rules,
+        "paths": paths,
+        "compared_paths": examples,
+        "refutation": found and refutation_document(found),
+    }
     return ProofReport(verdict, proof_document(subject, verdict, outcomes, **more), "\n".join(lines))
+
+
+def assumptions_of(subject: str) -> dict[str, list[str]]:
+    """Return the assumptions of "code", "liveness" or "all", under their headings."""
+    of_safety = [EARLIER_PROOF.get(subject, QUORUM_ASSUMPTION)]
+    of_safety += [f"{name}: {text}" for name, text in SAFETY_ASSUMPTIONS.items()]
+    of_liveness = [f"{each.name}: {each.text}" for each in LIVENESS_ASSUMPTIONS]
+    return {"for safety": of_safety} | ({} if subject == "code" else {"for liveness, too": of_liveness})
+
+
+def standstill_lines(rules: str | None) -> list[str]:
+    return [
+        "",
+        "The law is sufficient for liveness, not necessary. To search for a real standstill:",
+        "  " + shlex.join(["raftproof", "check", *variant_options(rules)]),
+    ]
 
 
 def refutation_lines(found: Refutation) -> Iterator[str]:

@@ -42,6 +42,22 @@ from raftproof.prove.interpreter.terms import BOOL, Term, all_of, negation
 from raftproof.prove.interpreter.values import Items, RecordValue, Union, cases
 from raftspec.logic import Expression
 
+ASSUMPTIONS = {
+    "outputs": "the driver executes outputs in order, and a Persist is atomic",
+    "messages": "they come from servers that run these rules, and their numbers are below 2^63",
+    "options": "the constructor gets all five, with the same 1 to 9 first voters on all servers; there are at most "
+    "10,000 ids",
+    "disks": "no server loses its disk, and a commit index that it saves for restarts is one that it has had",
+    "reads": "a server never uses a request id twice, not even after a restart",
+    "snapshots and transfers": "the driver compacts only applied entries, into a snapshot of their result, restores "
+    "that after a restart, and transfers leadership only to a voter",
+    "imports": "importing the rules patches neither Python nor the prover",
+    "constants": "nothing changes the rules, their options, or the constants in their modules",
+    "checks at run time": "require_invariants and persist_first do what they say. The other checks are interpreted; "
+    "of this one, only the condition is proved",
+}
+"""The promises of the server around the core, by subject. They are tested, not proved."""
+
 SENDER = z3.Int("sender")
 RECEIVED = z3.Const("received", MESSAGE)
 

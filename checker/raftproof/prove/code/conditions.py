@@ -12,6 +12,7 @@ From a state that is related to one of the specification, and for any input:
 
 import ast
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import cache
 from types import FunctionType
@@ -49,14 +50,14 @@ from raftproof.prove.code.spec_state import (
     configurations_are_valid,
     is_id,
 )
-from raftproof.prove.interpreter.calls import Interpreter
-from raftproof.prove.interpreter.conversion import arbitrary, has_type, lifted, narrowed
+from raftproof.prove.interpreter.calls import Interpreter, Summary
+from raftproof.prove.interpreter.conversion import arbitrary, has_type, lifted, narrowed, natural
 from raftproof.prove.interpreter.operators import as_set, contains, equal
 from raftproof.prove.interpreter.path import Effort, NoValueError, SourceLine, UnsupportedError, for_all, path
 from raftproof.prove.interpreter.sequences import count, greater, length, offset, truth
 from raftproof.prove.interpreter.source import definition_of
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, as_z3, if_else, implies, negation
-from raftproof.prove.interpreter.values import ASCENDING, ItemRange, Items, RecordValue, Value, cases, kind
+from raftproof.prove.interpreter.values import ASCENDING, ItemRange, Items, RecordValue, Union, Value, cases, kind
 
 MESSAGES: tuple[type, ...] = get_args(core.Message)
 
@@ -79,8 +80,11 @@ class SymbolicStep:
         self.result = None
 
 
-def interpreter_for(variant: type[Raft]) -> Interpreter:
-    """Return an interpreter that forks where a step, a log, a write or new members are made: merged, these are hard."""
+def interpreter_for(variant: type[Raft], summaries: Mapping[object, Summary] | None = None) -> Interpreter:
+    """Return an interpreter that forks where a step, a log, a write or new members are made: merged, these are hard.
+
+    `summaries` replace some of SUMMARIES.
+    """
 
     @cache
     def forks(function: FunctionType) -> bool:
@@ -98,20 +102,42 @@ def interpreter_for(variant: type[Raft]) -> Interpreter:
             named += [other for other in found if isinstance(other, FunctionType) and other not in named]
         return any(each.__annotations__.get("return") is core.Log for each in named)
 
-    return Interpreter(forks, {count_within: any_number, Raft.configuration: simple_members})
+    return Interpreter(forks, {**SUMMARIES, **(summaries or {})})
 
 
-def any_number(number: Term) -> Term:
-    """Return any integer; only examples know that it is this one. A leader may send any number of entries."""
-    unknown = path.unknown("number")
-    path.describe_for_examples(implies(all_of(*path.guards), unknown == number))
-    return unknown
+def any_number(result: Value, *_: Value) -> Value:
+    """Return any integer for an integer. To be safe, a leader may send any number of entries."""
+    return for_examples(path.unknown("number"), result) if is_number(result) else result
 
 
-def simple_members(members: Value) -> Value:
-    """Return a configuration in the specification's terms, if it is the one before the step."""
+def any_batch_size(result: Value, entries: Value, *_: Value) -> Value:
+    """Return any number from one to all entries, for a result that is proved to be such a number."""
+    size = length(entries)
+    if not (is_number(result) and path.proves(any_of(result == size, all_of(result >= 1, result <= size)))):
+        return result
+    left_out = natural("left_out")
+    return for_examples(if_else(left_out < size, size - left_out, size), result)
+
+
+def is_number(value: Value) -> bool:
+    return not isinstance(value, Union) and kind(value) is int
+
+
+def for_examples(summary: Term, result: Term) -> Term:
+    """Return a summary; only examples know that it is equal to the result."""
+    path.describe_for_examples(implies(all_of(*path.guards), summary == result))
+    return summary
+
+
+def simple_members(members: Value, *_: Value) -> Value:
+    """Return a configuration in the specification's terms, if it is proved to be the one before the step."""
     before = configuration(SpecState().members)
-    return before if path.proves(equal(members, before), Effort.QUICK) else members
+    is_before = all_of(has_type(members, core.Configuration), equal(members, before))
+    return before if path.proves(is_before, Effort.QUICK) else members
+
+
+SUMMARIES: dict[object, Summary] = {count_within: any_number, Raft.configuration: simple_members}
+"""The only functions whose results are replaced. Each is executed, and keeps a result that breaks its contract."""
 
 
 def step(seen: SymbolicStep, leads: bool, cls: type) -> None:

@@ -54,7 +54,7 @@ def question_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
     return (partial(conditions.questions, seen, leads) for leads in (False, True))
 
 
-COSTS = {
+COSTS: dict[type, int] = {
     core.ClientRequest: 3,
     core.ForwardedRequest: 4,
     core.AppendEntries: 2,
@@ -65,12 +65,17 @@ COSTS = {
 
 INPUTS = [cls for cls in get_args(core.Message | core.Input) if cls is not core.Receive]
 
+
+def in_order_of_cost(inputs: Iterable[type]) -> list[type]:
+    return sorted(inputs, key=lambda cls: COSTS.get(cls, 0))
+
+
 THEOREMS = {
     theorem.name: theorem
     for theorem in (
         CodeTheorem("Start", "A server starts for the first time, or from its disk after a crash.", start_parts),
         CodeTheorem("Questions", "A driver asks for the members, or whether some are a quorum.", question_parts),
-        *map(about_input, sorted(INPUTS, key=lambda cls: COSTS.get(cls, 0))),
+        *map(about_input, in_order_of_cost(INPUTS)),
         CodeTheorem(
             "Lemmas", "The facts that the steps rely on follow from the invariant.", lambda _: argument.lemma_parts()
         ),
@@ -130,9 +135,10 @@ class CodeOutcome:
 
 @dataclass(frozen=True)
 class CodeProof:
-    """The results of the theorems about the code, up to the first that is refuted."""
+    """The results of the theorems about the code, up to the first that is refuted. There are `total` theorems."""
 
     results: tuple[CodeOutcome, ...]
+    total: int
 
     @property
     def outcomes(self) -> list[TheoremResult]:
@@ -142,7 +148,7 @@ class CodeProof:
     def verdict(self) -> Verdict:
         """ "proved" only if every theorem is."""
         verdict = verdict_of(self.outcomes)
-        return "inconclusive" if verdict == "proved" and len(self.results) < len(THEOREMS) else verdict
+        return "inconclusive" if verdict == "proved" and len(self.results) < self.total else verdict
 
     @property
     def refutation(self) -> Refutation | None:
@@ -174,23 +180,38 @@ def prove_code(
         >>> proof.verdict, proof.refutation.place.function
         ('refuted', 'CompareIndexOnly.is_log_up_to_date')
     """
+    return prove_in_turn(partial(prove_theorem, rules, options or CodeOptions()), list(THEOREMS), progress, tasks)
+
+
+def prove_in_turn(
+    prove: Callable[[str], CodeOutcome],
+    names: list[str],
+    progress: Callable[[int, int, str], None] | None,
+    tasks: Tasks | None,
+) -> CodeProof:
+    """Prove some theorems, up to the first that is refuted."""
     results = []
-    prove = partial(prove_theorem, rules, options or CodeOptions())
     # Z3's search depends on the terms that its process has made before, and so would depend on which worker is free.
-    running: Any = (each for each in (tasks or Tasks()).map(prove, THEOREMS, in_new_process=True))
+    running: Any = (each for each in (tasks or Tasks()).map(prove, names, in_new_process=True))
     with closing(running):
         for result in running:
             results.append(result)
             if progress:
-                progress(len(results), len(THEOREMS), result.outcome.name)
+                progress(len(results), len(names), result.outcome.name)
             if result.refutation:
                 break
-    return CodeProof(tuple(results))
+    return CodeProof(tuple(results), len(names))
 
 
 def prove_theorem(rules: type[Raft] | Callable[[], type[Raft]], options: CodeOptions, name: str) -> CodeOutcome:
     """Prove one of THEOREMS."""
-    theorem = THEOREMS[name]
+    return attempt_theorem(THEOREMS[name], rules, options)
+
+
+def attempt_theorem(
+    theorem: CodeTheorem, rules: type[Raft] | Callable[[], type[Raft]], options: CodeOptions
+) -> CodeOutcome:
+    name = theorem.name
     started = time.perf_counter()
     path.reset(options.seed, keeps_proofs=options.smtlib is not None)
     attempt = Attempt(SymbolicStep(rules if isinstance(rules, type) else rules()), options.compare)

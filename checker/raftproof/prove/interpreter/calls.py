@@ -22,6 +22,9 @@ from raftproof.prove.interpreter.values import RecordValue, Union, Value, explic
 
 MAX_CALL_DEPTH = 30
 
+Summary = Callable[..., Value]
+"""Gets the result of a function, then its arguments. It returns an equal value, or one that stands for more values."""
+
 
 @dataclass(eq=False)
 class BoundMethod(Callee):
@@ -41,8 +44,8 @@ class BuiltInMethod(Callee):
 class Interpreter:
     """Executes calls on the current path. `forks` selects the functions in which conditions fork the path.
 
-    Forks make more paths, merging makes larger formulas. The choice only affects speed. So do `summaries`: each gets
-    the result of a function, and returns a simpler value that is equal to it, or that stands for more values.
+    Forks make more paths, merging makes larger formulas. The choice only affects speed. So do `summaries`, which
+    replace the results of some functions by simpler values.
 
     Examples:
         >>> from calendar import isleap
@@ -54,7 +57,7 @@ class Interpreter:
     def __init__(
         self,
         forks: Callable[[FunctionType], bool] = lambda _: False,
-        summaries: Mapping[object, Callable[[Value], Value]] | None = None,
+        summaries: Mapping[object, Summary] | None = None,
     ) -> None:
         self._forks = forks
         self._summaries = summaries or {}
@@ -76,8 +79,11 @@ class Interpreter:
                 return self._call_built_in(function, list(arguments), keywords)
             case FunctionType():
                 frame = Frame(self, function, definition_of(function), self._forks(function))
-                result = self._run(frame, first_variables(function, arguments, keywords))
-                return self._summaries[function](result) if function in self._summaries else result
+                variables = first_variables(function, arguments, keywords)
+                result = self._run(frame, variables)
+                if function not in self._summaries:
+                    return result
+                return self._summaries[function](result, *(variables[each.arg] for each in frame.node.args.args))
             case _ if function is getattr or function is attrgetter or function is partial:
                 return self._call_reflective(function, arguments, keywords)
             case type():

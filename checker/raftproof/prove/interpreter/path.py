@@ -345,6 +345,13 @@ class Path:
         self._asserted_facts = 0
         self._asserted_symbols = {symbol for symbol in self.definitions if symbol.partition("!")[0] in stems}
 
+    def forget(self, stem: str) -> None:
+        """From now on, prove without the definitions of a kind of symbols. Examples still have them."""
+        for symbol, (laws, example_laws) in self.definitions.items():
+            if symbol.partition("!")[0] == stem:
+                self.definitions[symbol] = SymbolDefinition([], [*laws, *example_laws])
+        self.set_aside()
+
     def proves(self, claim: Term, effort: Effort = Effort.THOROUGH) -> bool:
         """Return whether the solver proves a claim under the current guards."""
         denial = as_z3(all_of(*self.guards, negation(claim)))

@@ -375,9 +375,8 @@ class Driver:
         )
 
     def _step_inbox(self) -> None:
-        for input, clock in self._inbox.take_round():
-            if isinstance(input, core.HeartbeatTimeout):  # completed only now: a transfer may end while it is queued
-                input = core.HeartbeatTimeout(self.transport.snapshots_in_flight())
+        for queued, clock in self._inbox.take_round():
+            input = self._updated(queued)
             is_write = isinstance(input, core.Receive) and isinstance(input.message, core.ForwardedRequest)
             if is_write and self._holds_writes:
                 self._inbox.postpone(input, clock)
@@ -385,6 +384,14 @@ class Driver:
                 self._step(input, clock)
         if self._inbox:
             self._wakeup.set()
+
+    def _updated(self, input: core.Input) -> core.Input:
+        """Return an input with the news since it was queued: a transfer may have ended, or a leader has been heard."""
+        if isinstance(input, core.HeartbeatTimeout):
+            return core.HeartbeatTimeout(self.transport.snapshots_in_flight())
+        if isinstance(input, core.Receive) and isinstance(input.message, core.VoteRequest):
+            return replace(input, hears_leader=input.hears_leader or self._timers.hears_leader)
+        return input
 
     def _step(self, input: core.Input, clock: int = 0) -> None:
         """Pass an input to the core. Refusing a message equals losing it, which Raft allows."""

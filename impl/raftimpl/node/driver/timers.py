@@ -106,6 +106,8 @@ class Timers:
 
     def on_step(self, input: core.Input, state: core.ServerState) -> None:
         was_leader = self._is_leader
+        if state.leader_id not in (None, state.id, self._state.leader_id):
+            self._leader_heard = self._loop.time()  # when its first message arrived, it was not known to lead
         self._state = state
         if self._is_leader and not was_leader:
             self._last_heard.clear()

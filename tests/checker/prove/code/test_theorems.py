@@ -5,13 +5,14 @@ import inspect
 
 import pytest
 
-from raftimpl.core import raft
+from raftimpl.core import flow, raft
+from raftimpl.core.flow import count_within
 from raftimpl.core.raft import Raft
-from raftimpl.core.types import Persist, ServerState
+from raftimpl.core.types import Entries, Persist, ServerState
 from raftproof.prove import CodeOptions, prove_code
 from raftproof.prove.code import argument, spec_state
 from raftproof.prove.code.assumptions import OPTIONS, made_with
-from raftproof.prove.code.conditions import QUESTIONS
+from raftproof.prove.code.conditions import QUESTIONS, SUMMARIES
 from raftproof.prove.code.theorems import CodeOutcome, prove_theorem
 from raftproof.prove.interpreter.operators import is_subset
 from raftproof.prove.interpreter.path import path
@@ -153,6 +154,19 @@ def test_a_wrong_rule_is_not_proved(variant: type[Raft]) -> None:
     assert result.outcome.verdict == verdict, result.outcome.detail
     if result.refutation and variant.__name__ != "OtherFirstVoters":  # a constructor is no rule
         assert result.refutation.place.file.endswith("wrong_rules.py")
+
+
+def forgets_to_return(entries: Entries, max_bytes: int) -> None:
+    min(len(entries), max_bytes)
+
+
+def test_a_replaced_result_must_keep_its_contract(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The proof once replaced any result of `count_within` by an integer, also None."""
+    for module in (flow, raft):
+        monkeypatch.setattr(module, "count_within", forgets_to_return)
+    monkeypatch.setitem(SUMMARIES, forgets_to_return, SUMMARIES[count_within])
+    outcome = result_of(Raft, "TransferLeadership").outcome
+    assert (outcome.verdict, "TypeError" in outcome.detail) == ("refuted", True)
 
 
 def test_a_comparison_needs_examples(monkeypatch: pytest.MonkeyPatch) -> None:

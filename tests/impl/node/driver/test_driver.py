@@ -639,3 +639,17 @@ def test_heartbeats_and_reads_continue_during_a_large_deletion(monkeypatch: pyte
             assert {node.state.current_term for node in world.up.values()} == {term}
 
     scenario()
+
+
+@in_virtual_time
+async def test_the_first_message_of_a_leader_makes_a_follower_ignore_candidates() -> None:
+    """The proof of liveness assumes this, also of a request that waits in the inbox behind that message."""
+    async with nodes() as world:
+        world.isolate(0)
+        follower = world.up[0]
+        follower.receive(1, AppendEntries(term=1, prev_log_index=0, prev_log_term=0))
+        follower.receive(2, core.RequestVote(term=5, last_log_index=0, last_log_term=0))
+        await asyncio.sleep(TIMING.heartbeat_interval)
+        follower.receive(2, core.RequestVote(term=6, last_log_index=0, last_log_term=0))
+        await asyncio.sleep(TIMING.heartbeat_interval)
+        assert (follower.state.current_term, follower.state.leader_id) == (1, 1)

@@ -1,0 +1,375 @@
+"""The assumptions of the proof of liveness. They say nothing of the time before the stabilization.
+
+Before it, servers may crash, and messages may be lost or delayed for any time. After it, a step takes no time: count
+its duration as part of the delay of its messages.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+from raftimpl.core import types as core
+from raftproof.prove.interpreter.terms import BOOL, Term, all_of, any_of, if_else, implies, negation
+from raftproof.prove.liveness import laws, statements
+from raftproof.prove.liveness.behaviour import (
+    RunMessage,
+    Server,
+    Start,
+    State,
+    Step,
+    actor,
+    cluster,
+    gets,
+    server,
+    source,
+    step,
+    time,
+    unknown,
+)
+from raftproof.prove.liveness.logic import RunFact, Witness
+from raftproof.prove.liveness.views import Append, Forwarded, Number, Restart, is_live
+
+
+@dataclass(frozen=True)
+class Assumption:
+    """An assumption in words, and its formulas. Use it as a decorator of these."""
+
+    name: str
+    text: str
+    facts: list[RunFact] = field(default_factory=list)
+
+    def __call__(self, function: Callable[..., Term]) -> RunFact:
+        self.facts.append(RunFact(function))
+        return self.facts[-1]
+
+
+LIVE_QUORUM = Assumption(
+    "a live quorum",
+    "from some time on, the live servers do not crash, and are a quorum of the last committed configuration and of "
+    "each pending one",
+)
+PARTIAL_SYNCHRONY = Assumption(
+    "partial synchrony",
+    "from then on, each message between them arrives within a delay D, in any order and any number of times, and no "
+    "other server reaches them",
+)
+TIMERS = Assumption(
+    "timers",
+    "a leader has a heartbeat timeout in each interval H. An election timeout is at least 2H+6D. For that long, a "
+    "follower hears its leader, and a leader waits for a quorum",
+)
+RANDOMIZED_TIMEOUTS = Assumption(
+    "randomized timeouts",
+    "unless a leader lasts, the candidate gets an undisturbed election again and again: its timer expires twice, and "
+    "no other does",
+)
+FINITELY_MANY_CHANGES = Assumption(
+    "finitely many changes",
+    "only finitely many membership changes and transfers are requested",
+)
+LEARNERS = Assumption(
+    "learners",
+    "in some of these elections, no learner has a newer term than the voters, and a learner that must campaign gets "
+    "its turn. This one is not about the environment alone; raftproof check explores it",
+)
+ASSUMPTIONS = (LIVE_QUORUM, PARTIAL_SYNCHRONY, TIMERS, RANDOMIZED_TIMEOUTS, FINITELY_MANY_CHANGES, LEARNERS)
+
+STABILIZATION = unknown("stabilization")
+"""The step from which the assumptions are true: the global stabilization time of Dwork, Lynch and Stockmeyer."""
+
+DELAY = unknown("delay")
+HEARTBEAT_INTERVAL = unknown("heartbeat_interval")
+ELECTION_TIMEOUT = unknown("election_timeout")
+"""The shortest one."""
+
+ELECTION_TIME = 2 * HEARTBEAT_INTERVAL + 6 * DELAY
+"""For a pre-vote, a vote, and heartbeats with their answers."""
+
+LAST_CHANGE = unknown("last_change")
+"""No requested membership change, and so no committed one, has a greater index."""
+
+
+def is_stable(k: Step) -> Term:
+    """Return whether a step is one of a live server, and not before the stabilization."""
+    return all_of(k >= STABILIZATION, is_live(actor(k)))
+
+
+@Witness
+def first_step_at(t: Number, k: Step) -> Term:
+    return all_of(k >= STABILIZATION, time(k) >= t)
+
+
+def is_late(k: Step) -> Term:
+    """Return whether the messages from before the stabilization have arrived, and the answers to them."""
+    return all_of(k >= STABILIZATION, time(k) >= time(STABILIZATION) + 2 * DELAY)
+
+
+# A live quorum
+
+
+@LIVE_QUORUM
+def no_crashes(k: Step) -> Term:
+    return implies(is_stable(k), negation(gets(k, Restart)))
+
+
+@LIVE_QUORUM
+def quorum_is_live(k: State) -> Term:
+    return implies(k >= STABILIZATION, cluster(k).quorum_is_live)
+
+
+# Partial synchrony
+
+
+@PARTIAL_SYNCHRONY
+def times_are_positive() -> Term:
+    return all_of(STABILIZATION >= 0, DELAY > 0, HEARTBEAT_INTERVAL > 0)
+
+
+@PARTIAL_SYNCHRONY
+def messages_are_recent(k: Step) -> Term:
+    is_recent = all_of(is_live(step(k).sender), time(k) < time(source(k)) + DELAY)
+    return implies(all_of(is_stable(k), gets(k, core.Message)), is_recent)
+
+
+def arrival(message: RunMessage, k: Step, p: Server) -> Term:
+    """Return a step in which server p gets a message of step k."""
+    return unknown("arrival", message.identity, k, p)
+
+
+def arrives(message: RunMessage, kinds: Any, k: Step, p: Server) -> Term:
+    y = arrival(message, k, p)
+    has_arrived = all_of(
+        y > k, actor(y) == p, source(y) == k, gets(y, kinds), step(y).input.identity == message.identity
+    )
+    return implies(all_of(is_stable(k), is_live(p), message.exists), has_arrived)
+
+
+def arrival_of(kinds: Any, k: Step, p: Server) -> Term:
+    """Return a step in which server p gets the message `step(k).sent(kinds, p)`."""
+    return arrival(step(k).sent(kinds, p), k, p)
+
+
+SENT_KINDS = (core.VoteRequest, core.VoteResponse, Append, core.AppendEntriesResponse, Forwarded, core.TimeoutNow)
+
+
+@PARTIAL_SYNCHRONY
+def messages_arrive(k: Step, p: Server) -> Term:
+    return all_of(*(arrives(step(k).sent(kinds, p), kinds, k, p) for kinds in SENT_KINDS))
+
+
+@PARTIAL_SYNCHRONY
+def read_responses_arrive(k: Step, p: Server, request_id: Number) -> Term:
+    return arrives(step(k).read_response(p, request_id), core.ReadIndexResponse, k, p)
+
+
+def snapshot_arrival(k: Step, p: Server) -> Term:
+    return unknown("snapshot_arrival", k, p)
+
+
+@PARTIAL_SYNCHRONY
+def snapshots_are_sent_until_they_arrive(k: Step, p: Server) -> Term:
+    y = snapshot_arrival(k, p)
+    is_on_its_way = all_of(y > k, actor(y) == p, gets(y, core.InstallSnapshot), step(y).sender == actor(k))
+    is_sending = all_of(gets(k, core.HeartbeatTimeout), step(k).input.is_sending_snapshot(p))
+    return implies(all_of(is_stable(k), is_live(p), is_sending), is_on_its_way)
+
+
+# Timers
+
+
+@TIMERS
+def election_timeout_is_long() -> Term:
+    return ELECTION_TIMEOUT >= ELECTION_TIME
+
+
+def beat(p: Server, t: Number) -> Term:
+    """Return a step in the heartbeat interval after a time: a heartbeat timeout of server p, if that leads."""
+    return unknown("beat", p, t)
+
+
+@TIMERS
+def leaders_have_heartbeats(p: Server, t: Number) -> Term:
+    h = beat(p, t)
+    is_heartbeat = implies(
+        all_of(is_live(p), server(h, p).leads), all_of(actor(h) == p, gets(h, core.HeartbeatTimeout))
+    )
+    return implies(t >= time(STABILIZATION), all_of(t < time(h), time(h) < t + HEARTBEAT_INTERVAL, is_heartbeat))
+
+
+def is_within_timeout(j: Step, k: Step) -> Term:
+    """Return whether a server takes two steps within the shortest election timeout."""
+    return all_of(is_stable(j), j < k, actor(j) == actor(k), time(k) < time(j) + ELECTION_TIMEOUT)
+
+
+@TIMERS
+def resets_delay_timeouts(j: Step, k: Step) -> Term:
+    return implies(all_of(is_within_timeout(j, k), step(j).resets_timer), negation(gets(k, core.ElectionTimeout)))
+
+
+@TIMERS
+def leaders_are_heard(j: Step, k: Step) -> Term:
+    has_heard = all_of(is_within_timeout(j, k), step(j).is_from_leader, step(j).after.follows(step(j).sender))
+    return implies(
+        all_of(is_stable(k), gets(k, core.VoteRequest), any_of(has_heard, step(k).before.leads)), step(k).hears_leader
+    )
+
+
+@TIMERS
+def leaders_wait_for_answers(j: Step, k: Step, p: Server) -> Term:
+    """A new leader gives each follower a whole timeout."""
+    is_answer = all_of(gets(j, core.AppendEntriesResponse), step(j).sender == p)
+    has_answered = implies(
+        all_of(is_within_timeout(j, k), any_of(is_answer, negation(step(j).before.leads))), step(k).has_answered(p)
+    )
+    return implies(
+        all_of(is_stable(k), gets(k, core.CheckQuorum), step(k).before.leads),
+        all_of(has_answered, negation(step(k).finds_quorum)),
+    )
+
+
+def quorum_check(k: State, p: Server) -> Term:
+    """Return a later step at which server p counts only live servers, unless it does not lead."""
+    return unknown("quorum_check", k, p)
+
+
+@TIMERS
+def leaders_check_their_quorum(k: State, p: Server, q: Server) -> Term:
+    x = quorum_check(k, p)
+    has_passed = all_of(
+        gets(x, core.HeartbeatTimeout), step(x).finds_quorum, implies(step(x).has_answered(q), is_live(q))
+    )
+    is_checked = all_of(actor(x) == p, any_of(has_passed, gets(x, core.CheckQuorum)))
+    return implies(all_of(k >= STABILIZATION, is_live(p)), all_of(x >= k, implies(server(x, p).leads, is_checked)))
+
+
+# Finitely many changes
+
+
+@FINITELY_MANY_CHANGES
+def no_more_requests(k: Step) -> Term:
+    is_change = all_of(gets(k, core.ClientRequest), step(k).input.has_change)
+    return implies(is_stable(k), negation(any_of(is_change, gets(k, core.TransferLeadership))))
+
+
+@FINITELY_MANY_CHANGES
+def no_later_changes(k: State, p: Server) -> Term:
+    """Only the end of joint consensus may come later. It may be appended any number of times, as long as it is lost."""
+    state = server(k, p)
+    is_early = any_of(state.last_change <= LAST_CHANGE, all_of(state.has_left_joint, state.has_pending_change))
+    return implies(all_of(k >= STABILIZATION, is_live(p)), is_early)
+
+
+# Randomized timeouts
+
+
+@Witness
+def end_of_lead(k: State, p: Server, x: Step) -> Term:
+    return all_of(x >= k, negation(server(x + 1, p).leads_in(server(k, p).term)))
+
+
+@Witness
+def lasting_leader(k: State, p: Server) -> Term:
+    return all_of(server(k, p).leads, negation(end_of_lead.exists(k, p)))
+
+
+@Witness
+def lasting_lead(k: Step) -> Term:
+    """From this step on, one live server leads forever."""
+    return all_of(is_late(k), lasting_leader.exists(k))
+
+
+@Witness
+def needless_reset(k: Step) -> Term:
+    return laws.is_needless_reset(step(k))
+
+
+@Witness
+def next_timeout(start: Start, k: Step) -> Term:
+    return all_of(k > start, is_live(actor(k)), gets(k, core.ElectionTimeout))
+
+
+@Witness
+def next_leader_message(j: State, p: Server, k: Step) -> Term:
+    return all_of(k >= j, actor(k) == p, step(k).is_from_leader)
+
+
+def is_undisturbed(start: Start) -> Term:
+    """Return whether a step may start an undisturbed election. The next three facts define this."""
+    return unknown("is_undisturbed", start, sort=BOOL)
+
+
+def end_of_election(start: Start) -> Term:
+    return first_step_at(time(start) + ELECTION_TIME)
+
+
+@RANDOMIZED_TIMEOUTS
+def nobody_leads(start: Start, p: Server) -> Term:
+    return implies(all_of(is_undisturbed(start), is_live(p)), negation(server(start, p).leads))
+
+
+@RANDOMIZED_TIMEOUTS
+def nothing_is_in_flight(start: Start, k: Step) -> Term:
+    """Except for forwarded requests. And no server still hears an earlier leader."""
+    is_new = implies(gets(k, core.Message), any_of(source(k) >= start, gets(k, Forwarded)))
+    has_heard = any_of(step(k).before.leads, next_leader_message.is_before(start, actor(k), k))
+    is_fresh = all_of(is_new, implies(all_of(gets(k, core.VoteRequest), step(k).hears_leader), has_heard))
+    return implies(all_of(is_undisturbed(start), k > start, is_live(actor(k))), is_fresh)
+
+
+@RANDOMIZED_TIMEOUTS
+def no_timer_expires(start: Start) -> Term:
+    is_later = implies(next_timeout.exists(start), time(next_timeout(start)) >= time(start) + ELECTION_TIME)
+    return implies(is_undisturbed(start), is_later)
+
+
+def lucky_start(k: State) -> Term:
+    """Return a later step at which the candidate of that state starts an undisturbed election."""
+    return unknown("lucky_start", k)
+
+
+def needs_luck(k: State) -> Term:
+    return all_of(is_late(k), negation(lasting_lead.exists()), negation(needless_reset.exists()))
+
+
+def times_out(start: Start, p: Server) -> Term:
+    return all_of(is_undisturbed(start), actor(start) == p, gets(start, core.ElectionTimeout))
+
+
+@RANDOMIZED_TIMEOUTS
+def candidates_are_lucky(k: State) -> Term:
+    """The second timeout is only needed if the first does not make it the leader."""
+    start = lucky_start(k)
+    c = cluster(start).candidate
+    is_lucky_again = all_of(next_timeout.exists(start), times_out(next_timeout(start), c))
+    is_lucky = all_of(times_out(start, c), any_of(server(end_of_election(start), c).leads, is_lucky_again))
+    has_timer = any_of(server(start, c).is_voter(c), server(start, c).is_removed(c))
+    return implies(needs_luck(k), all_of(start >= k, implies(has_timer, is_lucky)))
+
+
+# Learners
+
+
+@Witness
+def voter_with_term(k: State, c: Server, term: Number, p: Server) -> Term:
+    return all_of(any_of(p == c, server(k, c).is_voter(p)), server(k, p).term >= term)
+
+
+@LEARNERS
+def learners_are_not_newer(k: State, p: Server) -> Term:
+    """Otherwise the learner would depose the new leader, which would then need a third timeout."""
+    start = lucky_start(k)
+    c = cluster(start).candidate
+    is_learner = all_of(is_live(p), server(start, c).is_learner(p))
+    return implies(all_of(needs_luck(k), is_learner), voter_with_term.exists(start, c, server(start, p).term))
+
+
+@LEARNERS
+def learners_get_their_turn(k: State, p: Server) -> Term:
+    """Its input is the request of the asker, or its own timeout if it campaigns already. No member has a newer term."""
+    start = lucky_start(k)
+    c = cluster(start).candidate
+    candidate = server(start, c)
+    has_input = if_else(candidate.is_follower, step(start).asks_learner, gets(start, core.ElectionTimeout))
+    is_newest = implies(all_of(is_live(p), candidate.is_member(p)), server(start, p).term <= step(start).latest_term)
+    has_turn = all_of(is_undisturbed(start), actor(start) == c, has_input, is_newest)
+    return implies(all_of(needs_luck(k), statements.is_asked_learner(cluster(start))), has_turn)

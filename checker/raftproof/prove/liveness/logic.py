@@ -1,0 +1,289 @@
+"""Facts about an infinite run, and how they are proved.
+
+A fact is a Python function that returns a formula without quantifiers; it is true for all values of the parameters. A
+lemma is proved from earlier facts. Z3 uses them only for the steps, servers and numbers that the proof names, so each
+query is small and ends. A wrong or missing name only makes a proof fail.
+
+There is no temporal logic: a formula speaks of step k. So the rules for invariants, rankings and deadlines are not
+trusted; each use of one is an `induction`. Trusted are only that, and the two kinds of `Witness`.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import cache, cached_property
+from graphlib import TopologicalSorter
+from inspect import getdoc, signature
+from typing import Any, get_args
+
+import z3
+
+from raftimpl.core import types as core
+from raftproof.prove.interpreter.path import path
+from raftproof.prove.interpreter.terms import BOOL, INT, Term, all_of, as_z3, implies, negation
+from raftproof.prove.liveness import laws
+from raftproof.prove.liveness.behaviour import Server, State, Step, actor, gets, server, source, step, time
+from raftproof.prove.liveness.laws import Law
+from raftproof.prove.liveness.views import KINDS, Restart, ServerView, is_live
+
+
+def is_named(kind: str, term: Term) -> Term:
+    return z3.Function(f"is_named_{kind}", INT, BOOL)(as_z3(term))
+
+
+def variables_of(function: Callable[..., Any], suffix: str = "") -> list[tuple[str, Term]]:
+    """Return the kind and a constant for each parameter."""
+    return [
+        (get_args(each.annotation)[1], z3.Int(name + suffix)) for name, each in signature(function).parameters.items()
+    ]
+
+
+def for_all_named(variables: Sequence[tuple[str, Term]], formula: Term) -> Term:
+    if not variables:
+        return as_z3(formula)
+    names = z3.MultiPattern(*(is_named(kind, variable) for kind, variable in variables))
+    return z3.ForAll([variable for _, variable in variables], as_z3(formula), patterns=[names])
+
+
+@dataclass(frozen=True)
+class Claim:
+    """The claim that the `given` premises imply a conclusion, and how to prove it.
+
+    With `induction`, the proof may use the claim for all values for which that measure is a smaller natural number.
+    `steps`, `starts`, `servers` and `numbers` are named in addition to the parameters and the choices in the claim.
+    """
+
+    given: Sequence[Term]
+    then: Term
+    by: Sequence["RunFact | Law"]
+    induction: Term | None = None
+    steps: Sequence[Term] = ()
+    starts: Sequence[Term] = ()
+    servers: Sequence[Term] = ()
+    numbers: Sequence[Term] = ()
+
+    @property
+    def formula(self) -> Term:
+        return implies(all_of(*self.given), self.then)
+
+
+class RunFact:
+    """A formula that is proved elsewhere, or assumed. Use it as a decorator."""
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        self.function = function
+        self.name = function.__name__
+        self.meaning = (getdoc(function) or "").partition("\n\n")[0].replace("\n", " ")
+
+    @cached_property
+    def variables(self) -> list[tuple[str, Term]]:
+        return variables_of(self.function)
+
+    def claim(self, *values: Term) -> Term:
+        return self.function(*values)
+
+    @cached_property
+    def formula(self) -> Term:
+        return for_all_named(self.variables, self.claim(*(variable for _, variable in self.variables)))
+
+    @cached_property
+    def premises(self) -> Sequence["RunFact"]:
+        return ()
+
+    def __call__(self, *values: Term) -> "RunFact":
+        """Return the fact for these values alone. That saves time in a proof that names many steps."""
+        return Instance(self, values)
+
+
+class Instance(RunFact):
+    """A fact for some values of its parameters."""
+
+    def __init__(self, fact: RunFact, values: Sequence[Term]) -> None:
+        super().__init__(fact.function)
+        self.formula = as_z3(fact.claim(*values))
+        self.premises = [fact]
+
+
+class Lemma(RunFact):
+    """A fact whose function returns a `Claim`."""
+
+    def claim(self, *values: Term) -> Term:
+        return self.function(*values).formula
+
+    @cached_property
+    def proof(self) -> Claim:
+        return self.function(*(variable for _, variable in self.variables))  # type: ignore[no-any-return]
+
+    @cached_property
+    def premises(self) -> Sequence[RunFact]:
+        return [fact_of(each) if isinstance(each, Law) else each for each in self.proof.by]
+
+    def hypotheses(self, without: Iterable[RunFact] = ()) -> Iterator[Term]:
+        """Yield all that the proof may use."""
+        proof = self.proof
+        yield from (fact.formula for fact in (*RUN, *self.premises) if fact not in without)
+        if proof.induction is not None:
+            smaller = variables_of(self.function, "_smaller")
+            case = self.function(*(variable for _, variable in smaller))
+            yield for_all_named(
+                smaller, implies(all_of(case.induction >= 0, case.induction < proof.induction), case.formula)
+            )
+        kinds = {"step": proof.steps, "start": proof.starts, "server": proof.servers, "number": proof.numbers}
+        named = [*self.variables, *((kind, as_z3(term)) for kind, terms in kinds.items() for term in terms)]
+        for choice, chosen in witnesses_in([as_z3(proof.formula), *(term for _, term in named)]):
+            yield choice.definition(*chosen.children())
+            named.append((choice.kind, chosen))
+        for kind, term in named:
+            yield is_named(kind, term)
+            if kind == "start":
+                yield is_named("server", actor(term))
+            if kind in ("step", "start"):
+                yield all_of(is_named("step", term), is_named("state", term), is_named("state", z3.simplify(term + 1)))
+
+    def prove(self) -> None:
+        """Require the claim of the current path."""
+        path.assume(*self.hypotheses())
+        path.require(self.meaning, self.proof.formula)
+
+
+def needed_for(*facts: RunFact) -> list[RunFact]:
+    """Return some facts, each after those that it rests on. Raises graphlib.CycleError for a circular argument."""
+    graph: dict[RunFact, Sequence[RunFact]] = {}
+    waiting = list(facts)
+    for fact in waiting:  # grows meanwhile
+        if fact not in graph:
+            graph[fact] = fact.premises
+            waiting += fact.premises
+    return list(TopologicalSorter(graph).static_order())
+
+
+WITNESSES: dict[str, "Witness"] = {}
+
+
+class Witness:
+    """A function that returns a value for the last parameter for which a condition is true, if there is one.
+
+    Use it as a decorator of the condition. A Step is the first such step: a set of natural numbers has a least one. A
+    Server is a live one, and the one with the greatest `key`: a finite set has a greatest one.
+    """
+
+    def __init__(self, condition: Callable[..., Term], key: Callable[..., Term] = lambda *_: 0) -> None:
+        self._condition = condition
+        self._key = key
+        self._name = f"{condition.__module__}.{condition.__name__}"
+        self.kind = get_args([*signature(condition).parameters.values()][-1].annotation)[1]
+        assert self.kind in ("step", "server")
+        assert WITNESSES.setdefault(self._name, self) is self
+
+    def __call__(self, *arguments: Term) -> Term:
+        return z3.Function(self._name, *[INT] * len(arguments), INT)(*map(as_z3, arguments))
+
+    def holds(self, *arguments: Term) -> Term:
+        """Return whether the last argument could be chosen."""
+        value = arguments[-1]
+        return all_of(value >= 0 if self.kind == "step" else is_live(value), self._condition(*arguments))
+
+    def exists(self, *arguments: Term) -> Term:
+        return self.holds(*arguments, self(*arguments))
+
+    def is_before(self, *arguments: Term) -> Term:
+        """Return whether there is such a step before the last argument."""
+        return all_of(self.exists(*arguments[:-1]), self(*arguments[:-1]) < arguments[-1])
+
+    def definition(self, *arguments: Term) -> Term:
+        chosen, other = self(*arguments), z3.Int("other")
+        is_best = (
+            chosen <= other if self.kind == "step" else self._key(*arguments, chosen) >= self._key(*arguments, other)
+        )
+        law = implies(self.holds(*arguments, other), all_of(self.exists(*arguments), is_best))
+        return for_all_named([(self.kind, other)], law)
+
+
+def witnesses_in(terms: list[Term]) -> Iterator[tuple[Witness, Term]]:
+    seen = set()
+    for term in terms:  # grows meanwhile
+        if term.get_id() not in seen:
+            seen.add(term.get_id())
+            terms += term.children()
+            if choice := WITNESSES.get(term.decl().name()):
+                yield choice, term
+
+
+# What a run is
+
+
+@RunFact
+def others_stay(k: Step, p: Server) -> Term:
+    """A step changes only its own server."""
+    return implies(actor(k) != p, server(k + 1, p).identity == server(k, p).identity)
+
+
+@RunFact
+def time_goes_on(j: State, k: State) -> Term:
+    """Time does not go back."""
+    return implies(j <= k, time(j) <= time(k))
+
+
+@RunFact
+def messages_were_sent(k: Step) -> Term:
+    """A message was sent earlier, by another server."""
+    is_earlier = all_of(source(k) >= 0, source(k) < k, step(k).sender != actor(k), negation(gets(source(k), Restart)))
+    return implies(gets(k, core.Message), is_earlier)
+
+
+@RunFact
+def inputs_are_known(k: Step) -> Term:
+    """Each step has an input of the core, or is a restart."""
+    return all_of(step(k).input.kind >= 0, step(k).input.kind < len(KINDS))
+
+
+@RunFact
+def servers_start(p: Server, q: Server) -> Term:
+    """At first, each server is as after a restart."""
+    return laws.is_fresh(server(0, p), q)
+
+
+RUN = (others_stay, time_goes_on, messages_were_sent, inputs_are_known, servers_start)
+"""Every proof may use these."""
+
+
+class ProvedFact(RunFact):
+    """A law, or a statement about reachable states, as a fact about the run. Other modules prove it."""
+
+    def __init__(
+        self,
+        proved: Callable[..., Term],
+        variables: list[tuple[str, Term]],
+        claim: Callable[..., Term],
+        premises: Sequence[RunFact] = (),
+    ) -> None:
+        super().__init__(proved)
+        self.variables = variables
+        self.claim = claim  # type: ignore[method-assign]
+        self.premises = premises
+
+
+@cache
+def fact_of(law: Law) -> RunFact:
+    """Return that each state, each step, or each received message satisfies a law."""
+
+    def of_state(k: State, p: Server, *values: Term) -> Term:
+        return implies(all_of(k >= 0, has_role(server(k, p))), law.formula(server(k, p), *values))
+
+    def of_step(k: Step, *values: Term) -> Term:
+        return implies(is_covered(k), law.formula(step(k), *values))
+
+    def of_message(k: Step) -> Term:
+        is_sent = all_of(gets(k, law.messages), is_covered(source(k)))
+        return implies(is_sent, law.formula(step(source(k)), step(k).input, actor(k)))
+
+    def is_covered(k: Step) -> Term:
+        has_input = gets(k, law.inputs) if law.inputs else all_of(k >= 0, negation(gets(k, Restart)))
+        return all_of(has_input, has_role(step(k).before))
+
+    def has_role(state: ServerView) -> Term:
+        return law.leads is None or state.leads == law.leads
+
+    others = [("server" if name == "peer" else "number", z3.Int(name)) for name in law.variables]
+    if law.is_about_state:
+        return ProvedFact(law.formula, [("state", z3.Int("k")), ("server", z3.Int("p")), *others], of_state)
+    return ProvedFact(law.formula, [("step", z3.Int("k")), *others], of_message if law.messages else of_step)

@@ -1,0 +1,83 @@
+"""What is true of every reachable state of a cluster. `derivations` proves these formulas; the argument uses them."""
+
+from raftproof.prove.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
+from raftproof.prove.liveness.views import ClusterView, Number, ServerView, is_live
+
+
+def is_leaving(cluster: ClusterView, server: ServerView) -> Term:
+    """Return whether a server is removed by a change that no leader has committed."""
+    return all_of(server.is_removed(server.id), server.last_change > cluster.last_commit)
+
+
+def is_asked_learner(cluster: ClusterView) -> Term:
+    """Return whether the candidate is a learner, and a live server that campaigns has its promotion and a worse log."""
+    candidate, asker = cluster.server(cluster.candidate), cluster.server(cluster.asker)
+    return all_of(
+        candidate.is_learner(candidate.id),
+        negation(any_of(candidate.is_voter(candidate.id), candidate.is_removed(candidate.id))),
+        is_live(asker.id),
+        any_of(asker.is_voter(asker.id), is_leaving(cluster, asker)),
+        asker.is_voter(candidate.id),
+        candidate.has_better_log(asker),
+        asker.last_change > cluster.last_commit,
+        negation(asker.has_left_joint),
+    )
+
+
+def candidate_exists(cluster: ClusterView, server: Number, _: Number) -> Term:
+    """Some live server has a live quorum, is refused by no live voter of it, and campaigns."""
+    candidate = cluster.server(cluster.candidate)
+    is_suitable = all_of(
+        is_live(candidate.id),
+        candidate.has_live_quorum,
+        implies(candidate.is_live_voter(server), negation(cluster.server(server).has_better_log(candidate))),
+        cluster.last_commit <= candidate.last_index,
+        cluster.server(server).commit_index <= cluster.last_commit,
+        any_of(candidate.is_voter(candidate.id), is_leaving(cluster, candidate), is_asked_learner(cluster)),
+    )
+    return implies(cluster.quorum_is_live, is_suitable)
+
+
+def voters_are_not_removed(cluster: ClusterView, server: Number, other: Number) -> Term:
+    """No configuration has a server both as a voter and as removed."""
+    state = cluster.server(server)
+    return negation(all_of(state.is_voter(other), state.is_removed(other)))
+
+
+def one_leader_a_term(cluster: ClusterView, server: Number, other: Number) -> Term:
+    """Election Safety."""
+    leader = cluster.server(server)
+    return implies(all_of(leader.leads, cluster.server(other).leads_in(leader.term)), server == other)
+
+
+def no_later_leader(cluster: ClusterView, server: Number, other: Number) -> Term:
+    """If a leader has a live quorum, no server leads a later term unless one of its live voters is in a later term."""
+    leader, later, voter = cluster.server(server), cluster.server(other), cluster.newest_voter(server)
+    has_left = all_of(leader.is_live_voter(voter), cluster.server(voter).term > leader.term)
+    return implies(all_of(leader.leads, leader.has_live_quorum, later.leads, later.term > leader.term), has_left)
+
+
+def leader_has_committed_entries(cluster: ClusterView, server: Number, other: Number) -> Term:
+    """A leader has each entry that a server of no later term has committed."""
+    leader, state = cluster.server(server), cluster.server(other)
+    return implies(all_of(leader.leads, state.term <= leader.term), state.commit_index <= leader.last_index)
+
+
+def match_index_was_acknowledged(cluster: ClusterView, server: Number, other: Number) -> Term:
+    """A member has acknowledged the entries up to its match_index."""
+    leader = cluster.server(server)
+    match = leader.match_index(other)
+    is_acknowledged = match <= cluster.server(other).acknowledged(leader.term)
+    return implies(all_of(leader.leads, leader.is_peer(other), match >= 1), is_acknowledged)
+
+
+def fixed_members_need_a_majority(cluster: ClusterView, server: Number, other: Number) -> Term:
+    """With fixed members, a live majority is a live quorum. Without one, each commit rests on a failed server."""
+    state, failed = cluster.server(server), cluster.failed_committer(server)
+    has_acknowledged = cluster.server(failed).acknowledged(cluster.commit_term(server)) >= state.commit_index
+    rests_on_failed = implies(state.commit_index >= 1, all_of(negation(is_live(failed)), has_acknowledged))
+    is_first = all_of(state.last_change == 0, negation(state.is_learner(other)))
+    return implies(
+        cluster.has_fixed_members,
+        all_of(is_first, if_else(cluster.majority_is_live, cluster.quorum_is_live, rests_on_failed)),
+    )

@@ -1,0 +1,396 @@
+"""Proves the laws of the source of `Raft.step`, for every state, input and cluster size.
+
+The states and the inputs are those of the proof of safety: all that are related to a reachable state of the
+specification. This module computes the views from them, and from the result of the step.
+"""
+
+from collections.abc import Callable, Iterable
+from functools import cached_property, reduce
+from typing import Any
+
+import z3
+
+from raftimpl.core import types as core
+from raftimpl.core.checks import MAX_SERVER_ID
+from raftimpl.core.flow import count_within
+from raftimpl.core.raft import Raft
+from raftproof.prove.code import lemmas
+from raftproof.prove.code.assumptions import SENDER, any_input, any_raft, any_state, assume_lemmas
+from raftproof.prove.code.conditions import (
+    MESSAGES,
+    SymbolicStep,
+    any_batch_size,
+    durable,
+    interpreter_for,
+    leading_or_not,
+    with_type,
+)
+from raftproof.prove.code.explanation import first_of
+from raftproof.prove.code.outputs import each_item, has_output, of_class, sent
+from raftproof.prove.code.relation import APPENDS, by_server, last_index
+from raftproof.prove.code.spec_state import GREATEST_ID, SERVER, SpecState, as_set, configuration, is_majority
+from raftproof.prove.interpreter.conversion import arbitrary
+from raftproof.prove.interpreter.operators import as_set as to_set
+from raftproof.prove.interpreter.operators import contains, equal
+from raftproof.prove.interpreter.path import Choice, SourceLine, choose, path
+from raftproof.prove.interpreter.sequences import backwards, best, exists, length, truth
+from raftproof.prove.interpreter.terms import (
+    BOOL,
+    INT,
+    Term,
+    all_of,
+    any_of,
+    as_z3,
+    if_else,
+    implies,
+    is_same,
+    negation,
+)
+from raftproof.prove.interpreter.values import ItemRange, Items, RecordValue, Value, as_range, cases, set_named, set_of
+from raftproof.prove.liveness import specification
+from raftproof.prove.liveness.laws import LAWS, Law, rounds_grow
+from raftproof.prove.liveness.views import (
+    KINDS,
+    MessageView,
+    Restart,
+    ServerView,
+    StepView,
+    classes_of,
+    is_live,
+    live_servers,
+)
+from raftspec import raft
+
+
+def some_server(test: Callable[[Term], Term]) -> Term:
+    """Return a server that passes a test, if there is one."""
+    passing = set_of(test)
+    return choose(passing.x, passing.body).value
+
+
+def by_cases(value: Value, number: Callable[[Any], Term]) -> Term:
+    """Return a number for a value that may be a union."""
+    *others, last = cases(value)
+    return reduce(lambda rest, case: if_else(case.condition, number(case.value), rest), others, number(last.value))
+
+
+def command_number(command: Value) -> Term:
+    """Return a function of a command. A proof succeeds for every such function, also for one without collisions."""
+    number = z3.Function("command_number", BOOL, INT, INT, INT)
+    size = by_cases(command, lambda each: each.size if each else 0)
+    content = by_cases(command, lambda each: each.content if each else 0)
+    return number(*map(as_z3, (equal(command, None), size, content)))
+
+
+class ReadSearch:
+    """Searches reads. A read keeps its position in a step, so the solver is told to try the one found before it."""
+
+    def __init__(self) -> None:
+        self.positions: list[Term] = []
+
+    def find(self, part: ItemRange, test: Callable[[RecordValue], Term], is_before: bool = False) -> Choice:
+        """Return an item that passes a test."""
+        if part.is_single:
+            return Choice(all_of(part.keep, test(part.item)), part.item)
+        is_found, x = choose(part.x, all_of(part.has(part.x), test(part.item)), likely=self.positions)
+        if is_before:
+            self.positions = [x]
+        return Choice(is_found, part.at(x))
+
+    def has(self, parts: Iterable[ItemRange], test: Callable[[RecordValue], Term], is_before: bool = False) -> Term:
+        return any_of(*(self.find(part, test, is_before).is_found for part in parts))
+
+
+class CodeServer(ServerView):
+    """The view of a `ServerState`. `members` computes its configuration."""
+
+    is_before = False
+
+    def __init__(self, state: RecordValue, members: Callable[[], RecordValue], reads: ReadSearch) -> None:
+        self.state = state
+        self.reads = reads
+        self._compute_members = members
+        self.id = SERVER
+        self.term = state.current_term
+        self.role = by_cases(state.role, list(core.Role).index)
+        self.has_voted = negation(equal(state.voted_for, None))
+        self.commit_index = state.commit_index
+        self.last_index = last_index(state.log)
+        self.read_round = state.read_round
+        self.follows = lambda server: equal(state.leader_id, server)
+        self.has_vote_of = state.votes_granted.has
+        self.match_index = lambda server: by_server(state.match_index, server)
+        self.next_index = lambda server: by_server(state.next_index, server)
+        self.acked_round = lambda server: by_server(state.acked_round, server)
+        self.flow = lambda server: (
+            by_cases(by_server(state.flow, server), list(core.Flow).index) if state.flow.parts else 0
+        )
+        self.is_voter = lambda server: any_of(*(each.has(server) for each in self._voter_sets))
+        self.is_learner = lambda server: self.members.learners.has(server)
+        self.is_removed = lambda server: self.members.removed.has(server)
+        self.voter_without = lambda index: self._live_voter(lambda voter: self.match_index(voter) < index)
+        self.voter_before = lambda number: self._live_voter(lambda voter: self.acked_round(voter) < number)
+
+    def term_at(self, index: Term) -> Term:
+        snapshot, entries = self.state.log.snapshot, self.state.log.entries
+        compacted = snapshot.last_included_index
+        otherwise = if_else(index == compacted, snapshot.last_included_term, 0)
+        if not entries.parts:
+            return otherwise
+        whole = as_range(entries)
+        term = whole.at(whole.low + index - compacted - 1).term
+        return if_else(all_of(compacted < index, index <= self.last_index), term, otherwise)
+
+    @cached_property
+    def members(self) -> RecordValue:
+        return self._compute_members()
+
+    @cached_property
+    def _voter_sets(self) -> tuple[Any, Any]:
+        return self.members.voters, as_set(self.members.outgoing)
+
+    @cached_property
+    def is_joint(self) -> Term:
+        return negation(equal(self.members.outgoing, None))
+
+    @cached_property
+    def has_live_quorum(self) -> Term:
+        live = set_named(live_servers())
+        outgoing = [(when, each) for when, each in cases(self.members.outgoing) if each is not None]
+        return all_of(
+            *(implies(when, is_majority(live, each)) for when, each in [(True, self.members.voters), *outgoing])
+        )
+
+    def _live_voter(self, test: Callable[[Term], Term]) -> Term:
+        return some_server(lambda voter: all_of(self.is_live_voter(voter), test(voter)))
+
+    @cached_property
+    def missing_voter(self) -> Term:
+        return self._live_voter(lambda voter: negation(self.has_vote_of(voter)))
+
+    def is_pending(self, origin: Term, request_id: Term, read_round: Term) -> Term:
+        def matches(read: RecordValue) -> Term:
+            is_read = all_of(read.origin == origin, read.request_id == request_id)
+            return all_of(is_read, read.read_round <= read_round, read.read_index <= self.last_index)
+
+        return self.reads.has(self.state.pending_reads.parts, matches, self.is_before)
+
+    def is_confirmed(self, request_id: Term, index: Term) -> Term:
+        def matches(read: RecordValue) -> Term:
+            return all_of(read.request_id == request_id, read.read_index <= index)
+
+        return self.reads.has(self.state.confirmed_reads.parts, matches, self.is_before)
+
+
+def view_before(state: RecordValue) -> CodeServer:
+    """Return the view of a state that is related to the specification's, which gives it two more fields."""
+    spec = SpecState()
+    view = CodeServer(state, lambda: configuration(spec.members), ReadSearch())
+    view.is_before = True
+    view.last_change = spec.value(raft.last_change(raft.n))
+    view.acknowledged = lambda term: spec.acknowledged(SERVER, term)
+    return view
+
+
+def view_after(state: RecordValue, before: CodeServer, members: Callable[[], RecordValue]) -> CodeServer:
+    """Return the view of a new state. Unless a leader has replaced entries, only a new one changes `last_change`."""
+    if state.log is before.state.log:
+        view = CodeServer(state, lambda: before.members, before.reads)
+        view.last_change = before.last_change
+        return view
+    view = CodeServer(state, members, before.reads)
+    view.last_change = before.last_change
+    for part in state.log.changes.parts:
+        is_found, index = best(part, part.item)
+        view.last_change = if_else(path.settled(all_of(is_found, index > before.last_index)), index, view.last_change)
+    return view
+
+
+NO_MESSAGE: dict[str, Term] = {
+    **dict.fromkeys(MessageView.__annotations__, 0),
+    **dict.fromkeys(("exists", "is_granted", "is_transfer", "has_change"), False),
+    "kind": -1,
+}
+
+
+class CodeMessage(MessageView):
+    """The view of an input or a message."""
+
+    def __init__(self, fields: dict[str, Term], snapshots_under_way: Value = None) -> None:
+        vars(self).update(fields)
+        self.is_sending_snapshot = lambda server: (
+            snapshots_under_way is not None and contains(snapshots_under_way, server)
+        )
+
+
+def fields_of(message: RecordValue) -> dict[str, Term]:
+    given = message.fields
+    fields = NO_MESSAGE | {name: value for name, value in given.items() if name in NO_MESSAGE}
+    fields |= {"exists": True, "kind": KINDS.index(message.cls)}
+    fields["is_granted"] = given.get("vote_granted", given.get("success", False))
+    if message.cls is core.AppendEntries:
+        fields["end"] = message.prev_log_index + length(message.entries)
+    if message.cls is core.InstallSnapshot:
+        fields["end"] = fields["leader_commit"] = message.snapshot.last_included_index
+    if "command" in given:
+        fields |= {"command": command_number(message.command), "has_change": negation(equal(message.change, None))}
+    return fields
+
+
+def one_of(sends: Iterable[Choice]) -> CodeMessage:
+    """Return one of some messages that are found."""
+    fields = NO_MESSAGE
+    for is_found, send in sends:
+        fields = {name: if_else(is_found, value, fields[name]) for name, value in fields_of(send.message).items()}
+    return CodeMessage(fields)
+
+
+class CodeStep(StepView):
+    """The view of any step of a leader, or of another server, with an input of a class."""
+
+    before: CodeServer
+    after: CodeServer
+
+    def __init__(self, seen: SymbolicStep, leads: bool, cls: type) -> None:
+        self._interpreter = interpreter_for(seen.variant, {count_within: any_batch_size})
+        spec = SpecState()
+        self._rules = any_raft(self._interpreter, seen.variant)
+        seen.before = before = any_state(spec, leads)
+        assume_lemmas(spec, lemmas.OF_TERMS, specification.OF_SERVER)
+        self.before = view_before(before)
+        self.sender = SENDER
+        if cls is Restart:
+            seen.result = self._ask("start", SERVER, durable(before))
+            after, self.outputs = with_type("the state after a restart", seen.result, core.ServerState), Items([])
+            self._request = RecordValue(Restart, {})
+            self.hears_leader = False
+        else:
+            seen.given = given = any_input(spec, cls)
+            if cls in APPENDS:
+                assume_lemmas(spec, specification.OF_MESSAGE)
+            seen.result = self._ask("step", before, given)
+            after, self.outputs = with_type("the result", seen.result, core.Step).fields.values()
+            self._request = given.message if cls in MESSAGES else given
+            self.hears_leader = given.fields.get("hears_leader", False)
+        self.input = CodeMessage(fields_of(self._request), self._request.fields.get("snapshots_under_way"))
+        after = leading_or_not(after)
+        self.after = view_after(
+            after, self.before, lambda: self._interpreter.call(Raft.configuration, self._rules, after)
+        )
+        self.resets_timer = has_output(self.outputs, core.ResetElectionTimer)
+        self.has_answered = arbitrary(frozenset[int], "answered").has
+
+    def _ask(self, rule: str, *arguments: Value) -> Value:
+        return self._interpreter.call(self._interpreter.attribute(self._rules, rule), *arguments)
+
+    def sent(self, kinds: Any, to: Term) -> CodeMessage:
+        def find(part: ItemRange) -> Choice:
+            if not part.is_single and is_same(part.item.to, part.x):  # a loop over the receivers
+                return Choice(part.has(to), part.at(to))
+            return self.before.reads.find(part, lambda send: equal(send.to, to))
+
+        return one_of(find(part) for cls in classes_of(kinds) for part in sent(self.outputs, cls))
+
+    def read_response(self, to: Term, request_id: Term) -> CodeMessage:
+        def matches(send: RecordValue) -> Term:
+            is_in_log = send.message.read_index <= self.after.last_index
+            return all_of(equal(send.to, to), send.message.request_id == request_id, is_in_log)
+
+        return one_of(self.before.reads.find(part, matches) for part in sent(self.outputs, core.ReadIndexResponse))
+
+    def answers(self, request_id: Term) -> Term:
+        answers = of_class(self.outputs.parts, core.ReadReady)
+        return self.before.reads.has(answers, lambda answer: answer.request_id == request_id)
+
+    def applies(self, index: Term) -> Term:
+        applied = [
+            ItemRange(part.item.index, part.keep, part.x, part.low, part.high)
+            for part in of_class(self.outputs.parts, core.Apply)
+        ]
+        restores = Items(of_class(self.outputs.parts, core.Restore))
+        is_restored = exists(restores, lambda restore: restore.snapshot.last_included_index >= index)
+        return any_of(contains(Items(applied), index), is_restored)
+
+    @cached_property
+    def last_command(self) -> Term:
+        if not path.fork(self.after.last_index > self.before.last_index):
+            return 0
+        return command_number(first_of(backwards(self.after.state.log.entries.parts)).command)
+
+    @cached_property
+    def is_possible_change(self) -> Term:
+        members = self.before.members
+        greatest = GREATEST_ID(SpecState().members) + 1
+
+        def may_join(server: Term) -> Term:
+            return all_of(
+                server >= 0, server <= greatest, server <= MAX_SERVER_ID, negation(members.removed.has(server))
+            )
+
+        def is_possible(change: RecordValue | None) -> Term:
+            if change is None:
+                return False
+            if change.cls is core.Change:
+                has_other_voter = exists(members.voters, lambda voter: voter != change.server)
+                may_leave = all_of(self.before.is_member(change.server), has_other_voter)
+                return if_else(equal(change.to, core.Membership.REMOVED), may_leave, may_join(change.server))
+            voters = set_of(
+                lambda x: all_of(any_of(members.voters.has(x), change.added.has(x)), negation(change.removed.has(x)))
+            )
+            may_all_join = negation(exists(change.added, lambda server: negation(may_join(server))))
+            return all_of(may_all_join, truth(voters), negation(equal(voters, members.voters)))
+
+        return any_of(*(all_of(when, is_possible(change)) for when, change in cases(self._request.change)))
+
+    @cached_property
+    def finds_quorum(self) -> Term:
+        """The question that the driver asks: see `Timers`."""
+        state = self.before.state
+        peers = to_set(self._ask("peers", state))
+        answering = set_of(lambda x: any_of(x == SERVER, all_of(peers.has(x), self.has_answered(x))), set)
+        return truth(self._ask("is_quorum", state, answering))
+
+    @cached_property
+    def silent_voter(self) -> Term:
+        return some_server(lambda voter: all_of(self.before.is_live_voter(voter), negation(self.has_answered(voter))))
+
+    @cached_property
+    def answering_failure(self) -> Term:
+        return some_server(
+            lambda each: all_of(any_of(self.has_answered(each), each == SERVER), negation(is_live(each)))
+        )
+
+
+def require_law(law: Law, *arguments: Any) -> None:
+    """Require a law for any values of its variables. The first broken law ends the path."""
+    if not path.goals:
+        claim = law.formula(*arguments, *(z3.Int(f"any_{name}") for name in law.variables))
+        path.place = SourceLine()
+        path.require(law.text, claim)
+
+
+def laws_for(leads: bool) -> list[Law]:
+    return [law for law in LAWS if law.leads in (None, leads)]
+
+
+def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
+    """Require the laws of a step of a leader or of another server, with an input of a class."""
+    view = CodeStep(seen, leads, cls)
+    for law in laws_for(leads):
+        if law.is_about_state or not (cls in classes_of(law.inputs) if law.inputs else cls is not Restart):
+            continue
+        if law is rounds_grow:
+            path.forget("ranked")  # how the commit index was counted: the laws of reads have their own quorums
+        if law.messages is None:
+            require_law(law, view)
+            continue
+        for output in each_item([part for each in classes_of(law.messages) for part in sent(view.outputs, each)]):
+            require_law(law, view, CodeMessage(fields_of(output.message)), output.to)
+
+
+def states(leads: bool) -> None:
+    """Require the laws of a state."""
+    view = view_before(any_state(SpecState(), leads))
+    for law in laws_for(leads):
+        if law.is_about_state:
+            require_law(law, view)

@@ -1,0 +1,148 @@
+"""The theorems of the proof of liveness, in the order in which they are proved."""
+
+from collections.abc import Callable, Iterator
+from functools import partial
+from itertools import chain
+
+from raftimpl.core.raft import Raft
+from raftproof.prove.code.argument import ProofPart
+from raftproof.prove.code.conditions import SymbolicStep
+from raftproof.prove.code.theorems import (
+    INPUTS,
+    CodeOptions,
+    CodeOutcome,
+    CodeProof,
+    CodeTheorem,
+    attempt_theorem,
+    in_order_of_cost,
+    prove_in_turn,
+)
+from raftproof.prove.interpreter.path import path
+from raftproof.prove.liveness import derivations, statements, steps
+from raftproof.prove.liveness.argument import commits, election, invariants, requests, stability, tolerance, votes
+from raftproof.prove.liveness.assumptions import ASSUMPTIONS
+from raftproof.prove.liveness.laws import LAWS
+from raftproof.prove.liveness.logic import Instance, Lemma, RunFact, needed_for
+from raftproof.prove.liveness.views import Restart
+from raftproof.tasks import Tasks
+
+
+def about_input(cls: type) -> CodeTheorem:
+    def parts(seen: SymbolicStep) -> Iterator[ProofPart]:
+        for leads in (False, True):
+            yield partial(steps.step, seen, leads, cls)
+            if cls is Restart:
+                yield partial(steps.states, leads)
+
+    subject = "Each state, and a restart, satisfy" if cls is Restart else f"A step with any {cls.__name__} satisfies"
+    meaning = f"{subject} the laws of liveness."
+    return CodeTheorem(f"Laws of {cls.__name__}", meaning, parts)
+
+
+CONCLUSIONS: dict[str, tuple[str, tuple[Lemma, ...]]] = {
+    "Restrictions": ("The core keeps the restrictions that these invariants need.", (invariants.core_is_restricted,)),
+    "Election": (
+        "An undisturbed candidate learns the terms of its voters, and then leads within four delays.",
+        (election.candidate_learns_terms, election.informed_candidates_win),
+    ),
+    "Stable leader": ("From some time on, one live server leads forever.", (stability.a_leader_lasts,)),
+    "Replication": ("It commits each entry of its log, and so does each live member.", (commits.members_commit,)),
+    "Membership changes": (
+        "It ends joint consensus, and then appends any possible change.",
+        (commits.joint_consensus_ends, requests.changes_are_appended),
+    ),
+    "Writes": ("Each write at a live member is committed, and applied by all of them.", (requests.writes_are_applied,)),
+    "Reads": ("Each read at a live member is answered.", (requests.reads_are_answered,)),
+    "Transfers": (
+        "An undisturbed transfer to a voter with the whole log takes three delays.",
+        (votes.transfers_succeed,),
+    ),
+    "Fault tolerance": (
+        "With fixed members, any k of 2k+1 servers may fail, and any k-1 of 2k. With one more, no write commits.",
+        (tolerance.failures_are_tolerated, tolerance.one_more_failure_stops_commits),
+    ),
+}
+"""For each theorem of the argument, its meaning and its last lemmas."""
+
+
+def new_facts(name: str) -> list[RunFact]:
+    """Return the facts that a theorem of the argument needs, and no earlier one does."""
+    names = list(CONCLUSIONS)
+    earlier = needed_for(*(lemma for each in names[: names.index(name)] for lemma in CONCLUSIONS[each][1]))
+    return [fact for fact in needed_for(*CONCLUSIONS[name][1]) if fact not in earlier]
+
+
+def require_source(fact: RunFact) -> None:
+    """Require that a fact which is no lemma is proved by another theorem, or printed as an assumption."""
+    proved = [*(law.formula for law in LAWS), *derivations.STEPS_TO, tolerance.failures_are_counted.function]
+    assumed = [each.function for assumption in ASSUMPTIONS for each in assumption.facts]
+    path.require(f"{fact.name} is proved or assumed", fact.function in (*proved, *assumed))
+
+
+def argument_parts(name: str, _: SymbolicStep) -> Iterator[ProofPart]:
+    for fact in new_facts(name):
+        if not isinstance(fact, Instance):
+            yield fact.prove if isinstance(fact, Lemma) else partial(require_source, fact)
+
+
+def statement_parts(_: SymbolicStep) -> Iterator[ProofPart]:
+    others = (each for each in derivations.STEPS_TO if each is not statements.candidate_exists)
+    return chain([tolerance.count_majorities], *map(derivations.proof_parts, others))
+
+
+THEOREMS = {
+    theorem.name: theorem
+    for theorem in (
+        *map(about_input, (Restart, *in_order_of_cost(INPUTS))),
+        CodeTheorem(
+            "Invariants",
+            "A server keeps what it has acknowledged in its term, and no stranger is ahead.",
+            lambda _: derivations.proof_parts(None),
+        ),
+        CodeTheorem(
+            "Candidate",
+            "With a live quorum, some live server campaigns, and no live voter refuses it.",
+            lambda _: derivations.proof_parts(statements.candidate_exists),
+        ),
+        CodeTheorem(
+            "Reachable states", "A leader that a quorum follows is the latest, and other facts.", statement_parts
+        ),
+        *(CodeTheorem(name, meaning, partial(argument_parts, name)) for name, (meaning, _) in CONCLUSIONS.items()),
+    )
+}
+
+
+def prove_liveness(
+    rules: type[Raft] | Callable[[], type[Raft]] = Raft,
+    options: CodeOptions | None = None,
+    progress: Callable[[int, int, str], None] | None = None,
+    tasks: Tasks | None = None,
+) -> CodeProof:
+    """Prove that a cluster with some rules elects a leader and answers all requests, if a quorum is live.
+
+    The proof is for every reachable state and every cluster size. It assumes that the rules refine the specification,
+    which `prove_code` proves, and what `raftproof.prove.liveness.assumptions` says of the network and the timers. The
+    function must not run in two threads at a time.
+
+    Args:
+        rules: `Raft` or a subclass. Workers that cannot unpickle the class need a function that returns it.
+        options: The solver's seed, and further checks.
+        progress: Is called with the number of finished theorems, their total, and the name of the last one.
+        tasks: Workers that prove the theorems in parallel.
+
+    Returns:
+        One result for each theorem, up to the first that is refuted. A refutation is a step that breaks a law. The
+        laws are sufficient, not necessary: such rules may be live for another reason.
+
+    Examples:
+        >>> from raftproof.raft.mutants import mutant_named
+        >>> proof = prove_liveness(mutant_named("learner-never-campaigns").variant)
+        >>> proof.verdict, proof.refutation.place.function
+        ('refuted', 'LearnerNeverCampaigns.must_campaign')
+    """
+    return prove_in_turn(partial(prove_theorem, rules, options or CodeOptions()), list(THEOREMS), progress, tasks)
+
+
+def prove_theorem(rules: type[Raft] | Callable[[], type[Raft]], options: CodeOptions, name: str) -> CodeOutcome:
+    """Prove one of THEOREMS."""
+    return attempt_theorem(THEOREMS[name], rules, options)

@@ -1,0 +1,276 @@
+"""Views: the numbers of a state, a message and a step that liveness depends on.
+
+A law is a formula about views. `steps` computes the views from the code, and proves the law. To the argument, they are
+unknown functions, of which it knows only the laws.
+
+Some fields are witnesses, such as `missing_voter`: a server with a property, if there is one. With them, a formula says
+"all live voters have voted" without a quantifier.
+"""
+
+from collections.abc import Callable
+from typing import Annotated, Any, get_args
+
+import z3
+
+from raftimpl.core import types as core
+from raftproof.prove.code.theorems import INPUTS
+from raftproof.prove.interpreter.terms import FINITE_SET, HAS, Term, all_of, any_of, as_z3, if_else, negation
+
+Number = Annotated[Any, "number"]
+Truth = Annotated[Any, "truth"]
+
+
+class Restart:
+    """A crash and a restart, as if it were an input."""
+
+
+KINDS: tuple[type, ...] = (*INPUTS, Restart)
+
+Append = core.AppendEntries | core.InstallSnapshot
+Write = core.ClientRequest | core.ForwardedRequest
+Read = core.ReadRequest | core.ReadIndexRequest
+Forwarded = core.ForwardedRequest | core.ReadIndexRequest
+
+FOLLOWER, PRE_CANDIDATE, CANDIDATE, LEADER = range(len(core.Role))
+PROBE, PROBE_SENT, REPLICATE, SNAPSHOT = range(len(core.Flow))
+
+
+def live_servers() -> Term:
+    return z3.Const("live", FINITE_SET)
+
+
+def is_live(server: Term) -> Term:
+    """Return whether a server is one of those that run and reach each other. They are any finite set."""
+    return HAS(live_servers(), as_z3(server))
+
+
+def classes_of(kinds: Any) -> tuple[type, ...]:
+    return get_args(kinds) or (kinds,)
+
+
+class ServerView:
+    """The state of a server. A field without a comment is that of `ServerState`."""
+
+    id: Number
+    term: Number
+    role: Number
+    has_voted: Truth
+    follows: Callable[[Number], Truth]  # whether leader_id is this server
+    commit_index: Number
+    last_index: Number
+    term_at: Callable[[Number], Number]  # 0 if the entry is compacted, or beyond the log
+    acknowledged: Callable[[Number], Number]  # the greatest index that it has acknowledged in a term
+
+    # The last configuration in its log
+    is_voter: Callable[[Number], Truth]
+    is_learner: Callable[[Number], Truth]
+    is_removed: Callable[[Number], Truth]
+    is_joint: Truth
+    has_live_quorum: Truth
+    last_change: Number  # its index; 0 for the first configuration
+    has_left_joint: Truth  # whether the configuration before it is joint
+
+    # As a candidate or a pre-candidate
+    has_vote_of: Callable[[Number], Truth]
+    missing_voter: Number  # a live voter whose vote it lacks
+
+    # As a leader
+    match_index: Callable[[Number], Number]
+    next_index: Callable[[Number], Number]
+    flow: Callable[[Number], Number]
+    voter_without: Callable[[Number], Number]  # another live voter whose match_index is below an index
+    read_round: Number
+    acked_round: Callable[[Number], Number]
+    voter_before: Callable[[Number], Number]  # another live voter that has not answered a round
+
+    # Reads
+    is_pending: Callable[[Number, Number, Number], Truth]  # by origin and id, up to a round; its index is in the log
+    is_confirmed: Callable[[Number, Number], Truth]  # by id, up to an index
+
+    @property
+    def is_follower(self) -> Term:
+        return self.role == FOLLOWER
+
+    @property
+    def is_pre_candidate(self) -> Term:
+        return self.role == PRE_CANDIDATE
+
+    @property
+    def is_candidate(self) -> Term:
+        return self.role == CANDIDATE
+
+    @property
+    def campaigns(self) -> Term:
+        return any_of(self.is_pre_candidate, self.is_candidate)
+
+    @property
+    def leads(self) -> Term:
+        return self.role == LEADER
+
+    def leads_in(self, term: Term) -> Term:
+        return all_of(self.leads, self.term == term)
+
+    @property
+    def last_term(self) -> Term:
+        return self.term_at(self.last_index)
+
+    def is_ahead_of(self, last_term: Term, last_index: Term) -> Term:
+        """Return whether its log is more up-to-date than one with this last entry (section 5.4.1)."""
+        return any_of(self.last_term > last_term, all_of(self.last_term == last_term, self.last_index > last_index))
+
+    def has_better_log(self, other: "ServerView") -> Term:
+        return self.is_ahead_of(other.last_term, other.last_index)
+
+    def ends_like(self, other: "ServerView") -> Term:
+        return all_of(self.last_index == other.last_index, self.last_term == other.last_term)
+
+    def is_member(self, server: Term) -> Term:
+        return any_of(self.is_voter(server), self.is_learner(server))
+
+    def lists(self, server: Term) -> Term:
+        return any_of(self.is_member(server), self.is_removed(server))
+
+    def is_peer(self, server: Term) -> Term:
+        return all_of(server != self.id, self.is_member(server))
+
+    def is_live_voter(self, server: Term) -> Term:
+        """Return whether another server is a voter, and live."""
+        return all_of(server != self.id, self.is_voter(server), is_live(server))
+
+    @property
+    def has_pending_change(self) -> Term:
+        return self.last_change > self.commit_index
+
+    @property
+    def has_committed_in_term(self) -> Term:
+        return self.term_at(self.commit_index) == self.term
+
+    @property
+    def may_campaign(self) -> Term:
+        """Whether it must campaign at its election timeout. A learner only repeats a campaign."""
+        is_member = any_of(self.is_voter(self.id), all_of(self.is_learner(self.id), self.campaigns))
+        return all_of(negation(self.leads), if_else(self.is_removed(self.id), self.has_pending_change, is_member))
+
+
+class MessageView:
+    """An input, or a sent message if it `exists`. A field that its class lacks is 0 or false.
+
+    As in the specification, InstallSnapshot is AppendEntries with all entries up to a committed index.
+    """
+
+    exists: Truth
+    kind: Number  # the position of its class in KINDS
+    term: Number
+    is_granted: Truth  # vote_granted, or success
+    is_transfer: Truth
+    last_log_index: Number
+    last_log_term: Number
+    prev_log_index: Number
+    prev_log_term: Number
+    end: Number  # the index of its last entry; without entries, prev_log_index
+    leader_commit: Number
+    index: Number
+    conflict_term: Number
+    read_round: Number
+    request_id: Number
+    read_index: Number
+    command: Number  # different commands have different numbers
+    has_change: Truth
+    target: Number
+    is_sending_snapshot: Callable[[Number], Truth]
+
+    def is_a(self, kinds: Any) -> Term:
+        """Return whether it is of a class, or of a union of classes."""
+        return any_of(*(self.kind == KINDS.index(cls) for cls in classes_of(kinds)))
+
+
+class StepView:
+    """A step of a server."""
+
+    before: ServerView
+    after: ServerView
+    input: MessageView
+    sender: Number
+    hears_leader: Truth
+    is_possible_change: Truth  # whether the input has a change that fits the configuration
+
+    # Outputs
+    sent: Callable[[Any, Number], MessageView]  # one of the messages of some classes to a server
+    read_response: Callable[[Number, Number], MessageView]  # one of those to a server for a request id
+    resets_timer: Truth
+    applies: Callable[[Number], Truth]  # whether the state machine gets an entry, or a snapshot that has it
+    answers: Callable[[Number], Truth]  # whether there is a ReadReady for a request id
+    last_command: Number  # of the last entry, if the log has grown
+
+    # The driver of a leader asks the rules whether those that have answered lately are a quorum
+    has_answered: Callable[[Number], Truth]
+    finds_quorum: Truth
+    silent_voter: Number  # another live voter that has not answered
+    answering_failure: Number  # a server that has answered, but is not live
+
+    @property
+    def ignores_candidate(self) -> Term:
+        """Whether it gets a request for a vote while it hears a leader (thesis 4.2.3)."""
+        return all_of(self.input.is_a(core.VoteRequest), self.hears_leader, negation(self.input.is_transfer))
+
+    @property
+    def latest_term(self) -> Term:
+        """Its own term, or the newer one of the input."""
+        is_newer = all_of(self.input.is_a(core.Message), self.input.term > self.before.term)
+        return if_else(all_of(is_newer, negation(self.ignores_candidate)), self.input.term, self.before.term)
+
+    @property
+    def is_from_leader(self) -> Term:
+        """Whether it gets entries, a heartbeat or a snapshot, and not of an old term."""
+        return all_of(self.input.is_a(Append), self.input.term >= self.before.term)
+
+    @property
+    def refuses_log(self) -> Term:
+        return self.before.is_ahead_of(self.input.last_log_term, self.input.last_log_index)
+
+    @property
+    def is_current_request(self) -> Term:
+        is_heard = all_of(self.input.is_a(core.VoteRequest), negation(self.ignores_candidate))
+        return all_of(is_heard, self.input.term >= self.before.term)
+
+    @property
+    def asks_learner(self) -> Term:
+        """Whether a learner is asked to vote for a less up-to-date log."""
+        is_learner = all_of(self.before.is_follower, self.before.is_learner(self.before.id))
+        return all_of(self.is_current_request, is_learner, self.refuses_log)
+
+    @property
+    def must_campaign(self) -> Term:
+        return any_of(all_of(self.input.is_a(core.ElectionTimeout), self.before.may_campaign), self.asks_learner)
+
+    @property
+    def may_advance(self) -> Term:
+        """Whether the input is a reason to start a campaign, or to go on to its next stage."""
+        given = self.input
+        return any_of(
+            all_of(given.is_a(core.ElectionTimeout), negation(self.before.leads)),
+            given.is_a(core.TimeoutNow),
+            self.asks_learner,
+            all_of(given.is_a(core.VoteResponse), self.before.campaigns, given.term <= self.before.term),
+        )
+
+    @property
+    def appends_change(self) -> Term:
+        """Whether it appends a configuration. This has no meaning if the input `is_from_leader`."""
+        return self.after.last_change > self.before.last_index
+
+
+class ClusterView:
+    """A reachable state of all servers. `specification` defines its fields."""
+
+    server: Callable[[Number], ServerView]
+    last_commit: Number  # the greatest index that any leader has committed
+    quorum_is_live: Truth  # of the last committed configuration, and of each pending one
+    asker: Number  # of the live voters in the last committed configuration, the one with the best log
+    candidate: Number  # of that server and its live voters, the one with the best log
+    newest_voter: Callable[[Number], Number]  # of a server's live voters, the one with the greatest term
+
+    has_fixed_members: Truth  # whether no leader has appended a change
+    majority_is_live: Truth  # of the first voters
+    commit_term: Callable[[Number], Number]  # the term in which a server's commit index was committed
+    failed_committer: Callable[[Number], Number]  # a server of the quorum that did it, and that is not live

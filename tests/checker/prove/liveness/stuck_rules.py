@@ -1,0 +1,201 @@
+"""Attempts to get a wrong "proved": rules that can get stuck, many of them beyond the bounds of every exploration.
+
+Each has the input whose laws it must break, and the law.
+"""
+
+from collections.abc import Callable
+
+from msgspec.structs import replace
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftimpl.core.types import Role, Send, Step
+from raftproof.prove.liveness import laws
+from raftproof.prove.liveness.laws import Law
+
+STUCK: dict[type[Raft], tuple[str, Law]] = {}
+
+
+def stuck(input: str, law: Law) -> Callable[[type[Raft]], type[Raft]]:
+    def add(rules: type[Raft]) -> type[Raft]:
+        STUCK[rules] = (input, law)
+        return rules
+
+    return add
+
+
+# Beyond all bounds
+
+
+@stuck("HeartbeatTimeout", laws.heartbeats_send_entries)
+class StopsSendingAtIndex100000(Raft):
+    def entries_allowed(self, leader, follower):
+        return 0 if leader.next_index[follower] >= 100_000 else super().entries_allowed(leader, follower)
+
+
+@stuck("ElectionTimeout", laws.campaigns_when_it_must)
+class StopsCampaigningInTerm1000(Raft):
+    def may_campaign(self, state):
+        return state.current_term < 1_000 and super().may_campaign(state)
+
+
+@stuck("RequestVoteResponse", laws.counts_votes)
+class NeedsAllOfNineVoters(Raft):
+    def quorum(self, voters):
+        return voters if voters >= 9 else super().quorum(voters)
+
+
+@stuck("ClientRequest", laws.appends_writes)
+class DropsLargeWrites(Raft):
+    def replicate(self, state, command, change=None):
+        return Step(state) if len(command or b"") > 1_000 else super().replicate(state, command, change)
+
+
+@stuck("ReadIndexResponse", laws.answers_reads)
+class LosesOneRead(Raft):
+    def handle_read_index_response(self, state, response):
+        return Step(state) if response.request_id == 123_456 else super().handle_read_index_response(state, response)
+
+
+# Rules that hope for an assumption to excuse them: no leader lasts, or no election is undisturbed
+
+
+@stuck("InstallSnapshot", laws.advances_for_a_reason)
+class CampaignsAfterASnapshot(Raft):
+    def restored(self, state, snapshot):
+        return replace(super().restored(state, snapshot), current_term=state.current_term + 1)
+
+
+@stuck("HeartbeatTimeout", laws.transfers_on_request)
+class TransfersAtEveryHeartbeat(Raft):
+    def handle_heartbeat_timeout(self, state):
+        after, outputs = super().handle_heartbeat_timeout(state)
+        if after.role is not Role.LEADER:
+            return Step(after, outputs)
+        return Step(
+            after, outputs + tuple(Send(peer, core.TimeoutNow(after.current_term)) for peer in self.peers(after))
+        )
+
+
+@stuck("Compact", laws.keeps_leading)
+class StepsDownToCompact(Raft):
+    def handle_compact(self, state, request):
+        return super().handle_compact(self.step_down_in_term(state) if state.role is Role.LEADER else state, request)
+
+
+@stuck("RequestPreVote", laws.advances_for_a_reason)
+class VotersDuel(Raft):
+    """Each refusal starts another campaign, without any timeout."""
+
+    def must_campaign(self, state, request):
+        return state.role is Role.FOLLOWER and not self.is_log_up_to_date(request, state.log)
+
+
+@stuck("ReadRequest", laws.clients_keep_the_timer)
+class ClientsResetTheTimer(Raft):
+    def to_leader(self, state, request):
+        return Step(state, (*super().to_leader(state, request).outputs, core.ResetElectionTimer()))
+
+
+@stuck("RequestPreVote", laws.advances_for_a_reason)
+class HearsEveryCandidate(Raft):
+    """A removed server deposes each leader."""
+
+    def ignores_candidate(self, input):
+        return False
+
+
+@stuck("RequestPreVote", laws.tells_its_term)
+class AnswersWithALaterTerm(Raft):
+    def handle_request_pre_vote(self, state, sender, request):
+        after, outputs = super().handle_request_pre_vote(state, sender, request)
+        return Step(after, tuple(Send(sender, replace(each.message, term=after.current_term + 1)) for each in outputs))
+
+
+@stuck("ElectionTimeout", laws.campaigns_when_it_must)
+class LearnerCampaignsOnlyOnce(Raft):
+    def may_campaign(self, state):
+        return state.id not in self.configuration(state).learners and super().may_campaign(state)
+
+
+# The questions of the driver
+
+
+@stuck("CheckQuorum", laws.finds_a_live_quorum)
+class LeaderFindsNoQuorum(Raft):
+    def is_quorum(self, state, servers):
+        return state.role is not Role.LEADER and super().is_quorum(state, servers)
+
+
+@stuck("HeartbeatTimeout", laws.finds_no_false_quorum)
+class LeaderAlwaysFindsAQuorum(Raft):
+    def is_quorum(self, state, servers):
+        return state.role is Role.LEADER or super().is_quorum(state, servers)
+
+
+@stuck("Restart", laws.restarts_as_follower)
+class RestartsWithALeader(Raft):
+    def start(self, server, disk=core.EMPTY_DISK):
+        return replace(super().start(server, disk), leader_id=disk.voted_for)
+
+
+# A leader lasts, and requests hang
+
+
+@stuck("AppendEntriesResponse", laws.commits_in_time)
+class WaitsForFailedVoters(Raft):
+    def index_held_by_quorum(self, state):
+        return min(state.match_index[voter] for voter in self.configuration(state).all_voters)
+
+
+@stuck("HeartbeatTimeout", laws.entries_describe_the_log)
+class HidesItsCommitIndex(Raft):
+    def send_append_or_snapshot(self, leader, follower):
+        return super().send_append_or_snapshot(replace(leader, commit_index=0), follower)
+
+
+@stuck("HeartbeatTimeout", laws.sends_heartbeats)
+class ForgetsLearners(Raft):
+    def broadcast(self, leader):
+        return tuple(send for send in super().broadcast(leader) if send.to in self.configuration(leader).all_voters)
+
+
+@stuck("AppendEntriesResponse", laws.rejections_back_off)
+class RetriesTheSameIndex(Raft):
+    def next_index_after_rejection(self, state, response):
+        return response.index + 1
+
+
+@stuck("InstallSnapshot", laws.commit_index_grows)
+class NeverRestores(Raft):
+    def order_outputs(self, writes, others):
+        return (*writes, *(each for each in others if not isinstance(each, core.Restore)))
+
+
+@stuck("Compact", laws.remembers_its_leader)
+class ForgetsItsLeader(Raft):
+    def handle_compact(self, state, request):
+        return super().handle_compact(state if state.role is Role.LEADER else replace(state, leader_id=None), request)
+
+
+@stuck("ClientRequest", laws.appends_changes)
+class RemovesNobody(Raft):
+    def configuration_after(self, state, change):
+        removes = isinstance(change, core.Change) and change.to is core.Membership.REMOVED
+        return None if removes else super().configuration_after(state, change)
+
+
+@stuck("HeartbeatTimeout", laws.confirms_reads)
+class ReadOutlivesAChange(Raft):
+    """An earlier version of the core: only a new answer confirms a read."""
+
+    def handle_heartbeat_timeout(self, state):
+        if state.role is Role.LEADER and not self.configuration(state).outgoing:
+            return Step(state, self.broadcast(state))
+        return super().handle_heartbeat_timeout(state)
+
+
+@stuck("TransferLeadership", laws.starts_transfers)
+class NeverTransfers(Raft):
+    def may_take_over(self, state, follower):
+        return False

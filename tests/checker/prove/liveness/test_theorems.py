@@ -1,0 +1,97 @@
+"""The core is proved live, and no rules are that can get stuck."""
+
+import pytest
+
+from raftimpl.core import flow, raft
+from raftimpl.core.raft import Raft
+from raftimpl.core.types import Entries
+from raftproof.prove import CodeOptions, prove_liveness
+from raftproof.prove.code.theorems import CodeOutcome
+from raftproof.prove.liveness import steps
+from raftproof.prove.liveness.theorems import prove_theorem
+from raftproof.raft.mutants import MUTANTS
+from raftspec import properties
+from tests.checker.prove.liveness.stuck_rules import STUCK
+from tests.support.marks import thorough_except
+
+NOT_LIVE = {
+    "RequestVote": "learner-refuses-vote stickiness-blocks-transfer learner-never-campaigns",
+    "RequestPreVote": "pre-vote-keeps-term pre-vote-in-old-term stays-with-dead-leader",
+    "RequestVoteResponse": "commit-scan-stops",
+    "ElectionTimeout": "removed-leader-never-campaigns outgoing-voter-abstains",
+    "AppendEntries": "reject-behind-snapshot follows-only-its-candidate never-reset-timer rejection-keeps-timer",
+    "AppendEntriesResponse": "pipeline-undoes-backoff heartbeat-ends-no-probe",
+    "HeartbeatTimeout": "new-leader-stays-joint lost-snapshot-is-never-repeated",
+    "ReadIndexRequest": "learner-read-stays-at-leader",
+    "CheckQuorum": "isolated-leader-stays",
+}
+"""For each mutant that can get stuck, an input whose laws it breaks."""
+
+INPUT_OF = {name: input for input, names in NOT_LIVE.items() for name in names.split()}
+
+LIVE = {
+    "vote-only-once": "RequestVote",
+    "obey-old-timeout-now": "TimeoutNow",
+    "transfer-to-anyone": "TransferLeadership",
+    "back-up-one-by-one": "AppendEntriesResponse",
+    "snapshot-at-every-heartbeat": "HeartbeatTimeout",
+}
+"""Mutants that are harmless, or only send too much, with the only input that reaches the changed rule."""
+
+
+def laws_of(input: str, rules: type[Raft] = Raft) -> CodeOutcome:
+    return prove_theorem(rules, CodeOptions(), f"Laws of {input}")
+
+
+@pytest.mark.parametrize("input", ["Restart", "CheckQuorum"])
+def test_the_core_satisfies_some_laws(input: str) -> None:
+    outcome = laws_of(input).outcome
+    assert (outcome.verdict, outcome.detail) == ("proved", "")
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("seed", range(5))
+def test_the_core_is_live(seed: int) -> None:
+    proof = prove_liveness(options=CodeOptions(seed))
+    assert [(each.name, each.detail) for each in proof.outcomes if each.verdict != "proved"] == []
+    assert proof.verdict == "proved"
+
+
+@pytest.mark.parametrize("name", thorough_except(INPUT_OF, "isolated-leader-stays"))
+def test_a_mutant_that_can_get_stuck_is_refuted(name: str) -> None:
+    outcome = laws_of(INPUT_OF[name], MUTANTS[name].variant).outcome
+    assert outcome.verdict == "refuted", outcome.detail
+
+
+def test_all_such_mutants_are_tried_and_all_harmless_ones() -> None:
+    of_liveness = (properties.LIVENESS.name, properties.AVAILABILITY.name)
+    assert {name for name, each in MUTANTS.items() if each.violates in of_liveness} <= INPUT_OF.keys()
+    assert {name for name, each in MUTANTS.items() if each.violates is None} <= LIVE.keys()
+
+
+def sends_no_entry(entries: Entries, max_bytes: int) -> int:
+    return 0
+
+
+@pytest.mark.thorough
+def test_the_size_of_a_batch_is_not_trusted(monkeypatch: pytest.MonkeyPatch) -> None:
+    for module in (flow, raft, steps):
+        monkeypatch.setattr(module, "count_within", sends_no_entry)
+    assert laws_of("HeartbeatTimeout").outcome.verdict == "refuted"
+
+
+@pytest.mark.parametrize("name", thorough_except(LIVE))
+def test_a_harmless_mutant_is_proved(name: str) -> None:
+    outcome = laws_of(LIVE[name], MUTANTS[name].variant).outcome
+    assert outcome.verdict == "proved", outcome.detail
+
+
+@pytest.mark.parametrize(
+    "rules",
+    thorough_except(STUCK, "RestartsWithALeader", key=lambda each: each.__name__),
+    ids=lambda each: each.__name__,
+)
+def test_rules_that_can_get_stuck_are_refuted(rules: type[Raft]) -> None:
+    input, law = STUCK[rules]
+    outcome = laws_of(input, rules).outcome
+    assert (outcome.verdict, outcome.detail) == ("refuted", law.text)
