@@ -51,10 +51,16 @@ class Size(NamedTuple):
 
 
 SIZES = (
-    *(Size(3, 3), Size(5, 3), Size(2, 1, is_far=True), Size(2, 7, effort=4), Size(3, 3, is_far=True), Size(11, 1)),
-    *(Size(2, 2), Size(3, 1)),
+    Size(3, 3),
+    Size(5, 3),
+    Size(2, 7, effort=4),
+    Size(3, 3, is_far=True),
+    Size(11, 1),
+    Size(2, 2),
+    Size(3, 1),
+    Size(2, 1, is_far=True, effort=4),
 )
-"""Are tried in this order. The last two are for paths on which the solver reaches its limit with the others."""
+"""Are tried in this order. The last three are for paths on which the solver reaches its limit with the others."""
 MAX_READS = 2
 MAX_LINES = 1_000_000
 """A replay that executes more lines is stopped."""

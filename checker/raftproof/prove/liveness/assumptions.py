@@ -50,27 +50,28 @@ LIVE_QUORUM = Assumption(
 )
 PARTIAL_SYNCHRONY = Assumption(
     "partial synchrony",
-    "from then on, each message between them arrives within a delay D, in any order and any number of times, and no "
-    "other server reaches them",
+    "from then on, each message between them, also a snapshot, is handled within a delay D, in any order and any "
+    "number of times. No other server reaches them. That the size and the number of the messages allow this is not "
+    "proved",
 )
 TIMERS = Assumption(
     "timers",
     "a leader has a heartbeat timeout in each interval H. An election timeout is at least 2H+6D. For that long, a "
-    "follower hears its leader, and a leader waits for a quorum",
+    "follower hears its leader, and a leader waits for a quorum; without one, it then gets CheckQuorum",
 )
 RANDOMIZED_TIMEOUTS = Assumption(
     "randomized timeouts",
-    "unless a leader lasts, the candidate gets an undisturbed election again and again: its timer expires twice, and "
-    "no other does",
+    "unless a leader lasts, the server with a suitable log gets an undisturbed election again and again: nobody leads "
+    "or hears a leader, only clients' requests are in flight, and its timer expires twice before any other",
 )
 FINITELY_MANY_CHANGES = Assumption(
     "finitely many changes",
-    "only finitely many membership changes and transfers are requested",
+    "only finitely many transfers are requested, and only finitely many membership changes are requested or committed",
 )
 LEARNERS = Assumption(
     "learners",
-    "in some of these elections, no learner has a newer term than the voters, and a learner that must campaign gets "
-    "its turn. This one is not about the environment alone; raftproof check explores it",
+    "in some of these elections, no learner has a newer term than all voters, and a learner that must campaign gets "
+    "its turn. This link is not proved; for small clusters, raftproof check finds that some election succeeds",
 )
 ASSUMPTIONS = (LIVE_QUORUM, PARTIAL_SYNCHRONY, TIMERS, RANDOMIZED_TIMEOUTS, FINITELY_MANY_CHANGES, LEARNERS)
 
@@ -335,15 +336,19 @@ def times_out(start: Start, p: Server) -> Term:
     return all_of(is_undisturbed(start), actor(start) == p, gets(start, core.ElectionTimeout))
 
 
-@RANDOMIZED_TIMEOUTS
-def candidates_are_lucky(k: State) -> Term:
-    """The second timeout is only needed if the first does not make it the leader."""
-    start = lucky_start(k)
+def is_lucky(start: Start) -> Term:
+    """The second timeout is only needed if the first does not make the candidate the leader."""
     c = cluster(start).candidate
     is_lucky_again = all_of(next_timeout.exists(start), times_out(next_timeout(start), c))
-    is_lucky = all_of(times_out(start, c), any_of(server(end_of_election(start), c).leads, is_lucky_again))
+    return all_of(times_out(start, c), any_of(server(end_of_election(start), c).leads, is_lucky_again))
+
+
+@RANDOMIZED_TIMEOUTS
+def candidates_are_lucky(k: State) -> Term:
+    start = lucky_start(k)
+    c = cluster(start).candidate
     has_timer = any_of(server(start, c).is_voter(c), server(start, c).is_removed(c))
-    return implies(needs_luck(k), all_of(start >= k, implies(has_timer, is_lucky)))
+    return implies(needs_luck(k), all_of(start >= k, implies(has_timer, is_lucky(start))))
 
 
 # Learners

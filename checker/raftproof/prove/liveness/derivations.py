@@ -15,6 +15,7 @@ from raftproof.prove.interpreter.path import path
 from raftproof.prove.interpreter.terms import Term
 from raftproof.prove.liveness import statements
 from raftproof.prove.liveness.specification import (
+    ACKNOWLEDGED_ENTRIES_STAY,
     ASKER,
     BEST,
     COMMITTED,
@@ -29,6 +30,7 @@ from raftproof.prove.liveness.specification import (
     OF_SERVER,
     QUORUM_IS_LIVE,
     RESTRICTED,
+    WITH_CORE_ACTIONS,
     SpecClusterView,
     configuration_before_change,
     has_live_quorum,
@@ -291,16 +293,22 @@ class IntegerServers(Symbolic):
         return {**super().state(functions), live.name: is_live}
 
 
-def invariant_queries(encoding: Encoding) -> Iterator[tuple[str, EncodedObligation]]:
+def invariant_queries() -> Iterator[tuple[str, EncodedObligation]]:
     """Yield the obligations of the new invariants, and of the lemmas that `steps` assumes."""
-    new = (*MORE_INVARIANTS, *(each for steps in MORE_LEMMAS.values() for each in steps))
-    for obligation in obligations(RESTRICTED):
-        if any(obligation.proposition is each for each in new):
-            yield obligation.key, encoding.posed(obligation)
-    for name, formula in (OF_SERVER | OF_MESSAGE).items():
-        is_sent = [append_sent[m]] if name in OF_MESSAGE else []
-        obligation = Obligation("follows", proposition(name, "", [n, m], implies(all_of(*is_sent), formula)))
-        yield obligation.key, encoding.posed(obligation)
+    of_steps = [
+        Obligation(
+            "follows", proposition(name, "", [n, m], implies(append_sent[m] if name in OF_MESSAGE else TRUE, formula))
+        )
+        for name, formula in (OF_SERVER | OF_MESSAGE).items()
+    ]
+    of_restricted = (*MORE_INVARIANTS, *(each for steps in MORE_LEMMAS.values() for each in steps))
+    for specification, new, more in (
+        (WITH_CORE_ACTIONS, [ACKNOWLEDGED_ENTRIES_STAY], of_steps),
+        (RESTRICTED, of_restricted, []),
+    ):
+        encoding = Encoding(specification, IntegerServers())
+        own = (each for each in obligations(specification) if any(each.proposition is wanted for wanted in new))
+        yield from ((each.key, encoding.posed(each)) for each in (*own, *more))
 
 
 STEPS_TO: dict[Callable[..., Term], Sequence[Lemma]] = {
@@ -314,8 +322,9 @@ STEPS_TO: dict[Callable[..., Term], Sequence[Lemma]] = {
 }
 
 
-def statement_queries(encoding: Encoding, statement: Callable[..., Term]) -> Iterator[tuple[str, EncodedObligation]]:
+def statement_queries(statement: Callable[..., Term]) -> Iterator[tuple[str, EncodedObligation]]:
     """Yield the steps to a statement about any servers n and p, and then the statement."""
+    encoding = Encoding(RESTRICTED, IntegerServers())
     case = Action(statement.__name__, "", "", (n, p, q), {**DEFINITIONS, "q": q == live_voters[configuration(n)]}, ())
     known = (*(each.proposition for each in RAFT.derived), *RAFT.safety)
     for lemma in STEPS_TO[statement]:
@@ -337,8 +346,7 @@ def statement_queries(encoding: Encoding, statement: Callable[..., Term]) -> Ite
 
 def queries(statement: Callable[..., Term] | None) -> Iterator[tuple[str, EncodedObligation]]:
     """Yield the named queries for a statement; for None, those for the invariants."""
-    encoding = Encoding(RESTRICTED, IntegerServers())
-    return statement_queries(encoding, statement) if statement else invariant_queries(encoding)
+    return statement_queries(statement) if statement else invariant_queries()
 
 
 CERTIFICATE = Path(__file__).with_name("certificate.json")

@@ -208,7 +208,7 @@ def witnesses_in(terms: list[Term]) -> Iterator[tuple[Witness, Term]]:
                 yield choice, term
 
 
-# What a run is
+# The definition of a run
 
 
 @RunFact

@@ -77,15 +77,16 @@ def has_commit_from(term: Expression) -> Expression:
     return ~for_all([t, i], implies(committed[t, i], t < term), [committed[t, i]])
 
 
+ACKNOWLEDGED_ENTRIES_STAY = proposition(
+    "Acknowledged Entries Stay in Their Term",
+    "A server has the entries of the leader of its term, as far as it has acknowledged them.",
+    [n, i],
+    implies(all_of(i >= 1, i <= acknowledged[n, now]), all_of(i <= last_index[n], log[n, i] == leader_log[now, i])),
+    [log[n, i]],
+    [acknowledged[n, now], leader_log[now, i]],
+)
+
 MORE_INVARIANTS = (
-    proposition(
-        "Acknowledged Entries Stay in Their Term",
-        "A server has the entries of the leader of its term, as far as it has acknowledged them.",
-        [n, i],
-        implies(all_of(i >= 1, i <= acknowledged[n, now]), all_of(i <= last_index[n], log[n, i] == leader_log[now, i])),
-        [log[n, i]],
-        [acknowledged[n, now], leader_log[now, i]],
-    ),
     proposition(
         "Voters Are Not Removed",
         "No configuration in a log has a server both as a voter and as removed.",
@@ -201,8 +202,15 @@ DEFINITIONS = {
     ),
 }
 
-RESTRICTED = replace(
+WITH_CORE_ACTIONS = replace(
     RAFT,
+    actions=tuple(action for action in RAFT.actions if action.name in (*STEP_ACTIONS, *OUTPUT_ACTIONS)),
+    invariants=(*RAFT.invariants, ACKNOWLEDGED_ENTRIES_STAY),
+)
+"""The core refines this by the proof of safety alone. So the proofs of the laws may use its invariants."""
+
+RESTRICTED = replace(
+    WITH_CORE_ACTIONS,
     functions=(
         *RAFT.functions,
         *(is_learner, is_removed, is_joint, receiver),
@@ -211,10 +219,9 @@ RESTRICTED = replace(
     axioms=(*RAFT.axioms, *MORE_AXIOMS),
     actions=tuple(
         replace(action, guard={**action.guard, **MORE_GUARDS.get(action.name, {})})
-        for action in RAFT.actions
-        if action.name in (*STEP_ACTIONS, *OUTPUT_ACTIONS)
+        for action in WITH_CORE_ACTIONS.actions
     ),
-    invariants=(*RAFT.invariants, *MORE_INVARIANTS),
+    invariants=(*WITH_CORE_ACTIONS.invariants, *MORE_INVARIANTS),
     lemmas={**RAFT.lemmas, **{name: (*RAFT.lemmas[name], *steps) for name, steps in MORE_LEMMAS.items()}},
 )
 

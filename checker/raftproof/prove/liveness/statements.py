@@ -1,4 +1,4 @@
-"""What is true of every reachable state of a cluster. `derivations` proves these formulas; the argument uses them."""
+"""Facts about every reachable state of a cluster. `derivations` proves these formulas; the argument uses them."""
 
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
 from raftproof.prove.liveness.views import ClusterView, Number, ServerView, is_live

@@ -175,6 +175,11 @@ class CodeServer(ServerView):
 
         return self.reads.has(self.state.pending_reads.parts, matches, self.is_before)
 
+    @cached_property
+    def has_future_read(self) -> Term:
+        reads = self.state.pending_reads
+        return exists(reads, lambda read: any_of(read.read_round > self.read_round, read.read_index > self.last_index))
+
     def is_confirmed(self, request_id: Term, index: Term) -> Term:
         def matches(read: RecordValue) -> Term:
             return all_of(read.request_id == request_id, read.read_index <= index)

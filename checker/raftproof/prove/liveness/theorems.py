@@ -48,14 +48,20 @@ CONCLUSIONS: dict[str, tuple[str, tuple[Lemma, ...]]] = {
     "Stable leader": ("From some time on, one live server leads forever.", (stability.a_leader_lasts,)),
     "Replication": ("It commits each entry of its log, and so does each live member.", (commits.members_commit,)),
     "Membership changes": (
-        "It ends joint consensus, and then appends any possible change.",
-        (commits.joint_consensus_ends, requests.changes_are_appended),
+        "It ends joint consensus, and commits the last change. Such a leader appends any possible change.",
+        (commits.joint_consensus_ends, commits.leader_may_change, requests.changes_are_appended),
     ),
-    "Writes": ("Each write at a live member is committed, and applied by all of them.", (requests.writes_are_applied,)),
-    "Reads": ("Each read at a live member is answered.", (requests.reads_are_answered,)),
+    "Writes": (
+        "Each live member knows the leader. A write at one of them is applied by all.",
+        (requests.all_know_the_leader, requests.writes_are_applied),
+    ),
+    "Reads": (
+        "Each read at a live member is answered.",
+        (requests.reads_are_answered, requests.no_other_reads_are_pending),
+    ),
     "Transfers": (
-        "An undisturbed transfer to a voter with the whole log takes three delays.",
-        (votes.transfers_succeed,),
+        "While writes pause, a voter gets the whole log. An undisturbed transfer to it then takes three delays.",
+        (commits.members_get_the_whole_log, votes.transfers_succeed, votes.only_targets_take_over),
     ),
     "Fault tolerance": (
         "With fixed members, any k of 2k+1 servers may fail, and any k-1 of 2k. With one more, no write commits.",
@@ -96,7 +102,7 @@ THEOREMS = {
         *map(about_input, (Restart, *in_order_of_cost(INPUTS))),
         CodeTheorem(
             "Invariants",
-            "A server keeps what it has acknowledged in its term, and no stranger is ahead.",
+            "A server keeps the entries that it has acknowledged in its term, and no stranger is ahead.",
             lambda _: derivations.proof_parts(None),
         ),
         CodeTheorem(

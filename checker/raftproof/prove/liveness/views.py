@@ -85,6 +85,7 @@ class ServerView:
 
     # Reads
     is_pending: Callable[[Number, Number, Number], Truth]  # by origin and id, up to a round; its index is in the log
+    has_future_read: Truth  # whether a pending one is of a future round, or has an index beyond the log
     is_confirmed: Callable[[Number, Number], Truth]  # by id, up to an index
 
     @property

@@ -91,6 +91,11 @@ class RealServer:
         reads = (read for read in self.state.pending_reads if (read.origin, read.request_id) == (origin, request_id))
         return any(read.read_round <= read_round and read.read_index <= self.last_index for read in reads)
 
+    @property
+    def has_future_read(self) -> bool:
+        reads = self.state.pending_reads
+        return any(read.read_round > self.read_round or read.read_index > self.last_index for read in reads)
+
     def is_confirmed(self, request_id: int, index: int) -> bool:
         return any(read.request_id == request_id and read.read_index <= index for read in self.state.confirmed_reads)
 

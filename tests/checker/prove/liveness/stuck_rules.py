@@ -199,3 +199,43 @@ class ReadOutlivesAChange(Raft):
 class NeverTransfers(Raft):
     def may_take_over(self, state, follower):
         return False
+
+
+@stuck("TransferLeadership", laws.appends_on_request)
+class AppendsToSpoilATransfer(Raft):
+    def handle_transfer_leadership(self, state, request):
+        return self.replicate(state, None) if state.role is Role.LEADER else Step(state)
+
+
+@stuck("RequestVoteResponse", laws.leaders_know_themselves)
+class LeadsWithoutKnowingIt(Raft):
+    """Its driver would hold back the requests of its own clients."""
+
+    def with_followers(self, leader, id_count):
+        return replace(super().with_followers(leader, id_count), leader_id=None)
+
+
+@stuck("TransferLeadership", laws.transfers_on_request)
+class TransfersToEveryone(Raft):
+    def handle_transfer_leadership(self, state, request):
+        if state.role is not Role.LEADER:
+            return Step(state)
+        return Step(state, tuple(Send(peer, core.TimeoutNow(state.current_term)) for peer in self.peers(state)))
+
+
+# Rules whose messages a driver refuses
+
+
+@stuck("ReadRequest", laws.keeps_only_current_reads)
+class LeaksPendingReads(Raft):
+    def start_read(self, state, origin, request_id):
+        after, outputs = super().start_read(state, origin, request_id)
+        leak = core.PendingRead(request_id, origin, after.read_round + 10**9, self.read_index(state))
+        return Step(replace(after, pending_reads=(*after.pending_reads, leak)), outputs)
+
+
+@stuck("AppendEntries", laws.responses_answer_entries)
+class RejectsWithAnImplausibleTerm(Raft):
+    def conflict_hint(self, log, prev_log_index):
+        index, term = super().conflict_hint(log, prev_log_index)
+        return index, term or 2**62

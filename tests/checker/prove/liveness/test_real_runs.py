@@ -65,6 +65,17 @@ async def followers_fail(world: Nodes, recording: RecordedRun) -> None:
     await recording.wait(3)
 
 
+async def follower_has_a_later_term(world: Nodes, recording: RecordedRun) -> None:
+    """Without PreVote, a follower that is cut off gets to a later term. It returns when the leader fails."""
+    world.isolate((await world.follower()).state.id)
+    await (await world.leader()).write(Put(b"key", b"value"))
+    await recording.wait(7)
+    await world.crash((await world.leader()).state.id)
+    world.heal()
+    await recording.stabilize()
+    await recording.wait(6)
+
+
 @cache
 def recorded(story: Callable[[Nodes, RecordedRun], Awaitable[None]], seed: int) -> RecordedRun:
     async def main() -> RecordedRun:
@@ -151,6 +162,21 @@ def test_the_theorems_are_about_something() -> None:
     assert {recording.steps[k].actor for k in writes} == {recording.steps[k].actor for k in reads} == recording.live
     assert all(recording.holds(requests.writes_are_applied, k, server) for k in writes for server in recording.live)
     assert all(recording.holds(requests.reads_are_answered, k) for k in reads)
+
+
+@pytest.mark.thorough
+def test_a_candidate_is_lucky_with_its_second_timeout() -> None:
+    """A run in which a leader lasts needs no luck, so that assumption is true of it in any case."""
+
+    def has_two_lucky_timeouts(recording: RecordedRun) -> bool:
+        later = range(recording.stabilization, len(recording.steps))
+        timeouts = [k for k in later if isinstance(recording.steps[k].given, core.ElectionTimeout)]
+        is_twice = [recording.steps[k].actor for k in timeouts] == [recording.steps[timeouts[0]].actor] * 2
+        return is_twice and recording.value(assumptions.is_lucky, timeouts[0])
+
+    assert any(
+        has_two_lucky_timeouts(recorded.__wrapped__(follower_has_a_later_term, seed)) for seed in range(2, 600, 2)
+    )
 
 
 def test_a_timer_that_expires_too_early_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from raftproof.prove.interpreter.terms import Term, all_of, any_of, if_else, negation
+from raftproof.prove.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
 from raftproof.prove.liveness import assumptions, laws
 from raftproof.prove.liveness.argument import invariants, replication
 from raftproof.prove.liveness.argument.replication import (
@@ -18,9 +18,9 @@ from raftproof.prove.liveness.argument.replication import (
     next_rise,
 )
 from raftproof.prove.liveness.assumptions import DELAY, arrival_of
-from raftproof.prove.liveness.behaviour import Server, State, Step, actor, server, source, step, time
+from raftproof.prove.liveness.behaviour import Server, State, Step, actor, gets, server, source, step, time
 from raftproof.prove.liveness.logic import Claim, Lemma, Witness
-from raftproof.prove.liveness.views import Append, Number
+from raftproof.prove.liveness.views import Append, Number, Write
 
 
 @Witness
@@ -219,5 +219,53 @@ def joint_consensus_ends() -> Claim:
             replication.leader_keeps_its_members,
             leader_may_change,
             laws.leaves_joint_consensus,
+        ],
+    )
+
+
+# Before a transfer, the driver holds back writes
+
+
+@Witness
+def next_write(j: State, k: Step) -> Term:
+    return all_of(k >= j, actor(k) == LEADER, gets(k, Write))
+
+
+@Lemma
+def log_rests(j: State, k: State) -> Claim:
+    """Without writes, the leader's log stays."""
+    return Claim(
+        [j >= SETTLED, j <= k, negation(next_write.exists(j))],
+        leader(k).last_index == leader(j).last_index,
+        induction=k,
+        steps=[k - 1],
+        by=[
+            assumptions.no_crashes,
+            assumptions.times_are_positive,
+            laws.appends_on_request,
+            replication.leader_keeps_its_members,
+            replication.leader_leads,
+        ],
+    )
+
+
+@Lemma
+def members_get_the_whole_log(j: State, k: State, p: Server) -> Claim:
+    """So each live member gets the whole log, and can then take over."""
+    index = leader(j).last_index
+    return Claim(
+        [j >= SETTLED, j <= k, negation(next_write.exists(j)), is_peer(p)],
+        all_of(
+            catch_up.exists(index, p),
+            implies(catch_up(index, p) <= k, leader(k).match_index(p) == leader(k).last_index),
+        ),
+        numbers=[index],
+        by=[
+            log_rests,
+            members_catch_up,
+            laws.leader_is_well_formed,
+            replication.leader_leads,
+            replication.match_index_grows,
+            replication.members_settle,
         ],
     )

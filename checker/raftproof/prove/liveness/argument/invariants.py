@@ -52,10 +52,21 @@ def step_invariants_hold(k: State, p: Server, index: Number) -> Claim:
     state = server(k, p)
     return Claim(
         [k >= 0],
-        all_of(laws.is_no_stranger(state), laws.has_committed_in_time(state, index)),
+        all_of(
+            laws.is_no_stranger(state),
+            laws.knows_itself(state),
+            laws.has_only_current_reads(state),
+            laws.has_committed_in_time(state, index),
+        ),
         induction=k,
         steps=[k - 1],
-        by=[laws.commits_in_time, laws.restarts_as_follower, laws.strangers_only_follow],
+        by=[
+            laws.commits_in_time,
+            laws.restarts_as_follower,
+            laws.strangers_only_follow,
+            laws.leaders_know_themselves,
+            laws.keeps_only_current_reads,
+        ],
     )
 
 

@@ -129,6 +129,18 @@ def members_follow(k: State, p: Server) -> Claim:
     )
 
 
+@Lemma
+def all_know_the_leader(k: State, p: Server) -> Claim:
+    """The leader and each live member know who leads. Their drivers wait for this before they give a request."""
+    return Claim(
+        [is_ready(k), is_connected(p)],
+        all_of(leader(k).leads, server(k, p).follows(LEADER)),
+        steps=[SETTLED],
+        numbers=[0],
+        by=[members_follow, invariants.step_invariants_hold, replication.leader_leads, assumptions.times_are_positive],
+    )
+
+
 def is_request(k: Step, kinds: Any) -> Term:
     return all_of(is_ready(k), is_connected(actor(k)), gets(k, kinds))
 
@@ -317,6 +329,20 @@ def pending_reads_are_confirmed(j: State, p: Server, request_id: Number) -> Clai
             replication.leader_has_a_live_quorum,
             replication.leader_keeps_its_members(h, voter),
             replication.members_settle(h, voter),
+        ],
+    )
+
+
+@Lemma
+def no_other_reads_are_pending(k: State) -> Claim:
+    """These are all its pending reads, so none stays forever."""
+    return Claim(
+        [k >= SETTLED],
+        negation(leader(k).has_future_read),
+        by=[
+            invariants.step_invariants_hold(k, LEADER, 0),
+            replication.leader_leads(SETTLED, k),
+            assumptions.times_are_positive,
         ],
     )
 

@@ -46,7 +46,7 @@ def resignations_commit(start: Start) -> Claim:
     )
 
 
-def is_lucky(k: State) -> Term:
+def has_no_lasting_leader(k: State) -> Term:
     return all_of(is_late(k), negation(lasting_lead.exists()))
 
 
@@ -56,7 +56,7 @@ def lucky_starts_are_elections(k: State) -> Claim:
     start = lucky_start(k)
     c = cluster(start).candidate
     return Claim(
-        [is_lucky(k)],
+        [has_no_lasting_leader(k)],
         all_of(needs_luck(k), start >= k, actor(start) == c, is_election(start)),
         starts=[start],
         numbers=[0],
@@ -80,7 +80,7 @@ def lucky_candidates_catch_up(k: State) -> Claim:
     start = lucky_start(k)
     c, p = actor(start), member_beyond(start)
     return Claim(
-        [is_lucky(k)],
+        [has_no_lasting_leader(k)],
         negation(member_beyond.exists(start)),
         starts=[start],
         servers=[voter_with_term(start, c, server(start, p).term)],
@@ -134,7 +134,7 @@ def lucky_candidates_retire(k: State) -> Claim:
     start = lucky_start(k)
     again, c = next_timeout(start), actor(start)
     return Claim(
-        [is_lucky(k)],
+        [has_no_lasting_leader(k)],
         retirement.exists(start),
         steps=[
             STABILIZATION,

@@ -228,7 +228,7 @@ def rounds_succeed(j: Start) -> Claim:
 
 @Lemma
 def transfers_succeed(k: Step) -> Claim:
-    """A target with the leader's log leads within three delays, unless another election or a new entry spoils it."""
+    """A target with the leader's log leads within three delays, unless a step is a `spoiler`."""
     leader, target = step(k).before, step(k).input.target
     j = arrival_of(core.TimeoutNow, k, target)
     successor = server(j, target)
@@ -261,3 +261,10 @@ def transfers_succeed(k: Step) -> Claim:
             laws.tells_its_term,
         ],
     )
+
+
+@Lemma
+def only_targets_take_over(k: Step) -> Claim:
+    """So a transfer does not spoil itself: no other server gets its TimeoutNow."""
+    is_target = all_of(gets(source(k), core.TransferLeadership), step(source(k)).input.target == actor(k))
+    return Claim([gets(k, core.TimeoutNow)], is_target, by=[laws.transfers_on_request])

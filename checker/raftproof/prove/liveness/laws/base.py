@@ -1,4 +1,4 @@
-"""What a law is, and the laws of terms, logs and members."""
+"""The form of a law, and the laws of terms, logs and members."""
 
 from collections.abc import Callable
 from dataclasses import dataclass

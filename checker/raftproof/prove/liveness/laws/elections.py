@@ -134,6 +134,16 @@ def keeps_leading(step: StepView) -> Term:
     return any_of(has_reason, step.after.leads, is_done_leading(step.after))
 
 
+def knows_itself(state: ServerView) -> Term:
+    return implies(state.leads, state.follows(state.id))
+
+
+@law()
+def leaders_know_themselves(step: StepView) -> Term:
+    """A leader is its own leader_id. A driver gives no requests to a server without one."""
+    return implies(knows_itself(step.before), knows_itself(step.after))
+
+
 @law(core.CheckQuorum, leads=True)
 def finds_a_live_quorum(step: StepView) -> Term:
     """If all live voters have answered a leader, and they are a quorum, the rules say so."""

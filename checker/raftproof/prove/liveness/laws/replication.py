@@ -27,7 +27,7 @@ def responses_answer_entries(step: StepView, message: MessageView, to: Id) -> Te
         message.index == request.end,
         all_of(message.index == request.prev_log_index, message.conflict_term != request.prev_log_term),
     )
-    answers = all_of(describes, message.read_round == request.read_round)
+    answers = all_of(describes, message.read_round == request.read_round, message.conflict_term <= message.term)
     return all_of(
         request.is_a(Append), to == step.sender, if_else(step.is_from_leader, answers, negation(is_answer(message)))
     )

@@ -102,6 +102,16 @@ def starts_reads(step: StepView) -> Term:
     return any_of(step.latest_term > step.before.term, confirms(step, origin, request_id), is_pending)
 
 
+def has_only_current_reads(state: ServerView) -> Term:
+    return negation(all_of(state.leads, state.has_future_read))
+
+
+@law()
+def keeps_only_current_reads(step: StepView) -> Term:
+    """A leader keeps no read that it cannot confirm. A driver limits the number of pending ones."""
+    return implies(has_only_current_reads(step.before), has_only_current_reads(step.after))
+
+
 @law(leads=True)
 def keeps_reads(step: StepView, peer: Id, request_id: Number, read_round: Number) -> Term:
     """A leader keeps a read until it confirms it, and tells its server."""
@@ -137,8 +147,15 @@ def answers_reads(step: StepView, request_id: Number, index: Number) -> Term:
 
 @law(messages=core.TimeoutNow)
 def transfers_on_request(step: StepView, message: MessageView, to: Id) -> Term:
-    """A server sends TimeoutNow only if its driver requests a transfer."""
-    return step.input.is_a(core.TransferLeadership)
+    """A server sends TimeoutNow only if its driver requests a transfer, and only to the target."""
+    return all_of(step.input.is_a(core.TransferLeadership), to == step.input.target)
+
+
+@law(leads=True)
+def appends_on_request(step: StepView) -> Term:
+    """A leader appends only a write or a change. Otherwise no target of a transfer might ever have its whole log."""
+    has_reason = any_of(step.input.is_a(Write), step.appends_change, negation(step.after.leads_in(step.before.term)))
+    return any_of(has_reason, step.after.last_index == step.before.last_index)
 
 
 @law(core.TransferLeadership, leads=True)
