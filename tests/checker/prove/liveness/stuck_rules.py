@@ -204,7 +204,8 @@ class NeverTransfers(Raft):
 @stuck("TransferLeadership", laws.appends_on_request)
 class AppendsToSpoilATransfer(Raft):
     def handle_transfer_leadership(self, state, request):
-        return self.replicate(state, None) if state.role is Role.LEADER else Step(state)
+        appended = self.replicate(state, None) if state.role is Role.LEADER else Step(state)
+        return Step(appended.state, super().handle_transfer_leadership(state, request).outputs)
 
 
 @stuck("RequestVoteResponse", laws.leaders_know_themselves)

@@ -7,6 +7,7 @@ from contextlib import suppress
 from functools import cache, partial
 from itertools import product
 from random import Random
+from unittest.mock import Mock
 
 import pytest
 
@@ -66,14 +67,24 @@ async def followers_fail(world: Nodes, recording: RecordedRun) -> None:
 
 
 async def follower_has_a_later_term(world: Nodes, recording: RecordedRun) -> None:
-    """Without PreVote, a follower that is cut off gets to a later term. It returns when the leader fails."""
-    world.isolate((await world.follower()).state.id)
-    await (await world.leader()).write(Put(b"key", b"value"))
+    """Without PreVote, a follower that is cut off gets to a later term. It returns when the leader has failed.
+
+    It draws a long timeout, and the server with the better log two short ones.
+    """
+    stale = await world.follower()
+    world.isolate(stale.state.id)
     await recording.wait(7)
-    await world.crash((await world.leader()).state.id)
+    leader = await world.leader()
+    await leader.write(Put(b"key", b"value"))
+    await world.crash(leader.state.id)
+    await recording.wait(1.1)
     world.heal()
+    now = asyncio.get_running_loop().time()
+    for driver in world.up.values():
+        driver._timers._election_due = now + (1.9 if driver is stale else 0.2)
+        driver._timers._random = Mock(random=lambda: 0.1) if driver is not stale else driver.random
     await recording.stabilize()
-    await recording.wait(6)
+    await recording.wait(4)
 
 
 @cache
@@ -164,19 +175,13 @@ def test_the_theorems_are_about_something() -> None:
     assert all(recording.holds(requests.reads_are_answered, k) for k in reads)
 
 
-@pytest.mark.thorough
 def test_a_candidate_is_lucky_with_its_second_timeout() -> None:
-    """A run in which a leader lasts needs no luck, so that assumption is true of it in any case."""
-
-    def has_two_lucky_timeouts(recording: RecordedRun) -> bool:
-        later = range(recording.stabilization, len(recording.steps))
-        timeouts = [k for k in later if isinstance(recording.steps[k].given, core.ElectionTimeout)]
-        is_twice = [recording.steps[k].actor for k in timeouts] == [recording.steps[timeouts[0]].actor] * 2
-        return is_twice and recording.value(assumptions.is_lucky, timeouts[0])
-
-    assert any(
-        has_two_lucky_timeouts(recorded.__wrapped__(follower_has_a_later_term, seed)) for seed in range(2, 600, 2)
-    )
+    """A run in which a leader lasts needs no luck. So this looks at the conclusion of that assumption."""
+    recording = recorded(follower_has_a_later_term, 2)
+    later = range(recording.stabilization, len(recording.steps))
+    first, second = (k for k in later if isinstance(recording.steps[k].given, core.ElectionTimeout))
+    assert recording.value(assumptions.is_lucky, first)
+    assert [recording.value(leadership.is_established, k) for k in (first, second)] == [False, True]
 
 
 def test_a_timer_that_expires_too_early_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:

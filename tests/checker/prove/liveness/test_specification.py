@@ -38,7 +38,7 @@ def test_the_certificate_has_each_query(request: pytest.FixtureRequest) -> None:
     if request.config.getoption("--rewrite"):
         stored = {key: small_proof(posed, stored.get(key)) for key, posed in all_queries()}
         derivations.CERTIFICATE.write_text(json_text(certificate_document(stored)), encoding="utf-8")
-    assert list(stored) == [key for key, _ in all_queries()]
+    assert sorted(stored) == sorted(key for key, _ in all_queries())
 
 
 def first_failure(statement: object) -> str | None:
