@@ -46,7 +46,7 @@ ASSUMPTIONS = {
     "outputs": "the driver executes outputs in order, and a Persist is atomic",
     "messages": "they come from servers that run these rules, and their numbers are below 2^63",
     "options": "the constructor gets all five, with the same 1 to 9 first voters on all servers; there are at most "
-    "10,000 ids",
+    "10,000 ids. An option of your own has its default",
     "disks": "no server loses its disk, and a commit index that it saves for restarts is one that it has had",
     "reads": "a server never uses a request id twice, not even after a restart",
     "snapshots and transfers": "the driver compacts only applied entries, into a snapshot of their result, restores "
