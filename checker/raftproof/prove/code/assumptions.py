@@ -53,7 +53,7 @@ ASSUMPTIONS = {
     "that after a restart, and transfers leadership only to a voter",
     "imports": "importing the rules patches neither Python nor the prover",
     "constants": "nothing changes the rules, their options, or the constants in their modules",
-    "checks at run time": "require_invariants and persist_first do what they say. The other checks are interpreted; "
+    "checks at run time": "require_invariants and persist_first are correct. The other checks are interpreted; "
     "of this one, only the condition is proved",
 }
 """The promises of the server around the core, by subject. They are tested, not proved."""

@@ -2,8 +2,8 @@
 
 - `views`: the numbers of a state, a message and a step that liveness depends on.
 - `laws`: what one step does with them. `steps` proves this of the source code.
-- `statements`: what is true of every reachable state, above all that a suitable candidate exists. `derivations`
-  proves this of the restricted `specification`.
+- `statements`: facts about every reachable state, above all that a suitable candidate exists. `derivations`
+  proves them of the restricted `specification`.
 - `behaviour`: an infinite run of a cluster. `assumptions`: its network, its timers and its operator.
 - `argument`: the lemmas from these to liveness. `logic` checks them, and `theorems` runs everything.
 """

@@ -61,8 +61,8 @@ TIMERS = Assumption(
 )
 RANDOMIZED_TIMEOUTS = Assumption(
     "randomized timeouts",
-    "unless a leader lasts, the server with a suitable log gets an undisturbed election again and again: nobody leads "
-    "or hears a leader, only clients' requests are in flight, and its timer expires twice before any other",
+    "unless a leader lasts, the server with a suitable log gets an undisturbed election again and again: no server "
+    "leads or hears a leader, only clients' requests are in flight, and its timer expires twice before any other",
 )
 FINITELY_MANY_CHANGES = Assumption(
     "finitely many changes",

@@ -183,7 +183,7 @@ def one_change_is_pending() -> Derivation:
                 ),
             ),
             step(
-                "what was settled",
+                "the settled index",
                 is_pending,
                 then=all_of(committed[term, settled], settled >= 1, settled <= LAST_INDEX),
             ),

@@ -79,7 +79,7 @@ def has_commit_from(term: Expression) -> Expression:
 
 ACKNOWLEDGED_ENTRIES_STAY = proposition(
     "Acknowledged Entries Stay in Their Term",
-    "A server has the entries of the leader of its term, as far as it has acknowledged them.",
+    "A server has the entries of the leader of its term, up to the index that it has acknowledged.",
     [n, i],
     implies(all_of(i >= 1, i <= acknowledged[n, now]), all_of(i <= last_index[n], log[n, i] == leader_log[now, i])),
     [log[n, i]],

@@ -83,7 +83,7 @@ def command_number(command: Value) -> Term:
 
 
 class ReadSearch:
-    """Searches reads. A read keeps its position in a step, so the solver is told to try the one found before it."""
+    """Searches reads. A read keeps its position in a step, so the solver first tries the position found before it."""
 
     def __init__(self) -> None:
         self.positions: list[Term] = []

@@ -453,7 +453,7 @@ def candidate_hears_no_newer_term(start: Start, k: Step) -> Claim:
 
 @Lemma
 def voters_hear_no_leader(start: Start, k: State, p: Server) -> Claim:
-    """While the candidate campaigns, nobody hears a leader."""
+    """While the candidate campaigns, no server hears a leader."""
     heard = next_leader_message(start, p)
     return Claim(
         [is_alone(start, k), candidate(start, k).campaigns, is_other(start, p)],

@@ -63,7 +63,7 @@ def ends_campaign(step: StepView) -> Term:
 
 @law(leads=False)
 def counts_votes(step: StepView, peer: Id) -> Term:
-    """A campaign goes on, and counts each vote. It wins at the latest with the votes of all live voters."""
+    """A campaign continues, and counts each vote. It wins at the latest with the votes of all live voters."""
     before, after = step.before, step.after
     has_vote = any_of(before.has_vote_of(peer), all_of(step.sender == peer, is_grant_for(before, step.input)))
     goes_on = all_of(

@@ -35,7 +35,7 @@ def responses_answer_entries(step: StepView, message: MessageView, to: Id) -> Te
 
 @law(messages=core.AppendEntriesResponse)
 def accepts_entries(step: StepView, message: MessageView, to: Id) -> Term:
-    """A follower accepts entries that follow acknowledged ones, and commits them as far as the leader has."""
+    """A follower accepts entries that follow acknowledged ones, and commits them up to the leader's commit index."""
     request, commit_index = step.input, step.after.commit_index
     fits = any_of(request.prev_log_index == 0, request.prev_log_index <= step.before.acknowledged(request.term))
     return all_of(
