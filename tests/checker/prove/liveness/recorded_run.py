@@ -248,26 +248,23 @@ class RecordedRun:
     @cached_property
     def sources(self) -> dict[int, int]:
         """Equal messages are matched in order, and a duplicate with the latest one."""
-        unmatched: dict[tuple[int, core.Send], list[int]] = {}
+        sent_at: dict[tuple[int, core.Send], list[int]] = {}
+        delivered: set[tuple[int, core.Send]] = set()
         sources = {}
         for k, step in enumerate(self.steps):
             if isinstance(step.given, core.Receive):
-                sent = unmatched[step.given.sender, core.Send(step.actor, step.given.message)]
-                while len(sent) > 1 and (
-                    (sent[0] in sources.values() and self._has_arrived(sources, sent[0], step))
-                    or self.steps[sent[0]].time + DELAY <= step.time
-                ):
-                    del sent[0]
-                sources[k] = sent[0]
+                received = core.Send(step.actor, step.given.message)
+                sending_steps = sent_at[step.given.sender, received]
+                in_flight = (
+                    j
+                    for j in sending_steps
+                    if (j, received) not in delivered and step.time < self.steps[j].time + DELAY
+                )
+                sources[k] = next(in_flight, sending_steps[-1])
+                delivered.add((sources[k], received))
             for send in (each for each in step.outputs if isinstance(each, core.Send)):
-                unmatched.setdefault((step.actor, send), []).append(k)
+                sent_at.setdefault((step.actor, send), []).append(k)
         return sources
-
-    def _has_arrived(self, sources: dict[int, int], sent: int, step: RealStep) -> bool:
-        return any(
-            source == sent and (self.steps[k].actor, self.steps[k].input) == (step.actor, step.input)
-            for k, source in sources.items()
-        )
 
     def arrival(self, message: RealMessage, k: int, server: int) -> int:
         """Return 0 for a message that is lost."""
