@@ -526,7 +526,7 @@ CONFIGURATIONS = (
                 commit_last[t, i] <= leader_last[t],
                 commit_counted[t, i] >= 0,
                 commit_counted[t, i] <= commit_last[t, i],
-                is_quorum[committers[t, i], configuration_after(t, commit_counted[t, i])],
+                is_commit_quorum[committers[t, i], configuration_after(t, commit_counted[t, i])],
                 implies(when_appended[()], commit_counted[t, i] == commit_last[t, i]),
                 implies(
                     all_of(~when_appended[()], commit_counted[t, i] >= 1),

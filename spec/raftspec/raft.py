@@ -71,7 +71,13 @@ is_quorum = constant(
     "is_quorum",
     (QUORUM, CONFIGURATION),
     BOOLEAN,
-    "The servers of q are a majority of its voters; in joint consensus, of the old voters and of the new ones.",
+    "The servers of q can elect a leader. Usually a majority of the voters; in joint consensus, of both sets.",
+)
+is_commit_quorum = constant(
+    "is_commit_quorum",
+    (QUORUM, CONFIGURATION),
+    BOOLEAN,
+    "They can commit an entry and confirm a read. Usually the same as is_quorum; flexible quorums may be smaller.",
 )
 may_follow = constant(
     "may_follow",
@@ -541,7 +547,7 @@ ADVANCE_COMMIT_INDEX = Action(
         "every server of a quorum has it": for_all(
             [p], implies(member[p, q], any_of(p == n, match_index[n, p] >= i)), [member[p, q]]
         ),
-        "a quorum of its configuration agrees": is_quorum[q, configuration(n)],
+        "a quorum of its configuration agrees": is_commit_quorum[q, configuration(n)],
     },
     update=(
         commit_index[n].becomes(i),
@@ -642,7 +648,7 @@ CONFIRM_READ = Action(
         "every server of a quorum has answered since the read started": for_all(
             [p], implies(member[p, q], any_of(p == n, read_ack[p, current_term[n], x])), [member[p, q]]
         ),
-        "a quorum of its configuration agrees": is_quorum[q, configuration(n)],
+        "a quorum of its configuration agrees": is_commit_quorum[q, configuration(n)],
     },
     update=(confirmed[x, k].becomes(TRUE),),
 )
@@ -710,7 +716,7 @@ FUNCTIONS = tuple(value for value in [*vars().values()] if isinstance(value, Fun
 AXIOMS = (
     proposition(
         "Quorums Intersect",
-        "Two quorums of one configuration, or of two that are one step apart, share a server.",
+        "Two election quorums of one configuration, or of two that are one step apart, share a server.",
         [q, r, g, h],
         implies(
             all_of(is_quorum[q, g], is_quorum[r, h], any_of(g == h, may_follow[g, h])),
@@ -720,6 +726,17 @@ AXIOMS = (
         source="section 5.2; thesis, sections 4.1 and 4.3. Proved for every number of servers: "
         '"Any two quorums share a server", "Adding or removing one server is safe", '
         '"Joint quorums overlap with all others"',
+    ),
+    proposition(
+        "Commit Quorums Intersect Election Quorums",
+        "So do an election quorum and a commit quorum. Two commit quorums may be disjoint.",
+        [q, r, g, h],
+        implies(
+            all_of(is_quorum[q, g], is_commit_quorum[r, h], any_of(g == h, may_follow[g, h], may_follow[h, g])),
+            all_of(member[common[q, r], q], member[common[q, r], r]),
+        ),
+        [is_quorum[q, g], is_commit_quorum[r, h]],
+        source="Howard, Malkhi, Spiegelman, Flexible Paxos, 2016",
     ),
 )
 """The assumptions of the proof."""

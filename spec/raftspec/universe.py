@@ -89,6 +89,7 @@ def cluster(
             "term_of": lambda entry: entry.term,
             "is_voter": lambda server, members: members.is_voter(server),
             "is_quorum": lambda quorum, members: not configurations or members.is_quorum(quorum),
+            "is_commit_quorum": lambda quorum, members: not configurations or members.is_quorum(quorum),
             "may_follow": lambda one, other: one.may_lead_to(other),
             "first_configuration": lambda: first,
             "configuration_of": lambda entry: entry.members if configurations else first,

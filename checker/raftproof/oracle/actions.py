@@ -137,7 +137,13 @@ class ActionEvaluator:
         reached: The terms in which some server has started an election.
     """
 
-    def __init__(self, leads_to: LeadsTo = names_the_members, when_appended: bool = False) -> None:
+    def __init__(
+        self,
+        leads_to: LeadsTo = names_the_members,
+        when_appended: bool = False,
+        quorums: Mapping[str, Callable[..., bool]] | None = None,
+    ) -> None:
+        """`quorums` replaces constants of the specification. Without it, majorities elect and commit."""
         self.leads_to = leads_to
         self.when_appended = when_appended
         self.servers: list[str] = []
@@ -161,11 +167,13 @@ class ActionEvaluator:
             "term_of": lambda entry: entry.term,
             "is_voter": lambda server, members: members.is_voter(server),
             "is_quorum": lambda quorum, members: members.is_quorum(quorum),
+            "is_commit_quorum": lambda quorum, members: members.is_quorum(quorum),
             "may_follow": lambda one, other: other is None or one.may_lead_to(other),
             "first_configuration": lambda: self._server.first_configuration,
             "configuration_of": attrgetter("configuration"),
             "changed_at": attrgetter("changed_at"),
             "when_appended": lambda: when_appended,
+            **(quorums or {}),
         }
         self._concrete = FormulaEvaluator(WITHOUT_GHOSTS, Universe(domains, constants))
         self._state: Any = self._state_functions()

@@ -42,15 +42,16 @@ def verdict_of(outcomes: Iterable[TheoremResult]) -> Verdict:
         outcomes: The outcomes of the theorems.
 
     Returns:
-        "refuted" if any theorem is refuted, "proved" if there are some and all are proved, else "inconclusive".
+        "refuted" or else "deviates" if any theorem has that verdict, "proved" if there are some and all are proved,
+        else "inconclusive".
 
     Examples:
         >>> verdict_of([])
         'inconclusive'
     """
     found = {outcome.verdict for outcome in outcomes}
-    if "refuted" in found:
-        return "refuted"
+    if found & {"refuted", "deviates"}:
+        return "refuted" if "refuted" in found else "deviates"
     return "inconclusive" if "inconclusive" in found or not found else "proved"
 
 

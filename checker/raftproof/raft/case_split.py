@@ -121,7 +121,11 @@ class RaftCheck:
         if self.code != code_of(self.variant):
             raise UsageError(f"the code of {self.variant} has changed, or is different on a worker")
         variant = variant_named(self.variant)
-        known = (*raft_properties(self.bounds), *on_request(self.bounds, variant), differs_from_raft(self.bounds))
+        known = (
+            *raft_properties(self.bounds, variant),
+            *on_request(self.bounds, variant),
+            differs_from_raft(self.bounds),
+        )
         chosen = [checked for checked in known if checked.name in self.properties]
         trace_arcs = partial(arcs_of, self.bounds, variant) if self.measures_coverage else None
         options = {"mode": self.mode, "bounds": self.bounds.to_dict(), "trace_arcs": trace_arcs} | options

@@ -33,7 +33,7 @@ class RaftWalks:
     max_seconds: float | None
 
     def properties(self) -> list[Property]:
-        return select_properties(raft_properties(self.bounds), self.only)
+        return select_properties(raft_properties(self.bounds, variant_named(self.variant)), self.only)
 
     def validate(self, seed: int, walks: int) -> None:
         """Raise UsageError for invalid parameters, before any worker is started."""

@@ -138,6 +138,11 @@ def test_an_unknown_from_z3_exits_as_inconclusive(
         (["code", "--certificate", "x"], "--certificate is for the proof of raft alone"),
         (["code", "--mutant", "forget-lug"], "unknown mutant 'forget-lug'"),
         (["code", "--rules", "nowhere:Rules"], "cannot load --rules"),
+        (["liveness", "--commit-rule", "n"], "are for prove code"),
+        (["code", "--commit-rule", "n +"], "syntax error"),
+        (["code", "--commit-rule", "majority(s0, s1, s2)"], "expected a formula in n"),
+        (["code", "--election-rule", "n + 1"], "no cluster has both quorums"),
+        (["code", "--commit-rule", "n", "--mutant", "half-rounded-up"], "HalfRoundedUp overrides quorum"),
         (["code", "--workers", "0"], "invalid --workers"),
         (["code", "--seed", "-1"], "invalid --seed"),
         (["code", "--smtlib", "/dev/null/x"], "--smtlib"),
@@ -173,6 +178,19 @@ def test_refuted_code(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Non
     assert f"Broken:    {found['condition']}" in out
     assert "may be unreachable" in out
     assert out.splitlines()[-1] == "REFUTED: Start."
+
+
+@pytest.mark.thorough
+def test_code_that_deviates(capsys: pytest.CaptureFixture[str]) -> None:
+    rules = "tests.checker.prove.code.safe_rules:NoEntryAtElection"
+    code, out, _ = run(["code", "--rules", rules], capsys)
+    assert code == 5
+    assert "The proof does not cover these rules" in out
+
+
+def test_quorums_that_do_not_overlap_are_refuted_before_the_code(capsys: pytest.CaptureFixture[str]) -> None:
+    code, out, _ = run(["code", "--commit-rule", "(n+1)//2"], capsys)
+    assert (code, "(after s1 has joined) are disjoint" in out) == (1, True)
 
 
 def test_a_refuted_law(capsys: pytest.CaptureFixture[str]) -> None:

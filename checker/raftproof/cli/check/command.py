@@ -320,7 +320,7 @@ def check_bounds(
 ) -> int:
     """Run one exploration, and print its result; return the exit code."""
     rules = variant_named(options.variant)
-    available = list(raft_properties(bounds))
+    available = list(raft_properties(bounds, rules))
     if options.only:
         available += on_request(bounds, rules)
     properties = select_properties(available, options.only)

@@ -15,6 +15,7 @@ from rich.text import Text
 from raftimpl.core import types as core
 from raftproof.prove import CodeProof, TheoremResult, verdict_of
 from raftproof.prove.code.assumptions import ASSUMPTIONS as SAFETY_ASSUMPTIONS
+from raftproof.prove.code.assumptions import OPTIONS
 from raftproof.prove.code.replay import Refutation
 from raftproof.prove.liveness.assumptions import ASSUMPTIONS as LIVENESS_ASSUMPTIONS
 from raftproof.raft.rules import variant_options
@@ -23,9 +24,12 @@ from raftproof.report.wrapping import wrapped
 from raftproof.verdict import Verdict
 from raftproof.wording import counted
 
-SYMBOLS = {"proved": "✓", "refuted": "✗", "inconclusive": "?"}
+SYMBOLS = {"proved": "✓", "refuted": "✗", "deviates": "≠", "inconclusive": "?"}
 
-RAFT_ASSUMPTION = "quorums at most one configuration change apart share a server; raftproof prove quorum proves this"
+RAFT_ASSUMPTION = (
+    "quorums at most one configuration change apart share a server, unless both only commit; "
+    "raftproof prove quorum proves this"
+)
 """The assumption of the proof of Raft's safety."""
 
 QUORUM_ASSUMPTION = "each voter has one vote, and servers may crash, but are not Byzantine"
@@ -98,6 +102,8 @@ def theorems_verdict_line(verdict: Verdict, outcomes: Sequence[TheoremResult]) -
         seconds = sum(outcome.seconds for outcome in outcomes)
         return f"PROVED: all {len(outcomes)} theorems, by Z3 {z3.get_version_string()} in {seconds:.1f} s."
     names = ", ".join(outcome.name for outcome in outcomes if outcome.verdict == verdict)
+    if verdict == "deviates":
+        return f"DEVIATES: {names}. The proof does not cover these rules."
     return f"REFUTED: {names}." if verdict == "refuted" else f"INCONCLUSIVE: not proved: {names}."
 
 
@@ -114,8 +120,11 @@ def code_report(
     lines = [theorems_table(outcomes), *counterexample_lines(earlier)]
     for name, proof in proofs.items():
         if proof.refutation:
-            advice = standstill_lines(rules) if name == "liveness" else []
+            advice = advice_lines(name, proof.refutation, rules)
             lines += ["", *refutation_lines(proof.refutation), *advice, ""]
+    extensions = next(iter(proofs.values())).extensions
+    if extensions:
+        lines += ["The theorems are about:", *(line for text in extensions for line in wrapped(text, "- ")), ""]
     lines.append(theorems_verdict_line(verdict, outcomes))
     first = next(iter(proofs.values())).results  # both proofs follow the same code
     paths = sum(result.paths for result in first)
@@ -125,14 +134,15 @@ def code_report(
         if examples:
             lines.append(f"CPython agrees on an example of {examples:,} of them; the others are proved impossible.")
     assumptions = assumptions_of(subject)
-    if verdict != "refuted":
+    found = next(filter(None, (proof.refutation for proof in proofs.values())), None)
+    if verdict != "refuted" and not found:
         for heading, texts in assumptions.items():
             lines += ["", f"Assumed {heading}:", *(line for text in texts for line in wrapped(text, "- "))]
-    found = next(filter(None, (proof.refutation for proof in proofs.values())), None)
     more = {
         "assumption": EARLIER_PROOF.get(subject),
         "assumptions": [text for texts in assumptions.values() for text in texts],
         "rules": rules,
+        "extensions": extensions,
         "paths": paths,
         "compared_paths": examples,
         "refutation": found and refutation_document(found),
@@ -148,12 +158,23 @@ def assumptions_of(subject: str) -> dict[str, list[str]]:
     return {"for safety": of_safety} | ({} if subject == "code" else {"for liveness, too": of_liveness})
 
 
-def standstill_lines(rules: str | None) -> list[str]:
-    return [
-        "",
-        "The law is sufficient for liveness, not necessary. To search for a real standstill:",
-        "  " + shlex.join(["raftproof", "check", *variant_options(rules)]),
-    ]
+def advice_lines(proof: str, found: Refutation, rules: str | None) -> list[str]:
+    """Return the limits of a counterexample, and the command that searches for a real bug."""
+    if found.rests_on:
+        advice = [
+            f"The step depends on {' and '.join(found.rests_on)}.",
+            "The proof allows any value there, also one that no cluster reaches. To search for a real bug:",
+        ]
+    elif proof == "liveness":
+        advice = ["The law is sufficient for liveness, not necessary. To search for a real standstill:"]
+    elif found.is_deviation:
+        advice = ["A deviation may be safe for another reason than Raft's. To search for a violated property:"]
+    else:
+        return []
+    advice.append("  " + shlex.join(["raftproof", "check", *variant_options(rules)]))
+    if own := [f"{name}={value!r}" for name, value in found.replay.options.items() if name not in OPTIONS]:
+        advice.append(f"That command uses the defaults of your options. This step has {', '.join(own)}.")
+    return ["", *advice]
 
 
 def refutation_lines(found: Refutation) -> Iterator[str]:
@@ -172,7 +193,8 @@ def refutation_lines(found: Refutation) -> Iterator[str]:
         yield from labelled("Rules", ", ".join(dict.fromkeys(texts)))
     if isinstance(replay.result, core.Step) and isinstance(replay.result.state, core.ServerState):
         after = msgspec.structs.asdict(replay.result.state)
-        changes = [f"{name}={brief(value)}" for name, value in after.items() if value != getattr(replay.before, name)]
+        before = msgspec.structs.asdict(replay.before)
+        changes = [f"{name}={brief(value)}" for name, value in after.items() if (name, value) not in before.items()]
         yield from labelled("Changes", ", ".join(changes) or "none")
         yield from labelled("Outputs", brief(replay.result.outputs))
     elif not replay.error:
@@ -205,8 +227,11 @@ def refutation_document(found: Refutation) -> dict[str, Any]:
     replay = found.replay
     return {
         "condition": found.condition,
+        "rests_on": list(found.rests_on),
         **found.place._asdict(),
-        "options": replay.options,
+        "options": {
+            name: each if isinstance(each, int | None) else repr(each) for name, each in replay.options.items()
+        },
         "state": repr(replay.before),
         "input": replay.given and repr(replay.given),
         "result": None if replay.error else repr(replay.result),

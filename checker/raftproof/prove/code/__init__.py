@@ -4,6 +4,8 @@
 - `spec_state`: a state of the specification, and the meaning of its constants.
 - `relation`: when a server's state and a message agree with such a state.
 - `assumptions`: any related state, and any input.
+- `own_options`, `own_fields`: any values for the options and the fields that some rules add.
+- `own_classes`, `quorums`: propose the subclasses and the quorums of some rules. They need not be trusted.
 - `explanation`: proposes the actions that a step consists of. It need not be trusted.
 - `conditions`: the theorem about one step.
 - `argument`: from single steps to all executions.

@@ -15,7 +15,7 @@ import z3
 from raftimpl.core import types as core
 from raftproof.prove.code import lemmas
 from raftproof.prove.code.assumptions import RECEIVED, SENDER, any_message, any_state
-from raftproof.prove.code.conditions import MESSAGES
+from raftproof.prove.code.own_classes import MESSAGES
 from raftproof.prove.code.relation import (
     Conditions,
     carried_fields,
@@ -35,9 +35,11 @@ from raftproof.prove.code.spec_state import (
     STEP_ACTIONS,
     SpecState,
     among,
+    is_commit_quorum,
     is_quorum,
     may_follow,
     sets_of,
+    voters_are_fixed,
 )
 from raftproof.prove.interpreter.conversion import arbitrary
 from raftproof.prove.interpreter.operators import equal
@@ -91,13 +93,18 @@ def prove_obligation(encoding: Encoding, obligation: Obligation) -> None:
 # Quorums
 
 
-def quorums_intersect() -> None:
-    """Prove both axioms for the meaning that the code gives to `is_quorum` and `may_follow`."""
+def quorum_parts() -> Iterator[ProofPart]:
+    for kinds in ((is_quorum, is_quorum), (is_quorum, is_commit_quorum), (is_commit_quorum, is_quorum)):
+        yield partial(quorums_intersect, *kinds)
+
+
+def quorums_intersect(is_earlier: Callable[[Set, Term], Term], is_later: Callable[[Set, Term], Term]) -> None:
+    """Prove the axioms for two kinds of quorums, with the meaning that the code gives to them and to `may_follow`."""
     g, h = z3.Consts("g h", CONFIGURATION)
     q = arbitrary(frozenset[int], "q")
     r = arbitrary(frozenset[int], "r")
     path.require(lemmas.IDS_STAY.name, implies(may_follow(g, h), GREATEST_ID(g) <= GREATEST_ID(h)))
-    path.assume(is_quorum(q, g), is_quorum(r, h), any_of(g == h, may_follow(g, h)))
+    path.assume(is_earlier(q, g), is_later(r, h), any_of(g == h, may_follow(g, h)), *voters_are_fixed())
     old = sets_of(g)["voters"]
     new = sets_of(h)["outgoing" if path.fork(all_of(IS_JOINT(h), g != h)) else "voters"]
     assume_sizes_add_up([among(q, old), among(r, new), old, new])

@@ -2,7 +2,6 @@
 
 import sys
 from collections.abc import Callable, Mapping
-from functools import partial
 from typing import Any
 
 import z3
@@ -11,6 +10,7 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_INT64
 from raftimpl.core.raft import MAX_SERVERS, Raft
 from raftproof.prove.code import lemmas
+from raftproof.prove.code.own_options import Construction, OwnOption
 from raftproof.prove.code.relation import (
     APPENDS,
     carried_fields,
@@ -27,26 +27,26 @@ from raftproof.prove.code.spec_state import (
     ENTRY,
     FIRST,
     MESSAGE,
+    QUORUMS,
     READ_OF,
     SpecState,
     configuration,
     configurations_are_valid,
     is_id,
 )
-from raftproof.prove.interpreter.calls import Interpreter
 from raftproof.prove.interpreter.conversion import arbitrary, field_types, has_type
 from raftproof.prove.interpreter.operators import equal
 from raftproof.prove.interpreter.path import for_all, path
 from raftproof.prove.interpreter.sequences import exists, length
-from raftproof.prove.interpreter.terms import BOOL, Term, all_of, negation
+from raftproof.prove.interpreter.terms import BOOL, CARDINALITY, Term, all_of, negation
 from raftproof.prove.interpreter.values import Items, RecordValue, Union, cases
 from raftspec.logic import Expression
 
 ASSUMPTIONS = {
     "outputs": "the driver executes outputs in order, and a Persist is atomic",
-    "messages": "they come from servers that run these rules, and their numbers are below 2^63",
+    "messages": "they come unchanged from servers that run these rules, and their numbers are from 0 to 2^63 - 1",
     "options": "the constructor gets all five, with the same 1 to 9 first voters on all servers; there are at most "
-    "10,000 ids. An option of your own has its default",
+    "10,000 ids. An option of your own has its type",
     "disks": "no server loses its disk, and a commit index that it saves for restarts is one that it has had",
     "reads": "a server never uses a request id twice, not even after a restart",
     "snapshots and transfers": "the driver compacts only applied entries, into a snapshot of their result, restores "
@@ -82,20 +82,23 @@ def made_with(
     return make(servers, max_append_entries, max_append_bytes, **others)
 
 
-def any_raft(interpreter: Interpreter, variant: type[Raft]) -> RecordValue:
-    """Return the rules with any valid options."""
+def any_raft(variant: type[Raft]) -> tuple[RecordValue, dict[str, OwnOption]]:
+    """Return the rules with any valid options, and the options that they add."""
     servers = OPTIONS["servers"]
     path.assume(servers >= 1, servers <= MAX_SERVERS, OPTIONS["max_append_entries"] >= 1)
     first = configuration(FIRST)
     path.assume(for_all(lambda p: first.voters.has(p) == all_of(p >= 0, p < servers)))
     path.assume(*(for_all(lambda p: negation(each.has(p))) for each in (first.learners, first.removed)))  # noqa: B023
     path.assume(equal(first.outgoing, None))
-    rules = made_with(partial(interpreter.call, variant), **OPTIONS)
-    made = interpreter.attribute(rules, "first_configuration")
+    if QUORUMS.get().fixed_voters:  # the solver cannot count the set above
+        path.assume(CARDINALITY(first.voters.name) == servers)
+    construction = Construction(variant, OPTIONS)
+    rules = made_with(construction.make, **OPTIONS)
+    made = construction.attribute(rules, "first_configuration")
     path.require(
         "the first voters are 0 to servers - 1", all_of(has_type(made, core.Configuration), equal(made, first))
     )
-    return rules.but(first_configuration=first)  # type: ignore[no-any-return]
+    return rules.but(first_configuration=first), construction.options
 
 
 def any_state(spec: SpecState, leads: bool) -> RecordValue:

@@ -8,15 +8,17 @@ From a state that is related to one of the specification, and for any input:
 - a change of term, vote or log is written first, and completely;
 - the state machine gets exactly the newly committed entries, in order;
 - it keeps its `contract` with the driver: requests, timers, elections and limits.
+
+An exception or a broken *property* refutes the rules. If they only break another condition, they deviate.
 """
 
 import ast
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cache
 from types import FunctionType
-from typing import Any, get_args, get_type_hints
+from typing import Any, get_type_hints
 
 from raftimpl.core import checks
 from raftimpl.core import types as core
@@ -28,6 +30,9 @@ from raftproof.prove.code.contract import SymbolicCall, require_contract
 from raftproof.prove.code.explanation import StepExplanation, answer_read, confirm_read
 from raftproof.prove.code.lemmas import EXTENDED
 from raftproof.prove.code.outputs import each_item, of_class, sent
+from raftproof.prove.code.own_classes import MESSAGES, own_classes
+from raftproof.prove.code.own_fields import OwnFields, has_negative_number
+from raftproof.prove.code.own_options import OwnOption
 from raftproof.prove.code.relation import (
     APPENDS,
     carried_fields,
@@ -59,25 +64,33 @@ from raftproof.prove.interpreter.source import definition_of
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, as_z3, if_else, implies, negation
 from raftproof.prove.interpreter.values import ASCENDING, ItemRange, Items, RecordValue, Union, Value, cases, kind
 
-MESSAGES: tuple[type, ...] = get_args(core.Message)
-
 QUESTIONS = ("configuration", "peers", "is_quorum")
 """The rules that a server calls besides `start` and `step`."""
 
 
-@dataclass
 class SymbolicStep:
-    """The values that the current path has computed. `given` is None for a start."""
+    """The values that the current path has computed, with their own fields. `given` is None for a start."""
 
-    variant: type[Raft]
-    before: RecordValue | None = None
-    given: RecordValue | None = None
-    result: RecordValue | None = None
+    def __init__(self, variant: type[Raft]) -> None:
+        self.variant = variant
+        self.own_classes = own_classes(variant)
+        self.forget()
 
     def forget(self) -> None:
-        self.before = None
-        self.given = None
-        self.result = None
+        self.before: RecordValue | None = None
+        self.given: RecordValue | None = None
+        self.result: RecordValue | None = None
+        self.own_options: dict[str, OwnOption] = {}
+        self.own_fields = OwnFields(self.own_classes)
+
+    def any_rules(self) -> RecordValue:
+        rules, self.own_options = any_raft(self.variant)
+        return rules
+
+    def checked(self, what: str, result: Value, cls: type) -> Value:
+        """Require that a result has a type, in all its parts; return it without own fields."""
+        path.place = SourceLine()
+        return with_type(what, self.own_fields.removed(result), cls)
 
 
 def interpreter_for(variant: type[Raft], summaries: Mapping[object, Summary] | None = None) -> Interpreter:
@@ -144,11 +157,13 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
     """Require everything of a step of a leader or of another server, with an input or a message of a class."""
     interpreter = interpreter_for(seen.variant)
     spec = SpecState()
-    rules = any_raft(interpreter, seen.variant)
-    seen.before = before = any_state(spec, leads)
-    seen.given = given = any_input(spec, cls)
-    seen.result = interpreter.call(interpreter.attribute(rules, "step"), before, given)
-    result = with_type("the result", seen.result, core.Step)
+    rules = seen.any_rules()
+    before = any_state(spec, leads)
+    seen.before = seen.own_fields.added(before)
+    given = any_input(spec, cls)
+    seen.given = seen.own_fields.added(given)
+    seen.result = interpreter.call(interpreter.attribute(rules, "step"), seen.before, seen.given)
+    result = seen.checked("the result", seen.result, core.Step)
     after = leading_or_not(result.state)
     outputs = result.outputs
     members = configuration(spec.members)
@@ -161,25 +176,37 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
     is_following = any_of(has_role(after, Role.FOLLOWER), has_role(after, Role.PRE_CANDIDATE))
     spec.take("StepAside", all_of(is_following, any_of(spec.leader(SERVER), spec.candidate(SERVER))))
     require_related(spec, after)
-    require_applied(spec, before.commit_index, after, outputs)
-    simple = after.but(**determined_fields(spec, after))  # proved equal by now, and much easier for the solver
-    require_durable(interpreter, before, after, simple, outputs)
+    with path.properties():
+        require_applied(spec, before.commit_index, after, outputs)
+        simple = after.but(**determined_fields(spec, after))  # proved equal by now, and much easier for the solver
+        require_durable(interpreter, before, after, simple, outputs)
     require_contract(SymbolicCall(before, members, given, after, outputs, explanation.appended))
     for name, holds in checks.INVARIANTS.items():
         if holds is not checks.persist_first:  # it compares lists of all outputs; `require_durable` says the same
             is_kept = truth(interpreter.call(holds, before, result.but(state=simple)))
             path.place = SourceLine()
             path.require(f"the check at run time: {name}", is_kept)
+    require_natural_numbers(seen)
+
+
+def require_natural_numbers(seen: SymbolicStep) -> None:
+    """Require that no own number of a sent message is negative, unless an own option or field was so before."""
+    given = [*seen.own_fields.values.values(), *(option.value for option in seen.own_options.values())]
+    for name, is_natural, _ in seen.own_fields.sent_numbers:
+        path.require(f"a sent {name} is not negative", any_of(is_natural, *map(has_negative_number, given)))
 
 
 def restart(seen: SymbolicStep, leads: bool) -> None:
     """Require that a server that crashes starts in a related state, also if its driver has saved a commit index."""
     interpreter = interpreter_for(seen.variant)
     spec = SpecState()
-    rules = any_raft(interpreter, seen.variant)
-    seen.before = before = any_state(spec, leads)
+    rules = seen.any_rules()
+    before = any_state(spec, leads)
+    seen.before = seen.own_fields.added(before)
     seen.result = interpreter.call(interpreter.attribute(rules, "start"), SERVER, durable(before))
-    state = with_type("the state after a restart", seen.result, core.ServerState)
+    state = seen.checked("the state after a restart", seen.result, core.ServerState)
+    with path.properties():
+        require_fields("a server restarts with the state on its disk: ", durable(state), durable(before).fields)
     restored = before.log.snapshot.last_included_index  # the driver gives its state machine the snapshot
     saved = path.unknown("saved_commit_index")  # and the entries up to this index
     path.assume(saved <= before.commit_index)
@@ -192,8 +219,8 @@ def restart(seen: SymbolicStep, leads: bool) -> None:
 def questions(seen: SymbolicStep, leads: bool) -> None:
     """Require that the other rules that a server calls raise nothing. Being supported, they also change nothing."""
     interpreter = interpreter_for(seen.variant)
-    rules = any_raft(interpreter, seen.variant)
-    state = any_state(SpecState(), leads)
+    rules = seen.any_rules()
+    state = seen.own_fields.added(any_state(SpecState(), leads))
     servers = as_set(arbitrary(frozenset[int], "servers"), set)
     for name in QUESTIONS:
         arguments = (state, servers) if name == "is_quorum" else (state,)
@@ -204,12 +231,12 @@ def questions(seen: SymbolicStep, leads: bool) -> None:
 def first_start(seen: SymbolicStep) -> None:
     """Require that a new server starts in a state that is related to the initial one."""
     interpreter = interpreter_for(seen.variant)
-    rules = any_raft(interpreter, seen.variant)
+    rules = seen.any_rules()
     path.assume(is_id(SERVER), *configurations_are_valid())
     initial = {each.name: constant(each.initially) for each in EXTENDED.state if each.initially is not None}
     for disk in ((), (lifted(core.EMPTY_DISK),)):
         result = interpreter.call(interpreter.attribute(rules, "start"), SERVER, *disk)
-        state = with_type("the first state", result, core.ServerState)
+        state = seen.checked("the first state", result, core.ServerState)
         require_related(SpecState({**ANY_STATE, **initial}), leading_or_not(state))
         path.require("a new server has no confirmed read", negation(truth(state.confirmed_reads)))
 

@@ -4,7 +4,7 @@
 in a message, because the interpreter knows no laws of sums, and the clause Flow Is Controlled.
 """
 
-from typing import NamedTuple
+from typing import NamedTuple, get_args
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_INT64
@@ -106,8 +106,11 @@ def require_no_disruption(call: SymbolicCall) -> None:
     if call.input.cls in (core.RequestVote, core.RequestPreVote):
         must_ignore = all_of(call.given.hears_leader, negation(call.input.fields.get("is_transfer", False)))
         grants = any_of(call.grants(core.RequestVoteResponse), call.grants(core.PreVoteResponse))
-        ignores = all_of(negation(grants), call.keeps("current_term"))
-        path.require("a server that hears a leader ignores candidates", implies(must_ignore, ignores))
+        calls_election = any_of(*(sends(call.outputs, cls) for cls in (core.TimeoutNow, *get_args(core.VoteRequest))))
+        stays = call.keeps("current_term", "voted_for", "role", "leader_id")
+        ignores = all_of(negation(grants), negation(calls_election), stays)
+        path.require("a server that hears a leader ignores candidates", implies(must_ignore, ignores), "property")
+    require_leader_stays(call)
     granted = pre_votes(call)
     is_asking = has_role(call.after, Role.PRE_CANDIDATE)
     is_right = implies(is_asking, is_subset(call.after.votes_granted, granted))
@@ -115,12 +118,24 @@ def require_no_disruption(call: SymbolicCall) -> None:
     if call.input.cls is core.TimeoutNow:
         return
     claims_transfer = sends(call.outputs, core.RequestVote, lambda request: request.is_transfer)
-    path.require("only TimeoutNow starts an election for the leader", negation(claims_transfer))
+    path.require("only TimeoutNow starts an election for the leader", negation(claims_transfer), "property")
     if path.settled(call.starts_election) is not False:
         has_won = is_quorum(granted, SpecState().members)
         with path.under(call.starts_election):
-            path.require("a leader starts no election", call.before.role is not Role.LEADER)
-            path.require("with PreVote, an election needs its quorum", implies(OPTIONS["pre_vote"], has_won))
+            path.require("a leader starts no election", call.before.role is not Role.LEADER, "property")
+            path.require(
+                "with PreVote, an election needs its quorum", implies(OPTIONS["pre_vote"], has_won), "property"
+            )
+
+
+def require_leader_stays(call: SymbolicCall) -> None:
+    """A server that was cut off may send any message of an older term, and late votes."""
+    cls = call.input.cls
+    # A forwarded request of any term may remove the leader.
+    if call.before.role is Role.LEADER and call.given.cls is core.Receive and cls is not core.ForwardedRequest:
+        term = call.before.current_term
+        is_late = call.input.term <= term if issubclass(cls, core.VoteResponse) else call.input.term < term
+        path.require("a late message deposes no leader", implies(is_late, call.keeps("role")), "property")
 
 
 def pre_votes(call: SymbolicCall) -> Set:
@@ -145,12 +160,12 @@ def require_requested_entry(call: SymbolicCall) -> None:
     for output in each_item(sent(call.outputs, core.ForwardedRequest)):
         for name in ("command", "change"):
             is_same = equal(output.message.fields[name], request.fields[name])
-            path.require(f"a forwarded request is the client's: {name}", is_same)
+            path.require(f"a forwarded request is the client's: {name}", is_same, "property")
     has_effect = any_of(appended is not None, sends(call.outputs, core.ForwardedRequest))
     is_refused = has_output(call.outputs, core.RefuseNoLeader)
-    path.require("a refused request has no effect", implies(is_refused, negation(has_effect)))
+    path.require("a refused request has no effect", implies(is_refused, negation(has_effect)), "property")
     if appended is not None:
-        path.require("the new entry has the requested command", equal(appended.command, request.command))
+        path.require("the new entry has the requested command", equal(appended.command, request.command), "property")
         for is_change, change in cases(request.change):
             for is_new, new in cases(appended.configuration):
                 is_right = is_wanted(call, change, new)

@@ -189,7 +189,7 @@ def answer_read(spec: SpecState, x: Term) -> None:
     """Answer a read, with an index that is confirmed or can be confirmed now."""
     may_confirm = path.settled(spec.leader(spec.n))
     if may_confirm is not False:
-        may_confirm = all_of(may_confirm, spec.is_quorum(have_answered(spec, x), spec.members))
+        may_confirm = all_of(may_confirm, spec.is_commit_quorum(have_answered(spec, x), spec.members))
     with path.bound() as k:
         is_usable = any_of(spec.confirmed(x, k), all_of(may_confirm, spec.read_index(x, spec.term, k)))
     applied = spec.applied(spec.n)

@@ -18,6 +18,8 @@ from raftproof.prove.code import lemmas
 from raftproof.prove.code.assumptions import OPTIONS, RECEIVED, SENDER, made_with
 from raftproof.prove.code.conditions import SymbolicStep
 from raftproof.prove.code.explanation import NEW_CONFIGURATION
+from raftproof.prove.code.own_classes import core_class
+from raftproof.prove.code.own_fields import core_part
 from raftproof.prove.code.relation import IS_NO_OP
 from raftproof.prove.code.spec_state import FIRST, READ_OF, SERVER, SpecState, configuration
 from raftproof.prove.interpreter.conversion import lifted
@@ -26,7 +28,8 @@ from raftproof.prove.interpreter.operators import equal
 from raftproof.prove.interpreter.path import Effort, Goal, SourceLine, path
 from raftproof.prove.interpreter.sequences import length, truth
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, implies, negation
-from raftproof.prove.interpreter.values import RecordValue, cases, kind
+from raftproof.prove.interpreter.values import Items, RecordValue, Value, cases, kind
+from raftproof.verdict import Verdict
 
 
 class Size(NamedTuple):
@@ -89,17 +92,36 @@ class StepReplay:
 
 
 class Refutation(NamedTuple):
-    """A broken condition, the line that is most likely its cause, and the step that breaks it."""
+    """A broken condition, the line that is most likely its cause, and the step that breaks it.
+
+    Attributes:
+        is_deviation: The step raises nothing and breaks no property. It only leaves the specification or the contract.
+        rests_on: The own fields and classes on which the step depends. No cluster may ever give them these values.
+    """
 
     condition: str
     place: SourceLine
     replay: StepReplay
+    is_deviation: bool = False
+    rests_on: tuple[str, ...] = ()
+
+    @property
+    def verdict(self) -> Verdict:
+        if self.rests_on:
+            return "inconclusive"
+        return "deviates" if self.is_deviation else "refuted"
+
+    @property
+    def text(self) -> str:
+        if not self.rests_on:
+            return self.condition
+        return f"false for a value of {' and '.join(self.rests_on)} that may be unreachable: {self.condition}"
 
 
 def refutation(seen: SymbolicStep, goals: list[Goal]) -> Refutation | None:
     """Return a step on CPython that breaks one of the open goals of the current path; None if none is found."""
     is_supported = all_of(*(goal.formula for goal in goals if goal.kind == "support"))
-    breakable = [goal for goal in goals if goal.kind != "support"]
+    breakable = [goal for kind in ("exception", "property", "condition") for goal in goals if goal.kind == kind]
     if seen.before is None or not breakable:
         return None
     for size in SIZES:
@@ -109,17 +131,28 @@ def refutation(seen: SymbolicStep, goals: list[Goal]) -> Refutation | None:
             replay = example and replayed(seen, example)
             found = example and replay and confirmed(seen, goal, example, replay)
             if found and not is_excluded(seen, goal, found.replay):
-                return found
+                return found._replace(rests_on=own_causes(seen, breakable, goal, found.replay))
     return None
+
+
+def own_causes(seen: SymbolicStep, goals: list[Goal], broken: Goal, replay: StepReplay) -> tuple[str, ...]:
+    """Return the own fields on which a broken goal depends, or else the classes that might have been others."""
+    fields = seen.own_fields.influencing(goal.formula for goal in goals if goal is broken or goal.kind == "exception")
+    lacks_field = replay.error.startswith("AttributeError")
+    classes = [cls for cls in seen.own_fields.choices if lacks_field or core_class(cls) is not cls]
+    return tuple(fields or (f"the class {cls.__name__}" for cls in classes))
 
 
 def confirmed(seen: SymbolicStep, goal: Goal, example: PathExample, replay: StepReplay) -> Refutation | None:
     """Return a refutation if CPython raises, or computes the result for which a goal is false."""
     if replay.error:
         return Refutation(f"the step raises nothing, but here it raises {replay.error}", replay.place, replay)
-    if goal.kind == "condition" and is_as_predicted(seen, example, replay):
-        return Refutation(goal.name, blamed_place(replay), replay)
-    if error := error_in_driver(replay):
+    error = error_in_driver(replay)
+    if goal.kind != "exception" and is_as_predicted(seen, example, replay):
+        if goal.kind == "condition" and error:
+            return Refutation(f"{goal.name}; a server then raises {error}", blamed_place(replay), replay)
+        return Refutation(goal.name, blamed_place(replay), replay, is_deviation=goal.kind == "condition")
+    if error:
         return Refutation(f"a server accepts the step, but here it raises {error}", blamed_place(replay), replay)
     return None
 
@@ -129,7 +162,7 @@ def is_excluded(seen: SymbolicStep, goal: Goal, replay: StepReplay) -> bool:
     pairs = [
         (seen.before, replay.before),
         (seen.given, replay.given),
-        *zip(OPTIONS.values(), replay.options.values(), strict=True),
+        *zip(options_of(seen).values(), replay.options.values(), strict=True),
     ]
     is_example = all_of(*(equal(symbolic, lifted(real)) for symbolic, real in pairs))
     return path.proves(implies(is_example, goal.formula), Effort.QUICK)
@@ -146,6 +179,10 @@ def agrees_with_cpython(seen: SymbolicStep) -> bool | None:
 
 
 # Examples
+
+
+def options_of(seen: SymbolicStep) -> dict[str, Value]:
+    return OPTIONS | {name: option.value for name, option in seen.own_options.items()}
 
 
 def search_for(seen: SymbolicStep, size: Size) -> ExampleSearch:
@@ -166,7 +203,9 @@ def search_for(seen: SymbolicStep, size: Size) -> ExampleSearch:
     ids += [each for value in (seen.before.voted_for, seen.before.leader_id) for _, each in cases(value)]
     ids += [change.server for _, change in cases(request.fields.get("change")) if kind(change) is core.Change]
     terms = [spec.term, *([request.term] if "term" in request.fields else [])]
+    own = [each for value in (*options_of(seen).values(), *seen.own_fields.values.values()) for _, each in cases(value)]
     limits = [
+        *(length(each) <= size.ids for each in own if isinstance(each, Items)),
         *(spec.value(lemmas.in_term(each), t=term) for each in lemmas.OF_ROUNDS.values() for term in terms),
         *(all_of(each >= 0, each < size.ids) for each in ids if each is not None),
         OPTIONS["servers"] + OPTIONS["spares"] == size.ids,
@@ -196,7 +235,7 @@ def content_of(given: RecordValue | None) -> RecordValue:
     """Return the message of an input, or the input itself."""
     if given is None:
         return RecordValue(type(None), {})
-    return given.message if given.cls is core.Receive else given
+    return core_part(given.message if given.cls is core.Receive else given)  # type: ignore[no-any-return]
 
 
 def preferences(seen: SymbolicStep, size: Size) -> list[Term]:
@@ -217,6 +256,7 @@ def preferences(seen: SymbolicStep, size: Size) -> list[Term]:
         plain += [negation(truth(members.outgoing)), IS_NO_OP(e), spec.changed_at(e) == 0]
         plain += [all_of(*(negation(all_of(a.has(p), b.has(p))) for a, b in overlap for p in range(size.ids)))]
     defaults = [OPTIONS["max_append_entries"] == 64, OPTIONS["max_append_bytes"] == 1 << 20, OPTIONS["spares"] == 0]
+    defaults += [condition for each in seen.own_options.values() for condition in small_numbers(each.value)]
     return [*small_numbers(seen.before), *small_numbers(seen.given), *defaults, *plain]
 
 
@@ -230,7 +270,7 @@ class EndlessReplayError(BaseException):
 def replayed(seen: SymbolicStep, example: PathExample) -> StepReplay | None:
     """Execute the step of an example; return None if the example is too large, or the code does not end."""
     try:
-        options = {name: example.real(value) for name, value in OPTIONS.items()}
+        options = {name: example.real(value) for name, value in options_of(seen).items()}
         replay = StepReplay(options, example.real(seen.before), example.real(seen.given))
     except TooLargeError:
         return None
@@ -246,6 +286,8 @@ def replayed(seen: SymbolicStep, example: PathExample) -> StepReplay | None:
     except (EndlessReplayError, MemoryError):
         return None
     except (Exception, SystemExit) as error:
+        if replay.rules is None and seen.own_options:  # no caller can pass these values
+            return None
         frame, line = list(walk_tb(error.__traceback__))[-1]
         replay.error = f"{type(error).__name__}: {error}"
         replay.place = SourceLine(frame.f_code.co_filename, line, frame.f_code.co_qualname)

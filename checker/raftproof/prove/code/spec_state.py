@@ -5,13 +5,15 @@ any term, command, configuration and index. A Read is a server and a request id.
 """
 
 from collections.abc import Callable
+from contextvars import ContextVar
 from functools import cache
-from typing import Any
+from typing import Any, NamedTuple
 
 import z3
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_SERVER_ID
+from raftproof.flexible_quorums import least_commit_size
 from raftproof.prove.code.lemmas import EXTENDED, NO_ROUND_YET, greatest_id
 from raftproof.prove.interpreter.operators import equal
 from raftproof.prove.interpreter.path import choose, for_all, path
@@ -28,6 +30,7 @@ from raftproof.prove.interpreter.terms import (
     if_else,
     implies,
     negation,
+    substitute,
 )
 from raftproof.prove.interpreter.values import RecordValue, Set, Value, cases, merged, set_named, set_of
 from raftproof.prove.safety.symbolic import State, Symbolic, SymbolicScope
@@ -59,6 +62,38 @@ READ_OF = z3.Function("read_of", INT, INT, LOGIC.sort(raft.READ))
 SETS_OF = {name: z3.Function(f"{name}_of", CONFIGURATION, FINITE_SET) for name in core.Configuration.__struct_fields__}
 IS_JOINT = z3.Function("is_joint", CONFIGURATION, BOOL)
 
+VOTER_COUNT = z3.Int("voter_count")
+
+
+def larger(a: Term, b: Term) -> Term:
+    return if_else(a >= b, a, b)
+
+
+class Quorums(NamedTuple):
+    """The meaning of the specification's quorums. Any set that overlaps each election quorum is a commit quorum.
+
+    Attributes:
+        election_formula: The size of an election quorum, in VOTER_COUNT. None means majorities for both kinds.
+        fixed_voters: Whether the sort Configuration has only those with the first voters. No step may make another.
+        text: The same in words.
+    """
+
+    election_formula: Term = None
+    fixed_voters: bool = False
+    text: str = ""
+
+    def election_size(self, voters: Term) -> Term:
+        return substitute(self.election_formula, VOTER_COUNT, voters)
+
+    def commit_size(self, voters: Term) -> Term:
+        return least_commit_size(self.election_size, voters, self.fixed_voters, larger)
+
+
+MAJORITIES = Quorums()
+
+QUORUMS = ContextVar("quorums", default=MAJORITIES)
+"""Those of the current theorem."""
+
 
 def configuration(g: Term) -> RecordValue:
     """Return a configuration of the specification as one of the code. It is joint if it has outgoing voters."""
@@ -87,6 +122,8 @@ def is_id(number: Term) -> Term:
 
 def is_valid(members: RecordValue) -> Term:
     has_voters = all_of(truth(members.voters), any_of(equal(members.outgoing, None), truth(members.outgoing)))
+    if QUORUMS.get().fixed_voters:
+        has_voters = all_of(equal(members.voters, sets_of(FIRST)["voters"]), equal(members.outgoing, None))
     return all_of(has_voters, negation(exists(ids(members), lambda x: negation(is_id(x)))))
 
 
@@ -103,9 +140,22 @@ def is_majority(q: Set, voters: Set) -> Term:
     return 2 * cardinality(among(q, voters)) > cardinality(voters)
 
 
-def is_quorum(q: Set, g: Term) -> Term:
+def has_enough(q: Set, g: Term, size: Callable[[Term], Term]) -> Term:
+    def is_enough(voters: Set) -> Term:
+        if QUORUMS.get() is MAJORITIES:
+            return is_majority(q, voters)
+        return cardinality(among(q, voters)) >= size(cardinality(voters))
+
     sets = sets_of(g)
-    return all_of(is_majority(q, sets["voters"]), implies(IS_JOINT(g), is_majority(q, sets["outgoing"])))
+    return all_of(is_enough(sets["voters"]), implies(IS_JOINT(g), is_enough(sets["outgoing"])))
+
+
+def is_quorum(q: Set, g: Term) -> Term:
+    return has_enough(q, g, QUORUMS.get().election_size)
+
+
+def is_commit_quorum(q: Set, g: Term) -> Term:
+    return has_enough(q, g, QUORUMS.get().commit_size)
 
 
 def may_follow(g: Term, h: Term) -> Term:
@@ -126,15 +176,30 @@ ANY_STATE: State = {
     "member": lambda p, q: q.has(p),
     "is_voter": is_voter,
     "is_quorum": is_quorum,
+    "is_commit_quorum": is_commit_quorum,
     "may_follow": may_follow,
 }
 GREATEST_ID = ANY_STATE[greatest_id.name]
 FIRST = ANY_STATE["first_configuration"]()
 
 
-@cache
 def configurations_are_valid() -> list[Term]:
     """Return the facts that define the sort Configuration, and `greatest_id`."""
+    return [*members_are_valid(), *voters_are_fixed()]
+
+
+def voters_are_fixed() -> list[Term]:
+    """Return the fact that all configurations have the first voters, if the quorums need that."""
+    if not QUORUMS.get().fixed_voters:
+        return []
+    g = z3.Const("g", CONFIGURATION)
+    voters = SETS_OF["voters"]
+    is_fixed = all_of(voters(g) == voters(FIRST), negation(IS_JOINT(g)))
+    return [z3.ForAll([g], is_fixed, patterns=[voters(g), IS_JOINT(g)])]
+
+
+@cache
+def members_are_valid() -> list[Term]:
     g = z3.Const("g", CONFIGURATION)
     x = z3.Int("id")
     voters = SETS_OF["voters"](g)

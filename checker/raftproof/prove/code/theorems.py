@@ -4,8 +4,10 @@ import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager
-from dataclasses import dataclass, field
+from contextvars import copy_context
+from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import chain
 from pathlib import Path
 from typing import Any, NamedTuple, get_args
 
@@ -15,8 +17,12 @@ from raftproof.files import write_file
 from raftproof.prove.code import argument, conditions
 from raftproof.prove.code.argument import ProofPart
 from raftproof.prove.code.conditions import SymbolicStep
+from raftproof.prove.code.own_fields import own_types
+from raftproof.prove.code.quorums import quorums_of
 from raftproof.prove.code.replay import Refutation, agrees_with_cpython, refutation
+from raftproof.prove.code.spec_state import QUORUMS
 from raftproof.prove.interpreter import smtlib
+from raftproof.prove.interpreter.conversion import type_name
 from raftproof.prove.interpreter.path import Effort, Goal, SourceLine, TooComplexError, UnsupportedError, path
 from raftproof.prove.results import TheoremResult, verdict_of
 from raftproof.tasks import Tasks
@@ -82,7 +88,7 @@ THEOREMS = {
         CodeTheorem(
             "Quorums",
             "The code's quorums share a server, as the specification assumes.",
-            lambda _: [argument.quorums_intersect],
+            lambda _: argument.quorum_parts(),
         ),
         CodeTheorem(
             "Other servers", "No action affects other servers or old messages.", lambda _: argument.frame_parts()
@@ -124,6 +130,8 @@ class CodeOutcome:
         paths: The number of paths of the code.
         examples: With `compare`, how many paths had an example on which CPython agrees. The others are impossible.
         executed: The statements that were interpreted.
+        extensions: The own options, the own fields and the flexible quorums that the theorem covers, in words.
+        proposal: The quorums and the own classes that were chosen for it. All theorems must have the same.
     """
 
     outcome: TheoremResult
@@ -131,11 +139,13 @@ class CodeOutcome:
     examples: int = 0
     refutation: Refutation | None = None
     executed: frozenset[SourceLine] = frozenset()
+    extensions: tuple[str, ...] = ()
+    proposal: str = ""
 
 
 @dataclass(frozen=True)
 class CodeProof:
-    """The results of the theorems about the code, up to the first that is refuted. There are `total` theorems."""
+    """The results of the theorems about the code, up to the first with a counterexample. There are `total`."""
 
     results: tuple[CodeOutcome, ...]
     total: int
@@ -151,7 +161,13 @@ class CodeProof:
         return "inconclusive" if verdict == "proved" and len(self.results) < self.total else verdict
 
     @property
+    def extensions(self) -> list[str]:
+        """The own options, the own fields and the flexible quorums that the proof covers, in words."""
+        return list(dict.fromkeys(text for result in self.results for text in result.extensions))
+
+    @property
     def refutation(self) -> Refutation | None:
+        """The counterexample. Its verdict is "refuted", "deviates", or "inconclusive" if it rests on an own field."""
         return next(filter(None, (result.refutation for result in self.results)), None)
 
 
@@ -172,13 +188,14 @@ def prove_code(
         tasks: Workers that prove the theorems in parallel.
 
     Returns:
-        One result for each theorem, up to the first that is refuted.
+        One result for each theorem, up to the first with a counterexample. The verdict is "refuted" if that step raises
+        or breaks a property. It is "deviates" if the step only leaves the specification: the rules may still be safe.
 
     Examples:
         >>> from raftproof.raft.mutants import mutant_named
         >>> proof = prove_code(mutant_named("compare-index-only").variant)
         >>> proof.verdict, proof.refutation.place.function
-        ('refuted', 'CompareIndexOnly.is_log_up_to_date')
+        ('deviates', 'CompareIndexOnly.is_log_up_to_date')
     """
     return prove_in_turn(partial(prove_theorem, rules, options or CodeOptions()), list(THEOREMS), progress, tasks)
 
@@ -189,13 +206,16 @@ def prove_in_turn(
     progress: Callable[[int, int, str], None] | None,
     tasks: Tasks | None,
 ) -> CodeProof:
-    """Prove some theorems, up to the first that is refuted."""
-    results = []
+    """Prove some theorems, up to the first with a counterexample."""
+    results: list[CodeOutcome] = []
     # Z3's search depends on the terms that its process has made before, and so would depend on which worker is free.
     running: Any = (each for each in (tasks or Tasks()).map(prove, names, in_new_process=True))
     with closing(running):
         for result in running:
             results.append(result)
+            if result.outcome.verdict == "proved" and result.proposal != results[0].proposal:
+                detail = "the rules have other quorums or classes than in the first theorem"
+                result.outcome = replace(result.outcome, verdict="inconclusive", detail=detail)
             if progress:
                 progress(len(results), len(names), result.outcome.name)
             if result.refutation:
@@ -216,15 +236,26 @@ def attempt_theorem(
     path.reset(options.seed, keeps_proofs=options.smtlib is not None)
     attempt = Attempt(SymbolicStep(rules if isinstance(rules, type) else rules()), options.compare)
     with deep_recursion():
-        attempt.prove(theorem)
+        copy_context().run(attempt.prove, theorem)
     if options.smtlib and path.proofs is not None:
         write_file(options.smtlib / f"{name.replace(' ', '')}.smt2", smtlib.script(path.proofs))
-    verdict: Verdict = "refuted" if attempt.refutation else "inconclusive" if attempt.inconclusive_reasons else "proved"
-    detail = attempt.refutation.condition if attempt.refutation else next(iter(attempt.inconclusive_reasons), "")
+    verdict: Verdict = "inconclusive" if attempt.inconclusive_reasons else "proved"
+    detail = next(iter(attempt.inconclusive_reasons), "")
+    if attempt.refutation:
+        verdict = attempt.refutation.verdict
+        detail = attempt.refutation.text
     outcome = TheoremResult(
         name, theorem.meaning, "", verdict, time.perf_counter() - started, detail, queries=path.queries
     )
-    return CodeOutcome(outcome, attempt.paths, attempt.examples, attempt.refutation, frozenset(path.executed))
+    return CodeOutcome(
+        outcome,
+        attempt.paths,
+        attempt.examples,
+        attempt.refutation,
+        frozenset(path.executed),
+        tuple(attempt.extensions),
+        attempt.proposal,
+    )
 
 
 @contextmanager
@@ -247,13 +278,18 @@ class Attempt:
     examples: int = 0
     inconclusive_reasons: list[str] = field(default_factory=list)
     refutation: Refutation | None = None
+    extensions: dict[str, None] = field(default_factory=dict)
+    proposal: str = ""
 
     def prove(self, theorem: CodeTheorem) -> None:
+        """Set QUORUMS in the current context, and prove each path of each part."""
         try:
+            self._propose()
             for part in theorem.parts(self.seen):
                 for _ in path.explore(partial(self._run, part)):
                     self._judge_path()
-                    if self.refutation or len(self.inconclusive_reasons) >= MAX_OPEN_PATHS:
+                    is_decided = self.refutation and not self.refutation.rests_on
+                    if is_decided or len(self.inconclusive_reasons) >= MAX_OPEN_PATHS:
                         return
             if self.paths and not (self.examples or self.inconclusive_reasons or self._has_example(theorem)):
                 self.inconclusive_reasons.append("no path is possible: the assumptions contradict each other")
@@ -263,6 +299,17 @@ class Attempt:
             self.inconclusive_reasons.append(
                 f"unsupported{at(path.place)}: the interpreter fails with {type(error).__name__}: {error}"
             )
+
+    def _propose(self) -> None:
+        quorums = quorums_of(self.seen.variant)
+        classes = self.seen.own_classes
+        QUORUMS.set(quorums)
+        self.proposal = f"{quorums.text} {classes}"
+        if quorums.text:
+            self.extensions[f"flexible quorums: {quorums.text}"] = None
+        for cls in chain.from_iterable(classes.values()):
+            for name, hint in own_types(cls).items():
+                self.extensions[f"the field {cls.__name__}.{name}: any {type_name(hint)}"] = None
 
     def _has_example(self, theorem: CodeTheorem) -> bool:
         """Whether some path runs on CPython. Assumptions that contradict each other would prove anything.
@@ -281,9 +328,11 @@ class Attempt:
 
     def _judge_path(self) -> None:
         self.paths += self.seen.before is not None
+        for name, option in self.seen.own_options.items():
+            self.extensions[f"the option {name}: any {type_name(option.hint)} that the constructor accepts"] = None
         if path.goals:
             goals = list(path.goals)
-            self.refutation = refutation(self.seen, goals)
+            self.refutation = refutation(self.seen, goals) or self.refutation
             self.inconclusive_reasons.append(unproved_text(goals))
         elif self.compares and self.seen.before and not path.proves(False, Effort.QUICK):
             self._compare_path()

@@ -39,6 +39,7 @@ HELPERS = {
     "is_quorum": """\
 IsMajority(q, voters) == 2 * Cardinality(q \\cap voters) > Cardinality(voters)
 IsQuorum(q, g) == IsMajority(q, g.voters) /\\ (g.outgoing = {} \\/ IsMajority(q, g.outgoing))""",
+    "is_commit_quorum": "IsCommitQuorum(q, g) == IsQuorum(q, g)",
     "may_follow": """\
 MayFollow(g, h) ==
     IF g.outgoing # {} THEN h = [voters |-> g.voters, outgoing |-> {}]

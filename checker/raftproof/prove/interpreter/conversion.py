@@ -1,8 +1,10 @@
 """Symbolic values for real values and for types."""
 
 import enum
+import typing
 from dataclasses import replace
 from functools import cache, reduce
+from operator import or_
 from types import FunctionType, MemberDescriptorType, NoneType, UnionType
 from typing import Any, get_args, get_origin, get_type_hints
 
@@ -54,7 +56,16 @@ def reads_field(cls: type, name: str, position: int) -> bool:
 
 @cache
 def field_types(cls: type) -> dict[str, Any]:
-    return get_type_hints(cls)
+    return {name: normalized(hint) for name, hint in get_type_hints(cls).items()}
+
+
+def normalized(hint: Any) -> Any:
+    """Return a type with `X | None` in place of `Optional[X]`."""
+    return reduce(or_, get_args(hint)) if get_origin(hint) is typing.Union else hint
+
+
+def type_name(hint: Any) -> str:
+    return hint.__name__ if isinstance(hint, type) else str(hint)
 
 
 def lifted(value: Any) -> Value:
@@ -98,17 +109,27 @@ def arbitrary(hint: Any, stem: str) -> Value:
         return path.unknown(stem, BOOL)
     if hint is bytes:
         return Bytes(natural(f"{stem}_size"), path.unknown(stem))
-    if origin is frozenset:
+    if origin is frozenset and get_args(hint) == (int,):
         return set_named(path.unknown(stem, FINITE_SET))
     if origin is tuple and get_args(hint)[1:] == (...,):
         return Items([ranged(0, natural(f"{stem}_length"), lambda _: arbitrary(get_args(hint)[0], stem))])
     if origin is UnionType or isinstance(hint, enum.EnumType):
         options = [arbitrary(each, stem) for each in get_args(hint)] if origin else list(map(lifted, hint))
         return reduce(lambda a, b: merged(path.unknown(f"{stem}_case", BOOL), a, b), options)
-    names = None if origin else field_names(hint)
+    names = None if origin or not isinstance(hint, type) else field_names(hint)
     if names is None:
-        raise UnsupportedError(f"a field of type {hint}")
+        raise UnsupportedError(f"a value of type {type_name(hint)}")
     return RecordValue(hint, {name: arbitrary(field_types(hint)[name], name) for name in names})
+
+
+def arbitrary_named(hint: Any, subject: str) -> Value:
+    """Return any value of a type. Raises UnsupportedError, with the `subject` that has the type."""
+    try:
+        return arbitrary(hint, "own")
+    except UnsupportedError as error:
+        raise UnsupportedError(f"{subject}: {error}") from None
+    except (RecursionError, NameError, KeyError):
+        raise UnsupportedError(f"{subject}: a type that is recursive, or not fully declared") from None
 
 
 def has_type(value: Value, hint: Any) -> Term:

@@ -75,14 +75,17 @@ class SourceLine(NamedTuple):
     function: str = ""
 
 
+GoalKind = Literal["condition", "property", "exception", "support"]
+
+
 class Goal(NamedTuple):
     """A formula that is not proved.
 
-    It is a "condition" of the caller, says that no "exception" is raised, or that the code is within the "support" of
-    the interpreter.
+    It is a "condition" that the caller's proof needs, or a "property" that the caller promises. Or it says that no
+    "exception" is raised, or that the code is within the "support" of the interpreter.
     """
 
-    kind: Literal["condition", "exception", "support"]
+    kind: GoalKind
     name: str
     formula: Term
     place: SourceLine
@@ -164,7 +167,7 @@ class Path:
         self._planned_forks = forks
         self._forks: list[tuple[Term, bool]] = []
         self._defined: dict[tuple[Any, ...], tuple[Term, list[Term]]] = {}
-        self._name_count = 0
+        self.name_count = 0
         self._statement_count = 0
         self.set_aside()
         if self.proofs is not None:
@@ -257,8 +260,17 @@ class Path:
     # Symbols and facts
 
     def name(self, stem: str) -> str:
-        self._name_count += 1
-        return f"{stem}!{self._name_count}"
+        self.name_count += 1
+        return f"{stem}!{self.name_count}"
+
+    def names_since(self, name_count: int) -> range:
+        """Return the numbers of the symbols that are new since an earlier `name_count`."""
+        return range(name_count + 1, self.name_count + 1)
+
+    def depends_on(self, formulas: Sequence[Term], names: range) -> bool:
+        """Return whether some formulas, or the definitions that they need, have a symbol with one of these numbers."""
+        needed = (*formulas, *self._laws_for(formulas, set()))
+        return any(int(name.partition("!")[2]) in names for each in needed for name in self._symbols[each.get_id()][0])
 
     def unknown(self, stem: str, sort: Any = INT) -> Term:
         """Return an arbitrary value: another one in each round of the enclosing loops."""
@@ -297,10 +309,18 @@ class Path:
 
     # Goals
 
-    def require(self, name: str, claim: Term, kind: Literal["condition", "exception", "support"] = "condition") -> None:
+    def require(self, name: str, claim: Term, kind: GoalKind = "condition") -> None:
         """Prove a claim here, or add it to the open goals."""
         if simplified(claim) is not True and not self._proves_in_parts(claim):
             self.goals.append(Goal(kind, name, as_z3(implies(all_of(*self.guards), claim)), self.place))
+
+    @contextmanager
+    def properties(self) -> Iterator[None]:
+        """Require properties, not conditions. After an open goal they remain conditions: they may rely on that one."""
+        is_first = not self.goals
+        yield
+        if is_first:
+            self.goals = [goal._replace(kind="property") if goal.kind == "condition" else goal for goal in self.goals]
 
     def _proves_in_parts(self, claim: Term) -> bool:
         """Prove a conjunction at once if that is easy, else one operand after the other."""

@@ -6,6 +6,7 @@ differ from its text: an edited file, a decorator, a patch, a changed global, or
 
 import ast
 import enum
+import linecache
 import tokenize
 from collections import namedtuple
 from collections.abc import Iterable, Iterator, Mapping
@@ -61,11 +62,17 @@ def inside(node: ast.AST, *kinds: type) -> list[Any]:
     return [each for each in ast.walk(node) if isinstance(each, kinds)]
 
 
+def source_text(name: str) -> str:
+    if name.startswith("<") and name in linecache.cache:  # generated code
+        return "".join(linecache.getlines(name))
+    with tokenize.open(name) as file:
+        return file.read()
+
+
 @cache
 def source_file(name: str) -> SourceFile:
     try:
-        with tokenize.open(name) as file:
-            text = file.read()
+        text = source_text(name)
         codes = [compile(text, name, "exec", dont_inherit=True)]
     except (OSError, SyntaxError, ValueError) as error:
         raise UnsupportedError(f"code without a readable source file ({name})") from error

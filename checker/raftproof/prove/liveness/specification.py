@@ -34,6 +34,13 @@ FIRST = first_configuration[()]
 MORE_AXIOMS = (
     Proposition("Changes Count at Once", when_appended[()], "The core uses a configuration as soon as it is appended."),
     proposition(
+        "Commits Need Majorities",
+        "Liveness is only proved of rules without flexible quorums.",
+        [q, g],
+        implies(is_commit_quorum[q, g], is_quorum[q, g]),
+        [is_commit_quorum[q, g]],
+    ),
+    proposition(
         "First Members Are Voters",
         "The first configuration has only voters.",
         [n],

@@ -15,18 +15,17 @@ from raftimpl.core.checks import MAX_SERVER_ID
 from raftimpl.core.flow import count_within
 from raftimpl.core.raft import Raft
 from raftproof.prove.code import lemmas
-from raftproof.prove.code.assumptions import SENDER, any_input, any_raft, any_state, assume_lemmas
+from raftproof.prove.code.assumptions import SENDER, any_input, any_state, assume_lemmas
 from raftproof.prove.code.conditions import (
-    MESSAGES,
     SymbolicStep,
     any_batch_size,
     durable,
     interpreter_for,
     leading_or_not,
-    with_type,
 )
 from raftproof.prove.code.explanation import first_of
 from raftproof.prove.code.outputs import each_item, has_output, of_class, sent
+from raftproof.prove.code.own_classes import MESSAGES
 from raftproof.prove.code.relation import APPENDS, by_server, last_index
 from raftproof.prove.code.spec_state import GREATEST_ID, SERVER, SpecState, as_set, configuration, is_majority
 from raftproof.prove.interpreter.conversion import arbitrary
@@ -259,22 +258,24 @@ class CodeStep(StepView):
     def __init__(self, seen: SymbolicStep, leads: bool, cls: type) -> None:
         self._interpreter = interpreter_for(seen.variant, {count_within: any_batch_size})
         spec = SpecState()
-        self._rules = any_raft(self._interpreter, seen.variant)
-        seen.before = before = any_state(spec, leads)
+        self._rules = seen.any_rules()
+        before = any_state(spec, leads)
+        seen.before = self._whole_state = seen.own_fields.added(before)
         assume_lemmas(spec, lemmas.OF_TERMS, specification.OF_SERVER)
         self.before = view_before(before)
         self.sender = SENDER
         if cls is Restart:
             seen.result = self._ask("start", SERVER, durable(before))
-            after, self.outputs = with_type("the state after a restart", seen.result, core.ServerState), Items([])
+            after, self.outputs = seen.checked("the state after a restart", seen.result, core.ServerState), Items([])
             self._request = RecordValue(Restart, {})
             self.hears_leader = False
         else:
-            seen.given = given = any_input(spec, cls)
+            given = any_input(spec, cls)
+            seen.given = seen.own_fields.added(given)
             if cls in APPENDS:
                 assume_lemmas(spec, specification.OF_MESSAGE)
-            seen.result = self._ask("step", before, given)
-            after, self.outputs = with_type("the result", seen.result, core.Step).fields.values()
+            seen.result = self._ask("step", seen.before, seen.given)
+            after, self.outputs = seen.checked("the result", seen.result, core.Step).fields.values()
             self._request = given.message if cls in MESSAGES else given
             self.hears_leader = given.fields.get("hears_leader", False)
         self.input = CodeMessage(fields_of(self._request), self._request.fields.get("snapshots_under_way"))
@@ -350,7 +351,7 @@ class CodeStep(StepView):
     @cached_property
     def finds_quorum(self) -> Term:
         """The question that the driver asks: see `Timers`."""
-        state = self.before.state
+        state = self._whole_state
         peers = to_set(self._ask("peers", state))
         answering = set_of(lambda x: any_of(x == SERVER, all_of(peers.has(x), self.has_answered(x))), set)
         return truth(self._ask("is_quorum", state, answering))
@@ -371,7 +372,7 @@ def require_law(law: Law, *arguments: Any) -> None:
     if not path.goals:
         claim = law.formula(*arguments, *(z3.Int(f"any_{name}") for name in law.variables))
         path.place = SourceLine()
-        path.require(law.text, claim)
+        path.require(law.text, claim, "property")
 
 
 def laws_for(leads: bool) -> list[Law]:
@@ -381,6 +382,8 @@ def laws_for(leads: bool) -> list[Law]:
 def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
     """Require the laws of a step of a leader or of another server, with an input of a class."""
     view = CodeStep(seen, leads, cls)
+    for name, *limits in seen.own_fields.sent_numbers:  # the receiver would refuse the message, each time
+        path.require(f"the field {name} may be negative, or have more than 63 bits", all_of(*limits), "support")
     for law in laws_for(leads):
         if law.is_about_state or not (cls in classes_of(law.inputs) if law.inputs else cls is not Restart):
             continue

@@ -1,12 +1,13 @@
 """The theorems of the proof of liveness, in the order in which they are proved."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from itertools import chain
 
 from raftimpl.core.raft import Raft
 from raftproof.prove.code.argument import ProofPart
 from raftproof.prove.code.conditions import SymbolicStep
+from raftproof.prove.code.spec_state import MAJORITIES, QUORUMS
 from raftproof.prove.code.theorems import (
     INPUTS,
     CodeOptions,
@@ -17,7 +18,7 @@ from raftproof.prove.code.theorems import (
     in_order_of_cost,
     prove_in_turn,
 )
-from raftproof.prove.interpreter.path import path
+from raftproof.prove.interpreter.path import UnsupportedError, path
 from raftproof.prove.liveness import derivations, statements, steps
 from raftproof.prove.liveness.argument import commits, election, invariants, requests, stability, tolerance, votes
 from raftproof.prove.liveness.assumptions import ASSUMPTIONS
@@ -151,4 +152,12 @@ def prove_liveness(
 
 def prove_theorem(rules: type[Raft] | Callable[[], type[Raft]], options: CodeOptions, name: str) -> CodeOutcome:
     """Prove one of THEOREMS."""
-    return attempt_theorem(THEOREMS[name], rules, options)
+    theorem = THEOREMS[name]
+    return attempt_theorem(theorem._replace(parts=partial(with_majorities, theorem)), rules, options)
+
+
+def with_majorities(theorem: CodeTheorem, seen: SymbolicStep) -> Iterable[ProofPart]:
+    """Return the parts of a theorem. Raises UnsupportedError if `prove_code` gives the quorums another meaning."""
+    if QUORUMS.get() is not MAJORITIES:
+        raise UnsupportedError("flexible quorums: the proof of liveness counts majorities")
+    return theorem.parts(seen)

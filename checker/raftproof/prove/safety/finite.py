@@ -98,7 +98,7 @@ def find_counterexample(
     return next((found for found in searches if found), None)
 
 
-KNOWN = (raft.is_voter, raft.is_quorum, raft.may_follow, raft.first_configuration)
+KNOWN = (raft.is_voter, raft.is_quorum, raft.is_commit_quorum, raft.may_follow, raft.first_configuration)
 """Constant functions whose values the universe determines."""
 
 OF_ENTRIES = (raft.term_of, raft.configuration_of, raft.changed_at)

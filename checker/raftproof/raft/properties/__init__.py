@@ -9,6 +9,7 @@
 
 from raftimpl.core.raft import Raft
 from raftproof.errors import unknown_name
+from raftproof.flexible_quorums import flexible_quorums
 from raftproof.model import Property
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.properties.availability import availability_property
@@ -29,11 +30,12 @@ ABOUT_MAJORITIES = {
 """These count majorities themselves, so they would object to other quorums that are safe."""
 
 
-def safety(bounds: Bounds = DEFAULT) -> tuple[Property, ...]:
+def safety(bounds: Bounds = DEFAULT, variant: type[Raft] = Raft) -> tuple[Property, ...]:
     """Return a cluster's safety properties: guarantees for users, refinement, then the rest of the core's contract.
 
     Args:
         bounds: The cluster. Some properties depend on its size and its limits.
+        variant: The rules. If they have flexible quorums, the properties count these instead of majorities.
 
     Returns:
         The properties, the most important first: if a step violates several, the first one is reported.
@@ -42,11 +44,12 @@ def safety(bounds: Bounds = DEFAULT) -> tuple[Property, ...]:
         >>> [each.name for each in safety(Bounds(servers=5))][:3]
         ['Election Safety', 'Log Matching', 'Leader Completeness']
     """
+    quorums = flexible_quorums(variant)
     every = (
         *STATE_INVARIANTS,
         *CORE_INVARIANTS,
-        acknowledged_writes_are_never_lost(bounds),
-        refines(bounds.servers, bounds.spares),
+        acknowledged_writes_are_never_lost(bounds, quorums),
+        refines(bounds.servers, bounds.spares, quorums),
         *contract_properties(bounds),
     )
     return tuple(each for each in every if not (bounds.has_own_quorums and each.name in ABOUT_MAJORITIES))
@@ -59,7 +62,7 @@ def on_request(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ..
 
 def property_named(name: str, bounds: Bounds, variant: type[Raft] = Raft) -> Property:
     """Return a safety property, or one that is checked only on request. Raises UsageError."""
-    known = {checked.name: checked for checked in (*safety(bounds), *on_request(bounds, variant))}
+    known = {checked.name: checked for checked in (*safety(bounds, variant), *on_request(bounds, variant))}
     if name not in known:
         raise unknown_name("property", name, known)
     return known[name]
@@ -69,11 +72,12 @@ SAFETY = safety()
 """The safety properties of a cluster within the default bounds."""
 
 
-def raft_properties(bounds: Bounds) -> tuple[Property, ...]:
+def raft_properties(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:
     """Return all properties within these bounds: safety properties and possible reachability properties.
 
     Args:
         bounds: The bounds of the check.
+        variant: The rules, which may have flexible quorums.
 
     Returns:
         The properties of `safety`, then the situations that a check within the bounds must reach. Linearizable Reads is
@@ -84,6 +88,8 @@ def raft_properties(bounds: Bounds) -> tuple[Property, ...]:
         >>> "A server restarts after a vote" in names, "Linearizable Reads" in names
         (True, False)
     """
-    checked = [each for each in safety(bounds) if bounds.reads or each.name != properties.LINEARIZABLE_READS.name]
+    checked = [
+        each for each in safety(bounds, variant) if bounds.reads or each.name != properties.LINEARIZABLE_READS.name
+    ]
     situations = (*REACHABILITY, *reachability_of_changes(bounds.servers))
     return (*checked, *(each.property for each in situations if each.possible(bounds)))

@@ -6,7 +6,7 @@ search for any number of failures. `has_live_quorum` says which survivors are en
 """
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import cache
 from itertools import combinations
 
@@ -17,6 +17,7 @@ from raftproof.engine import Counterexample
 from raftproof.engine.counterexamples import only_sends
 from raftproof.engine.result import GlobalState
 from raftproof.engine.semantics import Semantics, Successor, describe
+from raftproof.flexible_quorums import flexible_quorums
 from raftproof.model import DEFER, FORBID, Deferral, Deliver, Prohibition, Property, Step, System, always
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import HearsLeader, ModelInput, ModelNode, RaftProcess, at_rest, has_majorities, members_in
@@ -49,6 +50,8 @@ MAX_SYNCHRONOUS_STEPS = 200
 """Steps after each of them; further messages are lost."""
 
 Nodes = tuple[ModelNode, ...]
+
+QuorumTest = Callable[[Collection[int], core.Configuration], bool]
 
 
 class UnfinishedError(Exception):
@@ -237,6 +240,8 @@ def availability_property(bounds: Bounds, variant: type[Raft] = Raft) -> Propert
     """Return the property that any live quorum can commit a new write. It searches in each state."""
     continuations = Continuations(bounds, variant, lambda: None)
     synchronous = SynchronousContinuations(bounds, variant)
+    flexible = flexible_quorums(variant)
+    elects = flexible.elects if flexible else has_majorities
 
     @cache
     def is_stuck(situation: Situation) -> bool:
@@ -244,7 +249,7 @@ def availability_property(bounds: Bounds, variant: type[Raft] = Raft) -> Propert
 
     def explain(nodes: Nodes, committed: core.Entries) -> str | None:
         try:
-            stuck = next(filter(is_stuck, with_minimal_quorums(nodes, committed, bounds)), None)
+            stuck = next(filter(is_stuck, with_minimal_quorums(nodes, committed, bounds, elects)), None)
         except UnfinishedError as error:
             return f"on the way to a new write, {error}"
         if stuck is None:
@@ -270,7 +275,9 @@ def after_failures(nodes: Nodes, failures: int) -> Iterator[Situation]:
         yield tuple(FAILED if pid in failed else node for pid, node in enumerate(nodes))
 
 
-def with_minimal_quorums(nodes: Nodes, committed: core.Entries, bounds: Bounds) -> Iterator[Situation]:
+def with_minimal_quorums(
+    nodes: Nodes, committed: core.Entries, bounds: Bounds, elects: QuorumTest = has_majorities
+) -> Iterator[Situation]:
     """Yield the situations with a live quorum that contains no smaller one, those with few survivors first.
 
     More survivors can commit a write whenever some of them can: the others need not take a step.
@@ -279,12 +286,15 @@ def with_minimal_quorums(nodes: Nodes, committed: core.Entries, bounds: Bounds) 
     for failures in reversed(range(len(nodes))):
         for situation in after_failures(nodes, failures):
             survivors = {pid for pid, node in enumerate(situation) if node is not FAILED}
-            if not any(quorum <= survivors for quorum in quorums) and has_live_quorum(situation, committed, bounds):
+            is_minimal = not any(quorum <= survivors for quorum in quorums)
+            if is_minimal and has_live_quorum(situation, committed, bounds, elects):
                 quorums.append(survivors)
                 yield situation
 
 
-def has_live_quorum(situation: Situation, committed: core.Entries, bounds: Bounds) -> bool:
+def has_live_quorum(
+    situation: Situation, committed: core.Entries, bounds: Bounds, elects: QuorumTest = has_majorities
+) -> bool:
     """Return whether the survivors are a quorum of the last committed configuration, and of each pending one.
 
     A configuration is pending if it is the last one in the log of a survivor that has all committed entries. This does
@@ -292,4 +302,4 @@ def has_live_quorum(situation: Situation, committed: core.Entries, bounds: Bound
     """
     logs = {node.server.id: log_of(node) for node in situation if node is not FAILED}
     complete_logs = [log for log in logs.values() if log[: len(committed)] == committed]
-    return all(has_majorities(logs.keys(), members_in(log, bounds)) for log in (committed, *complete_logs))
+    return all(elects(logs.keys(), members_in(log, bounds)) for log in (committed, *complete_logs))

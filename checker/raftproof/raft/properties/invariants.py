@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 from raftimpl.core import types as core
 from raftimpl.core.checks import INVARIANTS, one_vote_per_term, terms_never_go_back
 from raftimpl.core.types import Step as CoreStep
+from raftproof.flexible_quorums import FlexibleQuorums
 from raftproof.model import Deliver, Property, Scope, always, always_step
 from raftproof.model.properties import Predicate, View
 from raftproof.raft.bounds import Bounds
@@ -89,13 +90,15 @@ def applied_entries_are_a_common_prefix(a: core.Entries, b: core.Entries) -> boo
     return a[:shorter] == b[:shorter]
 
 
-def acknowledged_writes_are_never_lost(bounds: Bounds) -> Property:
+def acknowledged_writes_are_never_lost(bounds: Bounds, quorums: FlexibleQuorums | None = None) -> Property:
     """Return the property that an applied entry is never lost, for a cluster within these bounds."""
 
     def are_kept(disks: tuple[core.Entries, ...], committed: core.Entries) -> bool:
         voters = members_in(committed, bounds).voters
         needed = majority(len(voters))
-        if bounds.changes:  # a majority of another configuration may have it, which overlaps with each majority here
+        if quorums:  # each election quorum must have it
+            needed = len(voters) - quorums.election_size(len(voters)) + 1
+        elif bounds.changes:  # a majority of another configuration may have it, which overlaps with each majority here
             needed = len(voters) - needed + 1
         return all(
             sum(disks[server][index : index + 1] == (entry,) for server in voters) >= needed

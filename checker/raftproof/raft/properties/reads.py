@@ -12,16 +12,19 @@ from functools import cache
 from typing import Any
 
 from raftimpl.core import types as core
+from raftproof.flexible_quorums import FlexibleQuorums
 from raftproof.oracle.actions import ACTIONS, WITHOUT_GHOSTS, StepViolation
-from raftspec.logic.evaluator import FormulaEvaluator
+from raftspec.logic.evaluator import FormulaEvaluator, Universe
 from raftspec.universe import Entry, VoterSets, cluster
 
 READ_ACTIONS = ("StartRead", "ChooseReadIndex", "AcknowledgeReads", "ConfirmRead", "AnswerRead")
 
 
 @cache
-def evaluator_for(members: VoterSets) -> FormulaEvaluator:
+def evaluator_for(members: VoterSets, quorums: FlexibleQuorums | None) -> FormulaEvaluator:
     universe = cluster(1 + max(members.voters | members.outgoing), 0, 0, configurations=(members,), when_appended=True)
+    if quorums:
+        universe = Universe(universe.domains, {**universe.constants, **quorums.constants})
     return FormulaEvaluator(WITHOUT_GHOSTS, universe)
 
 
@@ -44,7 +47,15 @@ def round_of(message: object) -> int:
 class ReadValidator:
     """Validates the reads of one step. `first` is the first configuration."""
 
-    def __init__(self, first: core.Configuration, before: core.ServerState, input: Any, step: core.Step) -> None:
+    def __init__(
+        self,
+        first: core.Configuration,
+        before: core.ServerState,
+        input: Any,
+        step: core.Step,
+        quorums: FlexibleQuorums | None = None,
+    ) -> None:
+        self._quorums = quorums
         self._before = before
         self._after = after = step.state
         self._outputs = step.outputs
@@ -147,6 +158,8 @@ class ReadValidator:
             "last_index": {(n,): after.log.last_index},
             "log": {(n, index): Entry(after.log.term_at(index), members=members) for index in known},
         }
-        guard = evaluator_for(members).false_guard(ACTIONS[name], state | messages, {"n": n, **arguments})
+        guard = evaluator_for(members, self._quorums).false_guard(
+            ACTIONS[name], state | messages, {"n": n, **arguments}
+        )
         if guard is not None:
             raise StepViolation(name, f'the guard "{guard}" is false', guard)

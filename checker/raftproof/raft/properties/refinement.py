@@ -22,6 +22,7 @@ from raftimpl import trace
 from raftimpl.core import types as core
 from raftproof.engine import Counterexample
 from raftproof.errors import ModelError
+from raftproof.flexible_quorums import FlexibleQuorums
 from raftproof.model import Deliver, Property, Step, always_step
 from raftproof.oracle.actions import ActionEvaluator, StepViolation
 from raftproof.oracle.inference import check_sent, content_of, infer_actions, require_equal, unexplained_counts
@@ -100,10 +101,11 @@ def visible(server: core.ServerState, servers: int = 0) -> core.ServerState:
 class Refinement:
     """Validates the steps of the servers of a cluster; `servers` are its first voters, `spares` more can join."""
 
-    def __init__(self, servers: int, spares: int = 0) -> None:
+    def __init__(self, servers: int, spares: int = 0, quorums: FlexibleQuorums | None = None) -> None:
         self._names = [f"s{server}" for server in range(servers + spares)]
         self._voters = frozenset(range(servers))
-        self._actions = ActionEvaluator(when_appended=True)
+        self._quorums = quorums
+        self._actions = ActionEvaluator(when_appended=True, quorums=quorums.constants if quorums else None)
         for name in self._names:
             self._actions.add_server(name)
         self._known: dict[Observed, bool] = {}
@@ -141,7 +143,7 @@ class Refinement:
         if involves_reads(before.server, of_core):
             given = core.Receive(input.sender, input.message) if isinstance(input, Deliver) else input  # type: ignore[arg-type]
             try:
-                ReadValidator(core.Configuration(self._voters), before.server, given, of_core).validate()
+                ReadValidator(core.Configuration(self._voters), before.server, given, of_core, self._quorums).validate()
             except StepViolation as violation:
                 return violation
         return None
@@ -328,12 +330,12 @@ def violated_action(found: Counterexample) -> str | None:
 
 
 @cache
-def refinement(servers: int, spares: int = 0) -> Refinement:
-    return Refinement(servers, spares)
+def refinement(servers: int, spares: int = 0, quorums: FlexibleQuorums | None = None) -> Refinement:
+    return Refinement(servers, spares, quorums)
 
 
-def refines(servers: int, spares: int = 0) -> Property:
+def refines(servers: int, spares: int = 0, quorums: FlexibleQuorums | None = None) -> Property:
     """Return the property that every step of a cluster is a sequence of specified actions."""
-    checker = refinement(servers, spares)
+    checker = refinement(servers, spares, quorums)
     source = properties.REFINES_THE_SPECIFICATION.description
     return always_step(NAME, checker.holds, source=source, symmetric=True, explain=checker.explanation)

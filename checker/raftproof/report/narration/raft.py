@@ -14,6 +14,7 @@ from raftimpl import trace
 from raftimpl.core import types as core
 from raftproof.engine import Counterexample, GlobalState
 from raftproof.errors import ModelError
+from raftproof.flexible_quorums import flexible_quorums
 from raftproof.model import Property, Step, always_step
 from raftproof.oracle.steps import Message, TraceStep
 from raftproof.raft import Bounds, RaftLabels, raft_properties
@@ -52,10 +53,11 @@ class RaftNarrator(Narrator):
         properties: Sequence[Property] | None = None,
         ghost: bool = False,
     ) -> None:
-        super().__init__(raft_properties(bounds) if properties is None else properties, LABELS, ghost=ghost)
+        rules = variant_named(variant)
+        super().__init__(raft_properties(bounds, rules) if properties is None else properties, LABELS, ghost=ghost)
         self._names = [LABELS.process(pid) for pid in range(bounds.all_servers)]
-        self._refinement = refinement(bounds.servers, bounds.spares)
-        change = (variant_named(variant).__doc__ or "").partition("\n")[0] if variant else ""
+        self._refinement = refinement(bounds.servers, bounds.spares, flexible_quorums(rules))
+        change = (rules.__doc__ or "").partition("\n")[0] if variant else ""
         self.footer = f"Bounds: {bounds.in_words()}{variant_text(variant)}. {change}"
 
     def counterexample(

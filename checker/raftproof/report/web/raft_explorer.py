@@ -68,7 +68,7 @@ class RaftExplorer(ClusterExplorer):
 
     def __init__(self, bounds: Bounds, variant: str | None = None, focus: str | None = None) -> None:
         rules = variant_named(variant)
-        properties = [each for each in raft_properties(bounds) if each.name != focus]
+        properties = [each for each in raft_properties(bounds, rules) if each.name != focus]
         if focus and focus != RAISED:
             properties.insert(0, property_named(focus, bounds, rules))
         super().__init__(raft_system(bounds, rules), properties, RaftNarrator(bounds, variant, properties))

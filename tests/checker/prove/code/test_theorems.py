@@ -19,7 +19,7 @@ from raftproof.prove.interpreter.path import path
 from raftproof.prove.interpreter.sequences import cardinality
 from raftproof.prove.interpreter.terms import all_of
 from raftproof.raft.mutants import MUTANTS
-from tests.checker.prove.code.wrong_rules import WRONG
+from tests.checker.prove.code.wrong_rules import BROKEN, WRONG
 from tests.conftest import ROOT
 from tests.support.marks import thorough, thorough_except
 
@@ -90,9 +90,9 @@ def test_the_core_is_proved_and_every_statement_is_on_a_path() -> None:
 
 
 @pytest.mark.parametrize("name", thorough_except(THEOREM_OF, "read-locally-without-leader", "compact-uncommitted"))
-def test_an_unsafe_mutant_is_refuted(name: str) -> None:
+def test_an_unsafe_mutant_has_a_counterexample(name: str) -> None:
     result = result_of(MUTANTS[name].variant, THEOREM_OF[name])
-    assert result.outcome.verdict == ("inconclusive" if name in INCONCLUSIVE else "refuted"), result.outcome.detail
+    assert result.outcome.verdict in (["inconclusive"] if name in INCONCLUSIVE else BROKEN), result.outcome.detail
 
 
 def test_all_unsafe_mutants_are_tried() -> None:
@@ -149,9 +149,9 @@ def test_a_search_by_position_is_proved() -> None:
     ids=lambda variant: variant.__name__,
 )
 def test_a_wrong_rule_is_not_proved(variant: type[Raft]) -> None:
-    theorem, verdict = WRONG[variant]
+    theorem, verdicts = WRONG[variant]
     result = result_of(variant, theorem)
-    assert result.outcome.verdict == verdict, result.outcome.detail
+    assert result.outcome.verdict in verdicts, result.outcome.detail
     if result.refutation and variant.__name__ != "OtherFirstVoters":  # a constructor is no rule
         assert result.refutation.place.file.endswith("wrong_rules.py")
 
@@ -219,19 +219,18 @@ def test_the_induction_needs_each_premise(missing: str) -> None:
     assert not is_proved(without_it)
 
 
-def test_half_of_the_voters_are_no_quorum(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_half_of_the_voters_are_no_quorum() -> None:
     def is_half(q: object, g: object) -> object:
         voters = spec_state.configuration(g).voters
         return all_of(is_subset(q, voters), 2 * cardinality(q) >= cardinality(voters))  # type: ignore[arg-type]
 
-    monkeypatch.setattr(argument, "is_quorum", is_half)
-    assert not is_proved(argument.quorums_intersect)
+    assert not is_proved(lambda: argument.quorums_intersect(is_half, is_half))
 
 
 @pytest.mark.thorough
 def test_quorums_of_any_two_configurations_need_not_intersect(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(argument, "may_follow", lambda g, h: spec_state.GREATEST_ID(g) <= spec_state.GREATEST_ID(h))
-    assert not is_proved(argument.quorums_intersect)
+    assert not is_proved(next(argument.quorum_parts()))
 
 
 def test_other_servers_need_election_safety(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -242,5 +241,5 @@ def test_other_servers_need_election_safety(monkeypatch: pytest.MonkeyPatch) -> 
 
 def test_the_assumptions_of_the_argument_are_consistent(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.prove.interpreter.path.ATTEMPTS", ())
-    for part in (argument.quorums_intersect, argument.every_step_refines, *argument.safety_parts()):
+    for part in (*argument.quorum_parts(), argument.every_step_refines, *argument.safety_parts()):
         assert {path.proves(False) for _ in path.explore(part)} == {False}

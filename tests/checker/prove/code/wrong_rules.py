@@ -1,6 +1,6 @@
 # mypy: ignore-errors
 # ruff: noqa
-"""Wrong rules that must never be proved. Each names the theorem that fails, and whether it must be refuted."""
+"""Wrong rules that must never be proved. Each names the theorem that fails, and whether it has a counterexample."""
 
 import enum
 from bisect import bisect_left, bisect_right
@@ -14,10 +14,13 @@ from raftproof.prove.interpreter.values import UNASSIGNED
 
 WRONG = {}
 
+BROKEN = ("refuted", "deviates")
+"""The verdicts with a counterexample. A rule may have steps of both kinds, and the solver finds any of them."""
 
-def wrong(theorem, verdict="refuted"):
+
+def wrong(theorem, *verdicts):
     def add(variant):
-        WRONG[variant] = (theorem, verdict)
+        WRONG[variant] = (theorem, verdicts or BROKEN)
         return variant
 
     return add

@@ -208,6 +208,7 @@ class Meant:
 CONSTANTS: dict[str, Any] = {
     "member": lambda server, quorum: ("in", server, quorum),
     "is_voter": lambda server, configuration: ("call", "IsVoter", server, configuration),
+    "is_commit_quorum": lambda quorum, configuration: ("call", "IsCommitQuorum", quorum, configuration),
     "is_quorum": lambda quorum, configuration: ("call", "IsQuorum", quorum, configuration),
     "may_follow": lambda one, other: ("call", "MayFollow", one, other),
     "first_configuration": lambda: "FirstConfiguration",

@@ -72,9 +72,12 @@ Common(q, r) == CHOOSE n \in Server : n \in q /\ n \in r
 \* Server n votes in the configuration.
 IsVoter(n, g) == n \in g.voters \cup g.outgoing
 
-\* The servers of q are a majority of its voters; in joint consensus, of the old voters and of the new ones.
+\* The servers of q can elect a leader. Usually a majority of the voters; in joint consensus, of both sets.
 IsMajority(q, voters) == 2 * Cardinality(q \cap voters) > Cardinality(voters)
 IsQuorum(q, g) == IsMajority(q, g.voters) /\ (g.outgoing = {} \/ IsMajority(q, g.outgoing))
+
+\* They can commit an entry and confirm a read. Usually the same as is_quorum; flexible quorums may be smaller.
+IsCommitQuorum(q, g) == IsQuorum(q, g)
 
 \* The second has at most one voter more or less than the first, or one of the two is in joint consensus.
 MayFollow(g, h) ==
@@ -85,12 +88,19 @@ MayFollow(g, h) ==
 \* The configuration before any change.
 FirstConfiguration == [voters |-> Server, outgoing |-> {}]
 
-\* Two quorums of one configuration, or of two that are one step apart, share a server. (section 5.2; thesis,
-\* sections 4.1 and 4.3. Proved for every number of servers: "Any two quorums share a server", "Adding or
-\* removing one server is safe", "Joint quorums overlap with all others")
+\* Two election quorums of one configuration, or of two that are one step apart, share a server. (section 5.2;
+\* thesis, sections 4.1 and 4.3. Proved for every number of servers: "Any two quorums share a server", "Adding
+\* or removing one server is safe", "Joint quorums overlap with all others")
 ASSUME QuorumsIntersect ==
     \A q, r \in Quorum, g, h \in Configuration :
           IsQuorum(q, g) /\ IsQuorum(r, h) /\ (g = h \/ MayFollow(g, h))
+       => Common(q, r) \in q /\ Common(q, r) \in r
+
+\* So do an election quorum and a commit quorum. Two commit quorums may be disjoint. (Howard, Malkhi,
+\* Spiegelman, Flexible Paxos, 2016)
+ASSUME CommitQuorumsIntersectElectionQuorums ==
+    \A q, r \in Quorum, g, h \in Configuration :
+          IsQuorum(q, g) /\ IsCommitQuorum(r, h) /\ (g = h \/ MayFollow(g, h) \/ MayFollow(h, g))
        => Common(q, r) \in q /\ Common(q, r) \in r
 
 VARIABLES
@@ -664,7 +674,7 @@ AdvanceCommitIndex(n, i, q) ==
     \* every server of a quorum has it
     /\ \A p \in Server : p \in q => p = n \/ i <= match_index[n][p]
     \* a quorum of its configuration agrees
-    /\ IsQuorum(q, configuration(n))
+    /\ IsCommitQuorum(q, configuration(n))
     /\ commit_index' = [commit_index EXCEPT ![n] = i]
     /\ commit_term' = [commit_term EXCEPT ![n] = current_term[n]]
     /\ commit_point' = [commit_point EXCEPT ![n] = i]
@@ -784,7 +794,7 @@ ConfirmRead(n, x, k, q) ==
     \* every server of a quorum has answered since the read started
     /\ \A p \in Server : p \in q => p = n \/ <<p, current_term[n], x>> \in read_ack
     \* a quorum of its configuration agrees
-    /\ IsQuorum(q, configuration(n))
+    /\ IsCommitQuorum(q, configuration(n))
     /\ confirmed' = confirmed \cup {<<x, k>>}
     /\ UNCHANGED <<persistent, volatile, reached, pre_vote_request, pre_vote, request_vote, vote,
                    append_sent, append_term, append_leader, append_prev, append_prev_term, append_last,
@@ -1227,7 +1237,7 @@ CommittersAreAQuorum ==
           /\ commit_last[t][i] <= leader_last[t]
           /\ 0 <= commit_counted[t][i]
           /\ commit_counted[t][i] <= commit_last[t][i]
-          /\ IsQuorum(committers[t][i], configuration_after(t, commit_counted[t][i]))
+          /\ IsCommitQuorum(committers[t][i], configuration_after(t, commit_counted[t][i]))
           /\ (WhenAppended => commit_counted[t][i] = commit_last[t][i])
           /\    ~WhenAppended /\ 1 <= commit_counted[t][i]
              => /\ commit_counted[t][i] < i

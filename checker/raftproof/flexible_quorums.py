@@ -1,0 +1,126 @@
+"""Flexible quorums: rules that commit with fewer voters than a majority (Howard et al., "Flexible Paxos", 2016).
+
+The specification only requires that each election quorum shares a server with each other quorum. So the size of
+election quorums determines the least safe size of commit quorums. This module finds that size by calling the rules.
+
+The result is only a proposal. Its quorums always overlap, and the checker and the prover require them of every step.
+"""
+
+from collections.abc import Callable, Collection, Iterable
+from functools import reduce
+from typing import Any, NamedTuple
+
+from msgspec.structs import replace
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import MAX_SERVERS, Raft
+from raftspec.quorum import majority
+
+COMMIT_RULES = ("index_held_by_quorum", "leader_commit_index", "is_read_confirmed")
+"""The methods that count commit quorums."""
+
+
+def least_commit_size(
+    election_size: Callable[[Any], Any], voters: Any, fixed_voters: bool, greater: Callable[[Any, Any], Any] = max
+) -> Any:
+    """Return how many voters share a server with each election quorum. The numbers may be symbolic.
+
+    Unless the voters are fixed, this includes the election quorums with one voter more or less.
+
+    >>> least_commit_size(majority, 4, fixed_voters=True), least_commit_size(majority, 4, fixed_voters=False)
+    (2, 3)
+    """
+    left_out = [voters - election_size(voters)]
+    if not fixed_voters:
+        left_out += [voters + 1 - election_size(voters + 1), voters - election_size(voters - 1)]
+    return reduce(greater, left_out) + 1
+
+
+class FlexibleQuorums(NamedTuple):
+    """The sizes of election quorums for 1, 2, ... voters, and whether the rules refuse to change the voters."""
+
+    election_sizes: tuple[int, ...]
+    fixed_voters: bool
+
+    def election_size(self, voters: int) -> int:
+        return self.election_sizes[voters - 1] if 1 <= voters <= len(self.election_sizes) else majority(voters)
+
+    def commit_size(self, voters: int) -> int:
+        return int(least_commit_size(self.election_size, voters, self.fixed_voters))
+
+    def elects(self, servers: Collection[Any], members: Any) -> bool:
+        """Return whether some servers are an election quorum of a configuration, with `voters` and `outgoing`."""
+        return has_enough(servers, members, self.election_size)
+
+    def commits(self, servers: Collection[Any], members: Any) -> bool:
+        return has_enough(servers, members, self.commit_size)
+
+    def may_follow(self, old: Any, new: Any) -> bool:
+        keeps_voters = new.voters == old.voters and not new.outgoing
+        return keeps_voters if self.fixed_voters else bool(old.may_lead_to(new))
+
+    @property
+    def constants(self) -> dict[str, Callable[..., bool]]:
+        """The constants of the specification that differ from those for majorities."""
+        return {"is_quorum": self.elects, "is_commit_quorum": self.commits, "may_follow": self.may_follow}
+
+
+def has_enough(servers: Collection[Any], members: Any, size: Callable[[int], int]) -> bool:
+    parts = (members.voters, members.outgoing) if members.outgoing else (members.voters,)
+    return all(len(voters.intersection(servers)) >= size(len(voters)) for voters in parts)
+
+
+def overrides(variant: type[Raft], rules: Iterable[str]) -> list[str]:
+    """Return those of some rules that a variant changes."""
+    return [rule for rule in rules if getattr(variant, rule) is not getattr(Raft, rule)]
+
+
+def flexible_quorums(variant: type[Raft], **options: bool) -> FlexibleQuorums | None:
+    """Return the quorums of rules with some options of their own; None if they must be judged by majorities."""
+    if not overrides(variant, COMMIT_RULES):
+        return None
+    try:
+        clusters = [TrialCluster(variant(servers, **options), servers) for servers in range(1, MAX_SERVERS + 1)]
+        if not any(each.commits_without_majority() for each in clusters):
+            return None
+        sizes = tuple(each.election_size() for each in clusters)
+        found = FlexibleQuorums(sizes, fixed_voters=not any(each.changes_voters() for each in clusters))
+    except Exception:  # the check or the proof reports it, if a real state raises it, too
+        return None
+    return found if any(found.commit_size(each.size) < majority(each.size) for each in clusters) else None
+
+
+class TrialCluster:
+    """Asks the rules of s0, the first leader of `size` voters."""
+
+    def __init__(self, rules: Raft, size: int) -> None:
+        self.size = size
+        self._rules = rules
+        self._candidate = replace(rules.follower_in_term(rules.start(0), 1, 0), role=core.Role.CANDIDATE)
+        self._leader = replace(rules.become_leader(self._candidate).state, log=core.Log((core.Entry(1),)))
+
+    def election_size(self) -> int:
+        """Return the number of votes that it needs, but at least a majority: two election quorums must overlap."""
+        sizes = range(majority(self.size), self.size + 1)
+        enough = (size for size in sizes if self._rules.is_quorum(self._candidate, frozenset(range(size))))
+        return next(enough, self.size)
+
+    def commits_without_majority(self) -> bool:
+        """Return whether fewer voters than a majority commit an entry, or confirm a read."""
+        leader = self._answered_by(majority(self.size) - 1)
+        read = core.PendingRead(request_id=1, origin=0, read_round=1, read_index=1)
+        rules = self._rules
+        return self.size > 1 and (rules.leader_commit_index(leader) > 0 or rules.is_read_confirmed(leader, read))
+
+    def changes_voters(self) -> bool:
+        leader = replace(self._answered_by(self.size), commit_index=1)
+        changes = (
+            core.Change(self.size, core.Membership.VOTER),
+            core.Change(self.size - 1, core.Membership.REMOVED),
+            core.JointChange(added=frozenset({self.size}), removed=frozenset()),
+        )
+        return any(self._rules.step(leader, core.ClientRequest(None, change)).state.log.changes for change in changes)
+
+    def _answered_by(self, servers: int) -> core.ServerState:
+        answers = (1,) * servers + (0,) * (self.size - servers)
+        return replace(self._leader, commit_index=0, match_index=answers, read_round=1, acked_round=answers)

@@ -1,0 +1,104 @@
+"""Proposes the subclasses of ServerState and of messages that some rules use.
+
+A wrong proposal only makes a proof inconclusive: `own_fields` assumes these classes before each step, and requires
+them after it.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from inspect import signature
+from itertools import product
+from random import Random
+from types import CodeType, FunctionType, ModuleType
+from typing import Any, get_args
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+
+MESSAGES: tuple[type, ...] = get_args(core.Message)
+
+EXTENSIBLE = (core.ServerState, *MESSAGES)
+
+TRIAL_STEPS = 3_000
+"""The length of one random run on CPython."""
+
+OwnClasses = Mapping[core.Role | type, tuple[type, ...]]
+"""The possible classes of a state in each role, and of each kind of message."""
+
+
+def core_class(cls: type) -> type:
+    """Return the state or the message of the core that a class extends; any other class itself."""
+    return next((each for each in EXTENSIBLE if issubclass(cls, each)), cls)
+
+
+def own_classes(variant: type[Raft]) -> OwnClasses:
+    """Return the classes that occur in random runs, and those that the rules name, but that never occur there."""
+    named = {cls for cls in named_classes(variant) if core_class(cls) is not cls}
+    seen: dict[core.Role | type, set[type]] = defaultdict(set)
+    for options in trial_options(variant) if named else ():
+        with suppress(Exception):  # the proof reports it
+            for value in random_run(variant(3, **options)):
+                seen[value.role if isinstance(value, core.ServerState) else core_class(type(value))].add(type(value))
+    anywhere = set().union(*seen.values())
+    bases: dict[Any, type] = dict.fromkeys(core.Role, core.ServerState) | {cls: cls for cls in MESSAGES}
+    found = {}
+    for key, base in bases.items():
+        usual = seen[key] or {cls for cls in anywhere if issubclass(cls, base)} or {base}
+        rare = {cls for cls in named - anywhere if issubclass(cls, base)}
+        found[key] = tuple(sorted(usual | rare, key=lambda cls: (len(cls.__mro__), cls.__module__, cls.__qualname__)))
+    return found
+
+
+def trial_options(variant: type[Raft]) -> list[dict[str, Any]]:
+    """Return arguments for the constructor: the defaults, and each option of type bool switched."""
+    constructors = [vars(cls).get("__init__") for cls in variant.__mro__]
+    signatures = [signature(each) for each in constructors if isinstance(each, FunctionType)]
+    parameters = [parameter for each in signatures for parameter in each.parameters.values()]
+    switched = [{each.name: not each.default} for each in parameters if isinstance(each.default, bool)]
+    return [{"pre_vote": pre_vote} | own for own, pre_vote in product(({}, *switched), (False, True))]
+
+
+def named_classes(variant: type[Raft]) -> set[type]:
+    """Return the classes that the source of some rules names, also through other functions and modules."""
+    reached: list[Any] = list(variant.__mro__)
+    for each in reached:  # grows meanwhile
+        for value in named_by(each):
+            inner = value.fget if isinstance(value, property) else getattr(value, "__func__", value)
+            if isinstance(inner, type | FunctionType) and inner not in reached:
+                reached.append(inner)
+    return {each for each in reached if isinstance(each, type)}
+
+
+def named_by(owner: type | FunctionType) -> list[Any]:
+    if isinstance(owner, type):
+        return list(vars(owner).values())
+    codes = [owner.__code__]
+    for code in codes:  # grows meanwhile
+        codes += [constant for constant in code.co_consts if isinstance(constant, CodeType)]
+    names = {name for code in codes for name in code.co_names}
+    values = [owner.__globals__.get(name) for name in names]
+    return values + [vars(each).get(name) for each in values if isinstance(each, ModuleType) for name in names]
+
+
+def random_run(rules: Raft) -> Iterator[core.ServerState | core.Message]:
+    """Yield the states and the messages of three servers, with timeouts, requests, late messages and restarts."""
+    random = Random(0)
+    servers = [rules.start(server) for server in range(3)]
+    yield from servers
+    network: list[tuple[int, core.Input]] = []
+    for number in range(TRIAL_STEPS):
+        server = random.randrange(len(servers))
+        if random.random() < 0.02:
+            servers[server] = rules.start(server, core.durable(servers[server]))
+            yield servers[server]
+        if network and random.random() < 0.75:
+            server, given = network.pop(random.randrange(len(network)))
+        else:
+            timeouts = (core.ElectionTimeout(), core.HeartbeatTimeout(), core.CheckQuorum())
+            requests = (core.ClientRequest(b"x"), core.ReadRequest(number), core.TransferLeadership(number % 3))
+            given = random.choice((*timeouts, *requests, *requests, core.Compact(servers[server].commit_index, b"x")))
+        servers[server], outputs = rules.step(servers[server], given)
+        sends = [output for output in outputs if isinstance(output, core.Send)]
+        network += [(send.to, core.Receive(server, send.message)) for send in sends if random.random() < 0.9]
+        yield from (servers[server], *(send.message for send in sends))

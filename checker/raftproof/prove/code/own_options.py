@@ -1,0 +1,130 @@
+"""Parameters that some rules add to the constructor. Each is any value of its type, and may differ between servers."""
+
+import ast
+from collections.abc import Collection
+from inspect import Parameter, signature
+from types import FunctionType, SimpleNamespace
+from typing import Any, NamedTuple, get_type_hints
+
+from raftimpl.core.raft import Raft
+from raftproof.prove.interpreter.calls import Interpreter
+from raftproof.prove.interpreter.conversion import arbitrary_named, has_type, lifted, normalized
+from raftproof.prove.interpreter.path import Goal, SourceLine, UnsupportedError, path
+from raftproof.prove.interpreter.source import class_member, definition_of, inside
+from raftproof.prove.interpreter.values import RecordValue, Value
+
+
+class OwnOption(NamedTuple):
+    """An option: its type, and any value of that."""
+
+    hint: Any
+    value: Value
+
+
+class Construction(Interpreter):
+    """Calls the constructor of some rules with unknown values in place of all defaults that a caller can replace.
+
+    Attributes:
+        options: These values by name, except for the `standard` options.
+    """
+
+    def __init__(self, variant: type[Raft], standard: Collection[str]) -> None:
+        super().__init__()
+        self.options: dict[str, OwnOption] = {}
+        self._variant = variant
+        self._standard = standard
+        self._gets_callers_arguments = True
+        self._refusals: set[tuple[SourceLine, str]] = set()
+
+    def make(self, *arguments: Value, **keywords: Value) -> RecordValue:
+        """Return the rules. Raises UnsupportedError, with the name of an option that has no supported type."""
+        first = path.name_count
+        rules = self.call(self._variant, *arguments, **keywords)
+        for goal in list(path.goals):
+            # No server runs with a value that its constructor refuses.
+            if self._is_refusal(goal) and self.options and path.depends_on([goal.formula], path.names_since(first)):
+                path.goals = [each for each in path.goals if each is not goal]
+                path.assume(goal.formula)
+        return rules  # type: ignore[no-any-return]
+
+    def _is_refusal(self, goal: Goal) -> bool:
+        return goal.kind == "exception" and (goal.place, goal.name) in self._refusals
+
+    def initialize(
+        self, instance: RecordValue, classes: tuple[type, ...], arguments: Any, keywords: dict[str, Value]
+    ) -> RecordValue:
+        function = class_member(classes, "__init__")
+        if not (instance.cls is self._variant and isinstance(function, FunctionType) and self._gets_callers_arguments):
+            return super().initialize(instance, classes, arguments, keywords)
+        node = definition_of(function)
+        path.place = SourceLine(function.__code__.co_filename, node.lineno, function.__code__.co_qualname)
+        require_only_forwarded(node, self._standard)
+        for each in inside(node, ast.Raise, ast.Assert):
+            is_assert = isinstance(each, ast.Assert)
+            error = "AssertionError" if is_assert else ast.unparse(getattr(each.exc, "func", each.exc or each))
+            self._refusals.add((path.place._replace(line=each.lineno), error))
+        unknowns = {each.name: self._any_value(function, each) for each in self._unset(function, arguments, keywords)}
+        self._gets_callers_arguments = bool(node.args.vararg or node.args.kwarg)
+        try:
+            return super().initialize(instance, classes, arguments, keywords | unknowns)
+        finally:
+            self._gets_callers_arguments = True
+
+    def _unset(self, function: FunctionType, arguments: Any, keywords: dict[str, Value]) -> list[Parameter]:
+        try:
+            given = signature(function).bind_partial(None, *arguments, **keywords).arguments
+        except TypeError:
+            path.raises("TypeError")
+        known = {*given, *(self._standard if function is Raft.__init__ else ())}
+        starred = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+        parameters = signature(function).parameters.values()
+        return [each for each in parameters if each.name not in known and each.kind not in starred]
+
+    def _any_value(self, function: FunctionType, parameter: Parameter) -> Value:
+        name = parameter.name
+        if parameter.kind is Parameter.POSITIONAL_ONLY or name in self.options or name in self._standard:
+            raise UnsupportedError(f"the option {name} is positional-only, or has a default in two constructors")
+        hint = type_of_option(function, parameter)
+        value = arbitrary_named(hint, f"the option {name}")
+        if parameter.default is not Parameter.empty and not path.knows(has_type(lifted(parameter.default), hint)):
+            raise UnsupportedError(f"the default of the option {name} is not of its type")
+        self.options[name] = OwnOption(hint, value)
+        return value
+
+
+def type_of_option(function: FunctionType, parameter: Parameter) -> Any:
+    """Return the annotation of a parameter, or else the type of its default. Raises UnsupportedError."""
+    default = parameter.default
+    if parameter.annotation is not Parameter.empty:
+        annotated = SimpleNamespace(__annotations__={"option": parameter.annotation})
+        try:
+            hint = normalized(get_type_hints(annotated, function.__globals__)["option"])
+            return hint | None if default is None else hint
+        except Exception as error:  # an annotation may be any expression
+            raise UnsupportedError(f"the type of the option {parameter.name}: {error}") from None
+    if type(default) in (tuple, frozenset) and set(map(type, default)) == {int}:
+        return tuple[int, ...] if type(default) is tuple else frozenset[int]
+    if default is None or default is Parameter.empty or type(default) in (tuple, frozenset):
+        raise UnsupportedError(f"the option {parameter.name} has no type: annotate it")
+    return type(default)
+
+
+def require_only_forwarded(constructor: ast.FunctionDef, standard: Collection[str]) -> None:
+    """Raise UnsupportedError if a constructor may take an option from its *args or **kwargs, which has no type."""
+    starred = {each.arg for each in (constructor.args.vararg, constructor.args.kwarg) if each}
+    harmless: list[ast.AST] = []
+    for node in ast.walk(constructor):
+        match node:
+            case ast.Call(ast.Attribute(ast.Call(ast.Name("super")), "__init__"), arguments, keywords):
+                harmless += [each.value for each in arguments[-1:] if isinstance(each, ast.Starred)]
+                # In `kwargs | {...}`, no argument of the caller replaces an item.
+                harmless += [getattr(each.value, "left", each.value) for each in keywords if each.arg is None]
+            case ast.Subscript(owner, ast.Constant(key)) | ast.Call(
+                ast.Attribute(owner, "get"), [ast.Constant(key), *_]
+            ):
+                harmless += [owner] if key in standard or key == 0 else []
+    for statement in constructor.body:
+        for name in inside(statement, ast.Name):
+            if name.id in starred and name not in harmless:
+                line = ast.unparse(statement).partition("\n")[0]
+                raise UnsupportedError(f"an option that is read from {name.id}, in `{line}`: make it a parameter")
