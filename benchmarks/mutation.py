@@ -1,13 +1,13 @@
 """Measure the suite with mechanical bugs: mutmut changes the core in one place, and the suite must object.
 
     pip install --editable '.[mutation]'
-    python -m benchmarks.mutation [--prove] [--results FILE] [RULE ...]
+    python -m benchmarks.mutation [--prove] [--sample N] [--results FILE] [RULE ...]
 
 mutation_survivors.toml says why each survivor is harmless. The exit code is 1 for a survivor without a reason, and for
 a harmless mutant that is reported. `core/checks.py` is not mutated: it has properties, and checks for invalid inputs.
 
 With --prove, the prover is measured, too: it must not prove a mutant in which the suite finds a violation of safety.
-If the suite's first finding is about progress, it is run again without that property, for at most --seconds.
+If the suite's first finding is about progress, it is run again without that property.
 """
 
 import argparse
@@ -15,6 +15,7 @@ import ast
 import gc
 import json
 import multiprocessing
+import random
 import re
 import signal
 import sys
@@ -116,10 +117,15 @@ def equal_tokens(one: list[str], other: list[str]) -> int:
 
 
 def check_part(part: Exploration, without: Collection[str] = ()) -> Result:
-    """Explore as the suite does, but without reachability properties: "vacuous" would not count as found."""
+    """Explore as the suite does, but without reachability properties: "vacuous" would not count as found.
+
+    A deviation counts, and is not followed.
+    """
     names = tuple(name for name in part.properties if name not in without)
-    problem = RaftCheck(part.bounds, None, names, "abstraction", True, code_of(None))
-    return problem.check((), workers=1, trace_arcs=None)
+    problem = RaftCheck(part.bounds, None, names, "abstraction", True, code_of(None), tour=part.tour)
+    result = problem.explore((), workers=1, measure_coverage=None)
+    gc.collect(0)
+    return result
 
 
 def record_calls(part: Exploration) -> None:
@@ -197,7 +203,7 @@ class Finding(NamedTuple):
 
 def not_proved(mutation: Mutation) -> list[str]:
     """Return the properties of which the proof says nothing: progress, and the limit of bytes in a message."""
-    limits = [MESSAGES_KEEP_THEIR_LIMITS] if mutation.function == "limited_bytes" else []
+    limits = [MESSAGES_KEEP_THEIR_LIMITS] if mutation.function == "count_within" else []
     return [each.name for each in (LIVENESS, AVAILABILITY, *limits)]
 
 
@@ -236,7 +242,7 @@ def first_unproved(likely: Collection[str]) -> str | None:
 def measure(options: argparse.Namespace, mutation: Mutation) -> dict[str, Any]:
     with TemporaryDirectory() as directory:
         install(mutation, Path(directory, "mutant.py"))
-        found = finding_of(mutation, MAX_CPU_S)
+        found = finding_of(mutation, options.seconds)
         row = {"name": mutation.name, "verdict": found.verdict, "where": f"{found.exploration}: {found.reason}"}
         if options.prove and found.reason in not_proved(mutation):
             found = finding_of(mutation, options.seconds, without=not_proved(mutation))
@@ -294,11 +300,14 @@ def main() -> int:
     parser.add_argument("rules", nargs="*", metavar="RULE", help="mutate only these functions, such as merged_log")
     parser.add_argument("--results", type=Path, help="append a JSON line for each mutant, and skip those in the file")
     parser.add_argument("--prove", action="store_true", help="also try to prove the unsafe mutants")
-    parser.add_argument("--seconds", type=float, default=MAX_CPU_S, help="CPU time of a second run of the suite")
+    parser.add_argument("--seconds", type=float, default=MAX_CPU_S, help="CPU time of one run of the suite")
+    parser.add_argument("--sample", type=int, help="only so many mutants, the same random ones in every run")
     options = parser.parse_args()
     chosen = [each for each in mutations() if not options.rules or each.function.split(".")[-1] in options.rules]
     if not chosen:
         parser.error(f"no function of the core is named {' or '.join(options.rules)}")
+    random.Random(0).shuffle(chosen)
+    chosen = chosen[: options.sample]
     saved = options.results.read_text().splitlines() if options.results and options.results.exists() else []
     rows = {row["name"]: row for row in map(json.loads, saved)}
     waiting = [each for each in chosen if each.name not in rows]

@@ -19,5 +19,5 @@ the other answers:
 
 - inconclusive: a limit was reached, or the input has too little evidence. It is never a pass.
 - vacuous: nothing is violated, but only because an expected situation never occurs.
-- deviates: a judged implementation leaves the specification, but no property is violated.
+- deviates: an implementation leaves the specification, but no property is violated.
 """

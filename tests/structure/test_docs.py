@@ -11,7 +11,7 @@ from raftproof.prove.liveness.theorems import THEOREMS as LIVENESS_THEOREMS
 from raftproof.prove.quorum.theorems import THEOREMS as QUORUM_THEOREMS
 from raftproof.prove.safety.induction import theorems as safety_theorems
 from raftproof.raft import MUTANTS, SAFETY
-from raftproof.raft.suite import SUITE
+from raftproof.raft.suite import BY_HAND, SUITE
 from raftspec.proof import RAFT
 from tests.conftest import ROOT
 
@@ -63,16 +63,17 @@ def resolves(dotted: str) -> bool:
 def test_the_document_of_the_suite_counts_right() -> None:
     text = " ".join((ROOT / "docs/reference/suite.md").read_text(encoding="utf-8").split())
     restricted = sum(bool(part.bounds.candidates or part.bounds.cut) for part in SUITE)
+    exhaustive = sum(not part.tour for part in SUITE)
     harmful = sum(bool(mutant.violates) for mutant in MUTANTS.values())
-    assert f"{restricted} of the {len(SUITE)} explorations are *restricted*" in text
+    assert f"{restricted} of the {exhaustive} exhaustive explorations are *restricted*" in text
     assert f"all {harmful} harmful variants" in text
     assert f"the {len(MUTANTS) - harmful} harmless ones" in text
 
 
-def test_the_document_of_the_suite_names_every_exploration() -> None:
+def test_the_document_of_the_suite_names_every_exploration_by_hand() -> None:
     table = (ROOT / "docs/reference/suite.md").read_text(encoding="utf-8").split("| Explorations |\n|---|---|\n")[1]
     names = [name for row in table.split("\n\n")[0].splitlines() for name in row.split("|")[2].strip().split(", ")]
-    assert sorted(names) == sorted(part.name for part in SUITE)
+    assert sorted(names) == sorted(part.name for part in BY_HAND)
 
 
 def test_the_text_about_the_proof_counts_right() -> None:

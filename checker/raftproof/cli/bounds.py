@@ -38,6 +38,7 @@ BOUND_OPTIONS = {
     "learners": FEATURES.flag("Servers also join as learners, which do not vote."),
     "promotions_only": FEATURES.flag("The only changes make a spare a learner, and then a voter."),
     "joint": FEATURES.flag("Changes also replace several voters at once, by joint consensus."),
+    "replacements_only": FEATURES.flag("The only changes replace one voter by a spare, with --joint."),
     "crash_points": FEATURES.flag("Crashes also happen between two outputs of a step."),
     "saved_commits": FEATURES.flag("Servers may also restart with a commit index that they had before."),
     "batch": SETTINGS.option("N", "Maximum number of entries in one AppendEntries."),

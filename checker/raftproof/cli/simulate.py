@@ -69,6 +69,7 @@ def simulate(
       1  violated: the report has a counterexample
       2  invalid options
       3  inconclusive: Ctrl-C, or no time for a single step
+      5  deviates: the specification forbids a step, but no violated property was found
 
     Examples:
       raftproof simulate --servers 7 --seed 1 --steps 20000

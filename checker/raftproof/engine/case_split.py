@@ -105,7 +105,7 @@ class Checkpoint:
 
     def save(self, case: Case, memory: int | None, result: Result) -> None:
         """Keep a result if it would be the same next time. A violation is not kept: it has values of the model."""
-        if result.complete and not result.counterexample:
+        if result.complete and not (result.counterexample or result.deviation):
             self._unsaved[self._file_name(case, None)] = result
         elif memory and lacks_memory(result):
             self._unsaved[self._file_name(case, memory)] = result
@@ -135,6 +135,7 @@ class SavedResult(Result):
     """A result without values of the model."""
 
     counterexample: None
+    deviation: None = None
 
 
 class CaseSplit:
@@ -279,8 +280,7 @@ def combined(cases: Sequence[Result | None], stop: Limit, seconds: float, noun: 
     results = [result for result in cases if result]
     if len(cases) == 1:
         return replace(results[0], seconds=seconds)
-    # The result with the shortest counterexample, if any has one, gives the fields that are not combined.
-    main = min(results, key=lambda result: result.counterexample.length if result.counterexample else math.inf)
+    main = min(results, key=precedence)  # it gives the fields that are not combined
     found = main.counterexample
     completed = sum(result.complete for result in results)
     complete = completed == len(cases)
@@ -320,8 +320,13 @@ def combined(cases: Sequence[Result | None], stop: Limit, seconds: float, noun: 
         stuck=None,
         unused=None,
         fingerprints=b"",
-        arcs=frozenset(arc for result in results for arc in result.arcs),
+        covered=frozenset(each for result in results for each in result.covered),
     )
+
+
+def precedence(result: Result) -> tuple[float, ...]:
+    """Return a sort key that puts the shortest counterexample first, or else the shortest deviation."""
+    return tuple(found.length if found else math.inf for found in (result.counterexample, result.deviation))
 
 
 def combined_property(checked: PropertyResult, results: Sequence[Result], complete: bool) -> PropertyResult:
@@ -332,7 +337,8 @@ def combined_property(checked: PropertyResult, results: Sequence[Result], comple
         depths += [each.witness_depth for each in same if each.witness_depth is not None]
     if depths:
         return replace(checked, verdict="holds", witness_depth=min(depths))
-    return checked if complete or checked.verdict == "violated" else replace(checked, verdict="inconclusive")
+    is_decided = complete or checked.verdict in ("violated", "deviates")
+    return checked if is_decided else replace(checked, verdict="inconclusive")
 
 
 def count_vectors(results: Sequence[Result]) -> int:

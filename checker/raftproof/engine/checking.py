@@ -29,8 +29,9 @@ from raftproof.engine.liveness import Behaviours
 from raftproof.engine.modes import ENGINES, MAX_REFERENCE_EVENTS, MODES, Mode, deciding_mode, first_mode
 from raftproof.engine.monitor import require_distinct_names
 from raftproof.engine.protocol import Engine, SearchAborted, SearchOptions
-from raftproof.engine.result import Arc, Counterexample, PropertyResult, Result, Unused
+from raftproof.engine.result import Counterexample, Covered, PropertyResult, Result, Unused
 from raftproof.engine.semantics import Semantics
+from raftproof.engine.tour import Tour, TourSearch
 from raftproof.errors import UsageError, unknown_name
 from raftproof.model import Network, Property, PropertyKind, System, Value
 from raftproof.verdict import Verdict
@@ -54,7 +55,8 @@ def check(
     progress: Callable[[SearchProgress], None] | None = None,
     bounds: dict[str, Any] | None = None,
     fingerprints: bool = False,
-    trace_arcs: Callable[[list[tuple[int, Value, Value]]], frozenset[Arc]] | None = None,
+    measure_coverage: Callable[[list[tuple[int, Value, Value]]], Covered] | None = None,
+    tour: Tour | None = None,
 ) -> Result:
     """Explore every behaviour of a system and check the properties.
 
@@ -76,7 +78,8 @@ def check(
         progress: Called a few times per second.
         bounds: A description of the model's own limits, which is copied to the result.
         fingerprints: Compute `Result.fingerprints`.
-        trace_arcs: Gets the explored steps as (pid, state, input), and returns `Result.arcs`.
+        measure_coverage: Gets the explored steps as (pid, state, input), and returns `Result.covered`.
+        tour: Explore only this behaviour, and each single step that leaves it. The result has the mode "tour".
 
     Returns:
         The verdict and the statistics. After a limit, Ctrl-C or a lack of memory, the verdict is "inconclusive".
@@ -103,7 +106,11 @@ def check(
     options = SearchOptions(SearchLimits(max_states, max_depth, max_seconds, max_memory), progress, symmetry, workers)
     max_events = None if mode else MAX_REFERENCE_EVENTS
     mode = mode or first_mode(system, properties)
-    engine = ENGINES[mode](system, properties, replace(options, max_events=max_events))
+    engine: Engine
+    if tour:
+        engine = TourSearch(system, properties, options, tour)
+    else:
+        engine = ENGINES[mode](system, properties, replace(options, max_events=max_events))
     # Both searches compare with the variables before the first, which may already change them.
     first_variables = cache(partial(Variables, system))
     with without_garbage_collection():
@@ -116,10 +123,10 @@ def check(
             engine.budget.continue_from(spent)
             gc.collect()  # frees the tables of the first search
             _run(engine, first_variables)
-        result = _result(engine, mode, bounds or {})
+        result = _result(engine, "tour" if tour else mode, bounds or {})
 
-    if trace_arcs and result.complete:
-        result = replace(result, arcs=trace_arcs(_explored_steps(engine)))
+    if measure_coverage and result.complete:
+        result = replace(result, covered=measure_coverage(_explored_steps(engine)))
     if fingerprints and result.complete:
         result = replace(result, fingerprints=engine.fingerprints())
     return result
@@ -215,7 +222,7 @@ def _check_liveness(engine: Engine) -> None:
             return
 
 
-def _result(engine: Engine, mode: Mode, bounds: dict[str, Any]) -> Result:
+def _result(engine: Engine, mode: str, bounds: dict[str, Any]) -> Result:
     system = engine.semantics.system
     found = engine.counterexample and explained(engine.counterexample, engine.monitor.properties, engine.semantics)
     complete = engine.visited_all and engine.limit is None
@@ -259,6 +266,8 @@ def verdict_of(found: Counterexample | None, complete: bool, properties: tuple[P
         return "violated"
     if not complete:
         return "inconclusive"
+    if any(checked.verdict == "deviates" for checked in properties):
+        return "deviates"
     return "vacuous" if any(checked.verdict == "missing" for checked in properties) else "holds"
 
 
@@ -267,7 +276,7 @@ def _has_transition(semantics: Semantics) -> bool:
     return any(successor.state != initial for successor in semantics.successors(initial))
 
 
-def _unused(engine: Engine, mode: Mode) -> tuple[Unused, ...]:
+def _unused(engine: Engine, mode: str) -> tuple[Unused, ...]:
     usage = Usage(engine.semantics, engine.answers().inputs, engine.evaluated_steps)
     return usage.unused(skips_deliveries=mode == "subsumption")
 

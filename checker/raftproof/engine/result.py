@@ -10,6 +10,9 @@ from raftproof.verdict import Verdict
 Arc = tuple[str, int, int]
 """A move from one line of source code to another: the module and the two line numbers."""
 
+Covered = frozenset[Arc | str]
+"""The coverage of an exploration: the executed arcs, and the names of the situations that it has reached."""
+
 
 class GlobalState(NamedTuple):
     """The state of a whole system."""
@@ -89,7 +92,7 @@ class PropertyResult:
 
     name: str
     kind: PropertyKind
-    verdict: Literal["holds", "violated", "missing", "inconclusive"]
+    verdict: Literal["holds", "violated", "missing", "inconclusive", "deviates"]
     """A `sometimes` property holds if it has a witness, and is "missing" if a complete search has found none."""
 
     source: str = ""
@@ -164,6 +167,9 @@ class Result:
     bounds: dict[str, Any] = field(default_factory=dict)
     """The model's own limits, as given to `check`."""
 
+    deviation: Counterexample | None = None
+    """For a model with a specification: a behaviour that leaves it, if no `counterexample` was found."""
+
     stuck: int | None = None
     """Visited states in which no process can do anything. None in mode "abstraction", or if not `complete`."""
 
@@ -184,11 +190,16 @@ class Result:
     """On request: a hash and the number of permutations of each vector, 8 bytes each. They serve to count
     `local_vectors` over cases; no verdict depends on them."""
 
-    arcs: frozenset[Arc] = field(default=frozenset(), repr=False)
-    """On request: the code of the model that a complete exploration has executed."""
+    covered: Covered = field(default=frozenset(), repr=False)
+    """On request: the coverage of a complete exploration."""
 
     unused: tuple[Unused, ...] | None = None
     """The inputs and messages without any effect. None if not `complete`, or without `System.audit`."""
+
+    @property
+    def arcs(self) -> frozenset[Arc]:
+        """The code of the model that a complete exploration has executed, if that was measured."""
+        return frozenset(each for each in self.covered if not isinstance(each, str))
 
     def has_reached(self, kind: LimitKind) -> bool:
         """Return whether a limit of this kind has ended the search."""

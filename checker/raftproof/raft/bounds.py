@@ -8,6 +8,7 @@ To add a bound:
 3. Show it in `Bounds.in_words`.
 4. Add its option to BOUND_OPTIONS in `raftproof.cli.bounds`.
 5. Give it an effect: `process.py` offers the inputs of a server, and `system.py` counts and limits events (LIMITED_BY).
+6. If it turns on a part of the protocol, add that to `raftproof.raft.coverage.features`. The suite then explores it.
 """
 
 import shlex
@@ -45,6 +46,7 @@ class Bounds:
         learners: Changes also make servers learners.
         promotions_only: The only changes are those of an ordinary join: a spare becomes a learner, then a voter.
         joint: Changes also replace any number of voters, by joint consensus. Entering and leaving it is one change.
+        replacements_only: The only changes replace one of the first voters by a spare, by joint consensus.
         pre_vote: A server starts an election only if it would win (PreVote). Any server may have heard from a leader
             recently, and then ignores candidates (stickiness).
         crash_points: A crash may also happen between two outputs of one step.
@@ -81,6 +83,7 @@ class Bounds:
     learners: bool = False
     promotions_only: bool = False
     joint: bool = False
+    replacements_only: bool = False
     pre_vote: bool = False
     crash_points: bool = False
     saved_commits: bool = False
@@ -94,7 +97,7 @@ class Bounds:
     cut: tuple[tuple[int, int], ...] = ()
 
     def __post_init__(self) -> None:
-        for fault in (*number_faults(self), *choice_faults(self), *server_faults(self)):
+        for fault in (*number_faults(self), *choice_faults(self), *change_faults(self), *server_faults(self)):
             raise UsageError(fault)
         require_rules(self.election_rule, self.commit_rule, servers=self.all_servers)
 
@@ -147,6 +150,7 @@ class Bounds:
             "servers become learners" if self.learners else "",
             "spares only join as learners and are promoted" if self.promotions_only else "",
             "joint consensus" if self.joint else "",
+            "changes only replace a voter" if self.replacements_only else "",
             "PreVote and stickiness" if self.pre_vote else "",
             f"election quorums of {self.election_rule}" if self.election_rule else "",
             f"commit quorums of {self.commit_rule}" if self.commit_rule else "",
@@ -284,10 +288,6 @@ def choice_faults(bounds: Bounds) -> Iterator[str]:
             yield f"invalid {flag.name} {value!r}: expected true or false"
     if bounds.network is Network.DUPLICATING and not bounds.lossy:
         yield "invalid network 'duplicating': it may always lose messages; expected unordered or fifo if not lossy"
-    if (bounds.spares or bounds.learners or bounds.joint) and not bounds.changes:
-        yield "invalid changes 0: expected at least 1 with spares, learners or joint consensus"
-    if bounds.promotions_only and (bounds.joint or not (bounds.spares and bounds.learners)):
-        yield "invalid promotions_only: expected spares and learners, and no joint consensus"
     if bounds.crash_points and not bounds.crashes:
         yield "invalid crashes 0: expected at least 1 with crash points"
     if bounds.saved_commits and not bounds.crashes:
@@ -295,6 +295,15 @@ def choice_faults(bounds: Bounds) -> Iterator[str]:
     for term in bounds.candidates:
         if not 1 <= term <= bounds.terms:
             yield f"invalid term {term} in candidates: expected a term from 1 to {bounds.terms}"
+
+
+def change_faults(bounds: Bounds) -> Iterator[str]:
+    if (bounds.spares or bounds.learners or bounds.joint) and not bounds.changes:
+        yield "invalid changes 0: expected at least 1 with spares, learners or joint consensus"
+    if bounds.promotions_only and (bounds.joint or not (bounds.spares and bounds.learners)):
+        yield "invalid promotions_only: expected spares and learners, and no joint consensus"
+    if bounds.replacements_only and (bounds.learners or not (bounds.spares and bounds.joint)):
+        yield "invalid replacements_only: expected spares and joint consensus, and no learners"
 
 
 def server_faults(bounds: Bounds) -> Iterator[str]:

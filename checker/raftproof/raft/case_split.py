@@ -9,15 +9,21 @@ from functools import partial
 from itertools import product
 from typing import Any, NamedTuple
 
-from raftproof.engine import Mode, Result, check
+from raftproof.budget import INTERRUPTED, Budget, LimitError, SearchLimits
+from raftproof.engine import Mode, PropertyResult, Result, check
 from raftproof.engine.case_split import Case
+from raftproof.engine.checking import verdict_of
 from raftproof.engine.symmetry import AsymmetryError
 from raftproof.errors import UsageError
-from raftproof.model import FORBID, LabelledConstraint, Step, System, Value
+from raftproof.model import FORBID, LabelledConstraint, PropertyKind, Step, System, Value
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.coverage import arcs_of, differs_from_raft
-from raftproof.raft.process import ModelNode
+from raftproof.raft.coverage.source import covered_by, differs_from_raft
+from raftproof.raft.coverage.tours import TOURS
+from raftproof.raft.deviations import consequence_of, is_deviation
+from raftproof.raft.process import ModelNode, has_fixed_members
 from raftproof.raft.properties import on_request, raft_properties
+from raftproof.raft.properties.reachability import reachability_of_changes
+from raftproof.raft.properties.refinement import NAME
 from raftproof.raft.rules import code_of, variant_named
 from raftproof.raft.system import LIMITED_BY, ActionLabel, BoundsConstraint, HistoryVariables, raft_system
 
@@ -93,7 +99,10 @@ class RaftCheck:
     mode: Mode | None
     symmetry: bool
     code: str
-    measures_coverage: bool = True
+    traces_code: bool = True
+    """Whether the coverage includes the source code, which takes time."""
+    tour: str | None = None
+    """The name of a tour to follow, instead of all behaviours."""
 
     def parts(self, case: Case) -> list[Case]:
         """Divide a case by the terms of its next events of one kind; return [] if it cannot be divided."""
@@ -118,6 +127,44 @@ class RaftCheck:
         return replace(whole, constraint=CaseConstraint(self.bounds, case)) if case else whole
 
     def check(self, case: Case, **options: Any) -> Result:
+        """Explore. A deviation is not the end, unless the refinement is the only property that must always hold."""
+        limits = SearchLimits(max_seconds=options.get("max_seconds"), max_memory=options.get("max_memory"))
+        budget = Budget(limits, None)
+        result = self.explore(case, **options)
+        always = [each for each in result.properties if each.kind is PropertyKind.ALWAYS]
+        if not is_deviation(result.counterexample) or len(always) == 1:
+            return result
+        return replace(self._beyond_deviation(result, case, budget, options), seconds=budget.seconds)
+
+    def _beyond_deviation(self, first: Result, case: Case, budget: Budget, options: dict[str, Any]) -> Result:
+        """Try continuations of the deviation. If they violate nothing, explore again without the refinement."""
+        deviation = first.counterexample
+        assert deviation is not None
+        (refinement,) = [replace(each, verdict="deviates") for each in first.properties if each.name == NAME]
+        try:
+            found = consequence_of(deviation, self.bounds, variant_named(self.variant), self.properties, budget)
+        except (LimitError, KeyboardInterrupt) as error:
+            limit = error.limit if isinstance(error, LimitError) else INTERRUPTED
+            result = replace(first, counterexample=None, complete=False, limit=limit, properties=())
+        else:
+            if found:
+                violated = PropertyResult(found.counterexample.violated, PropertyKind.ALWAYS, "violated")
+                return replace(
+                    first,
+                    counterexample=found.counterexample,
+                    bounds=found.bounds.to_dict(),
+                    properties=(violated, refinement),
+                )
+            others = replace(self, properties=tuple(name for name in self.properties if name != NAME))
+            result = others.explore(case, **options | {"max_seconds": budget.remaining_limits().max_seconds})
+        if result.counterexample:
+            return result
+        properties = (*result.properties, refinement)
+        verdict = verdict_of(None, result.complete, properties)
+        return replace(result, verdict=verdict, properties=properties, deviation=deviation)
+
+    def explore(self, case: Case, **options: Any) -> Result:
+        """Explore up to the first violation or deviation."""
         if self.code != code_of(self.variant):
             raise UsageError(f"the code of {self.variant} has changed, or is different on a worker")
         variant = variant_named(self.variant)
@@ -127,8 +174,15 @@ class RaftCheck:
             differs_from_raft(self.bounds),
         )
         chosen = [checked for checked in known if checked.name in self.properties]
-        trace_arcs = partial(arcs_of, self.bounds, variant) if self.measures_coverage else None
-        options = {"mode": self.mode, "bounds": self.bounds.to_dict(), "trace_arcs": trace_arcs} | options
+        if has_fixed_members(variant):
+            impossible = {each.property.name for each in reachability_of_changes(self.bounds.servers)}
+            chosen = [checked for checked in chosen if checked.name not in impossible]
+        options = {
+            "mode": self.mode,
+            "bounds": self.bounds.to_dict(),
+            "measure_coverage": partial(covered_by, self.bounds, variant, self.tour is None, self.traces_code),
+            "tour": TOURS[self.tour].for_engine() if self.tour else None,
+        } | options
         with suppress(AsymmetryError):  # own rules may treat the servers differently
             return check(self.system(case), chosen, symmetry=self.symmetry, **options)
         options["fingerprints"] = False  # those with and without symmetry cannot be compared

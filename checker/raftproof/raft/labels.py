@@ -46,8 +46,8 @@ def is_worth_showing(value: frozenset[int] | tuple[int, ...]) -> bool:
 
 
 def changed_fields(before: core.ServerState, after: core.ServerState) -> Iterator[tuple[str, Any, Any]]:
-    for field in msgspec.structs.fields(core.ServerState):
-        old = getattr(before, field.name)
+    for field in msgspec.structs.fields(after):  # own rules may have more
+        old = getattr(before, field.name, field.default)
         new = getattr(after, field.name)
         if old != new:
             yield field.name, old, new

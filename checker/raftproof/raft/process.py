@@ -7,10 +7,11 @@ The state machine changes only by the outputs Apply and Restore. It is the list 
 stores this list. So every entry can be recovered from a snapshot, and properties can refer to complete logs.
 """
 
+import dis
 from collections.abc import Iterable, Iterator
 from functools import cache, lru_cache
 from itertools import product
-from types import UnionType
+from types import FunctionType, UnionType
 from typing import Any
 
 import msgspec
@@ -18,6 +19,7 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft, persisted
+from raftproof.flexible_quorums import flexible_quorums
 from raftproof.model import DEFER, Deferral, Deliver, Network, Send, Step
 from raftproof.raft.bounds import Bounds
 from raftspec.quorum import majority
@@ -67,7 +69,7 @@ ModelInput = core.Input | Crash | NondeterministicChoice
 
 KINDS_OF_CHANGE = (core.Membership.VOTER, core.Membership.REMOVED, core.Membership.LEARNER)
 
-MAX_REFUSED = 3
+MAX_REFUSED = 8
 """Different writes, and reads, that a server without a leader gets. A simulation has hundreds."""
 
 
@@ -141,10 +143,10 @@ class RaftProcess:
                 yield core.Change(spare, core.Membership.VOTER if spare in members else core.Membership.LEARNER)
             return
         kinds = [kind for kind in KINDS_OF_CHANGE if bounds.learners or kind is not core.Membership.LEARNER]
-        for member, kind in product(range(bounds.all_servers), kinds):
-            yield core.Change(member, kind)
+        if not bounds.replacements_only:
+            yield from (core.Change(member, kind) for member, kind in product(range(bounds.all_servers), kinds))
         if bounds.joint:
-            yield from joint_changes(bounds.all_servers)
+            yield from joint_changes_within(bounds)
 
     def _requests_of_clients(self, has_leader: bool) -> Iterator[tuple[core.Input, bool]]:
         most = None if has_leader else MAX_REFUSED
@@ -237,6 +239,23 @@ def require_types(value: Any, expected: Any) -> None:
         pass  # own rules may add fields of any type
 
 
+def has_fixed_members(variant: type[Raft]) -> bool:
+    """Return whether rules declare that the members never change: their `configuration_after` only returns None.
+
+    This reads the code, not its results. Rules that refuse all changes by mistake are stuck, and must not pass.
+    Flexible quorums need no declaration: they are safe only because the voters are fixed.
+    """
+
+    def instructions(function: Any) -> list[tuple[str, Any]]:
+        return [(each.opname, each.argval) for each in dis.get_instructions(function)]
+
+    quorums = flexible_quorums(variant)
+    if quorums and quorums.fixed_voters:
+        return True
+    rule = variant.configuration_after
+    return isinstance(rule, FunctionType) and instructions(rule) == instructions(lambda: None)
+
+
 def at_rest(node: ModelNode) -> ModelNode:
     """Return a node without nondeterministic choices for its next step."""
     return ModelNode(node.server, node.disk, applied=node.applied)
@@ -260,6 +279,13 @@ def has_majorities(servers: Iterable[int | None], members: core.Configuration) -
     return all(
         len(agreeing & voters) >= majority(len(voters)) for voters in (members.voters, members.outgoing) if voters
     )
+
+
+def joint_changes_within(bounds: Bounds) -> Iterable[core.JointChange]:
+    if not bounds.replacements_only:
+        return joint_changes(bounds.all_servers)
+    pairs = product(range(bounds.servers, bounds.all_servers), range(bounds.servers))
+    return (core.JointChange(added=frozenset({spare}), removed=frozenset({voter})) for spare, voter in pairs)
 
 
 @cache

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Collection, Iterable, Sequence
 
-from raftproof.errors import unknown_name
+from raftproof.errors import UsageError, unknown_name
 from raftproof.model import Property, PropertyKind
 from raftproof.raft.suite import SUITE, Exploration
 from raftspec.properties import FORMER_NAMES
@@ -51,8 +51,17 @@ def suite_property_names(names: Sequence[str]) -> list[str]:
     return [property_name(name, [*required, *must_reach], advice) for name in names]
 
 
-def select_explorations(names: Collection[str]) -> list[Exploration]:
-    """Return the explorations of the suite that have one of these properties; all if there are no names."""
-    if not names:
-        return list(SUITE)
-    return [each for each in SUITE if not {*each.properties, *each.must_reach}.isdisjoint(names)]
+def select_explorations(properties: Collection[str], names: Collection[str] = ()) -> list[Exploration]:
+    """Return the explorations of the suite with one of these properties and names; an empty list allows any.
+
+    Raises UsageError for an unknown name, or if none is left.
+    """
+    known = [each.name for each in SUITE]
+    for name in names:
+        if name not in known:
+            raise unknown_name("exploration", name, known, "raftproof check --list prints all names")
+    named = [each for each in SUITE if each.name in names or not names]
+    chosen = [each for each in named if not properties or {*each.properties, *each.must_reach} & {*properties}]
+    if not chosen:
+        raise UsageError(f"none of these explorations checks {', '.join(properties)}: see raftproof check --list")
+    return chosen

@@ -2,16 +2,19 @@
 
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
 
-from raftproof.budget import INTERRUPTED, Budget, SearchLimits, SearchProgress
-from raftproof.engine import Simulation, simulate
+from raftproof.budget import INTERRUPTED, Budget, LimitError, SearchLimits, SearchProgress
+from raftproof.engine import SimulatedProperty, Simulation, simulate
 from raftproof.engine.simulation.walks import joined, refuse_unless_valid, seed_of_walk
-from raftproof.model import Property
+from raftproof.model import Property, PropertyKind
 from raftproof.raft.bounds import Bounds
+from raftproof.raft.deviations import consequence_of, is_deviation
 from raftproof.raft.properties import raft_properties
+from raftproof.raft.properties.refinement import NAME
 from raftproof.raft.rules import variant_named
 from raftproof.raft.selection import select_properties
 from raftproof.raft.simulation import RATES, WalkRecorder, statistics
@@ -40,6 +43,34 @@ class RaftWalks:
         refuse_unless_valid(self.properties(), seed, self.steps, walks)
 
     def run(
+        self,
+        seed: int,
+        walks: int,
+        tasks: Tasks,
+        progress: Callable[[SearchProgress], None],
+        recorder: WalkRecorder | None,
+    ) -> Simulation:
+        """Walk. After a deviation, try its continuations, and then walk again without the refinement."""
+        budget = Budget(SearchLimits(max_seconds=self.max_seconds), None)
+        first = self._run_walks(seed, walks, tasks, progress, recorder)
+        names = [each.name for each in self.properties() if each.kind is PropertyKind.ALWAYS]
+        deviation = first.counterexample
+        if not (deviation and is_deviation(deviation)) or names == [NAME]:
+            return first
+        with suppress(LimitError):  # the next walks report the limit
+            if found := consequence_of(deviation, self.bounds, variant_named(self.variant), names, budget):
+                violated = SimulatedProperty(found.counterexample.violated, PropertyKind.ALWAYS, "violated")
+                bounds = found.bounds.to_dict()
+                return replace(first, counterexample=found.counterexample, bounds=bounds, properties=(violated,))
+        names.remove(NAME)
+        others = replace(self, only=names, max_seconds=budget.remaining_limits().max_seconds)
+        result = others._run_walks(seed, walks, tasks, progress, None)
+        if result.verdict == "violated":
+            return result
+        verdict = "deviates" if result.verdict == "not violated" else result.verdict
+        return replace(result, verdict=verdict, deviation=deviation)
+
+    def _run_walks(
         self,
         seed: int,
         walks: int,

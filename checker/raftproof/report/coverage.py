@@ -1,12 +1,15 @@
 """The coverage of Raft's rules by an exploration, as text and as JSON."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from raftproof.engine import Result
-from raftproof.raft.coverage import DIFFERS, Coverage
+from raftproof.raft.coverage.situations import REASONS, SituationCount
+from raftproof.raft.coverage.source import DIFFERS, Coverage
 from raftproof.report.text import row
 from raftproof.report.wrapping import wrapped, wrapped_list
+
+MAX_HOLES = 4
 
 
 def unchecked_rules(result: Result, coverage: Coverage | None) -> str | None:
@@ -31,5 +34,19 @@ def coverage_lines(coverage: Coverage, other_advice: str) -> Iterator[str]:
         yield from wrapped_list(names, ",", " " * 6)
 
 
-def coverage_document(coverage: Coverage) -> dict[str, Any]:
-    return coverage._asdict() | {"gaps": [gap._asdict() for gap in coverage.gaps]}
+def situation_lines(counts: Sequence[SituationCount]) -> Iterator[str]:
+    """Yield how many situations of each kind have occurred, and the first holes."""
+    for position, (kind, expected, holes) in enumerate(counts):
+        text = f"{expected - len(holes)} of {expected} {kind}{'; never:' if holes else ''}"
+        yield from row("" if position else "reached", text)
+        shown = list(holes[:MAX_HOLES])
+        if len(holes) > MAX_HOLES:
+            shown.append(f"and {len(holes) - MAX_HOLES} more (--json has all)")
+        yield from wrapped_list(shown, ";", " " * 14)
+
+
+def coverage_document(coverage: Coverage, situations: Sequence[SituationCount] = ()) -> dict[str, Any]:
+    document = coverage._asdict() | {"gaps": [gap._asdict() for gap in coverage.gaps]}
+    if situations:
+        document |= {"situations": [count._asdict() for count in situations], "unreachable_situations": REASONS}
+    return document

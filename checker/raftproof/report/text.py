@@ -16,6 +16,7 @@ EXPLANATIONS = {
     "violated": "a property is violated",
     "inconclusive": "a limit was reached before everything was explored",
     "vacuous": "no property is violated, but a situation that should occur never did",
+    "deviates": "the specification forbids a step, but no violated property was found",
 }
 
 LIVENESS_OF_ACTIONS = "eventually, assuming weak fairness of each action"
@@ -29,6 +30,7 @@ MARKS = {
     "violated": "✗",
     "missing": "✗",
     "inconclusive": "?",
+    "deviates": "≠",
     # of simulations
     "not violated": "-",
     "met": "✓",
@@ -139,8 +141,8 @@ def _violated_lines(properties: Sequence[Checked], titles: Mapping[PropertyKind,
 def _simulation_lines(found: Simulation, bounds: str) -> Iterator[str]:
     walks = counted(found.walks, "walk")
     explanation = f"no violation found in {walks}; a simulation proves nothing"
-    if found.verdict == "violated":
-        explanation = EXPLANATIONS["violated"]
+    if found.verdict in ("violated", "deviates"):
+        explanation = EXPLANATIONS[found.verdict]
     elif found.verdict == "inconclusive":
         explanation = f"the simulation was cut short; {explanation}"
     yield from wrapped(f"{found.verdict.upper()}: {explanation}.")

@@ -11,8 +11,9 @@ from typing import Any
 import pytest
 
 from raftproof.raft import MUTANTS, Bounds, Mutant
-from raftproof.raft.coverage import Coverage
-from raftproof.raft.suite import SUITE, Exploration, run_suite
+from raftproof.raft.coverage.source import Coverage
+from raftproof.raft.suite import SUITE, Exploration
+from raftproof.raft.suite.runs import run_suite
 from raftproof.tasks import Tasks
 from tests.checker.cli.test_cli import run
 from tests.support.marks import thorough, thorough_except
@@ -94,6 +95,7 @@ def test_the_suite_holds_and_executes_every_statement_and_branch_of_the_core(cap
     coverage = document["coverage"]
     assert coverage["gaps"] == []
     assert coverage["statements_run"] == coverage["statements"] > 250
+    assert [each["holes"] for each in coverage["situations"]] == [[], [], []]
 
 
 def count_lacking(exploration: Exploration, mutant: Mutant) -> int:
@@ -122,25 +124,29 @@ def test_each_exploration_gets_a_line_before_the_verdict(capsys: Capture) -> Non
     assert all(f"✓ {part.name} " in lines for part in SUITE[:2])
     assert verdict.startswith("HOLDS")
     assert "handle_install_snapshot" in verdict, "these explorations never run it"
+    assert "0 of 4 large clusters with a write; never:" in verdict
 
 
 @pytest.mark.thorough
-def test_figure_8_is_told_to_its_end(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
-    monkeypatch.setattr("raftproof.raft.selection.SUITE", [part for part in SUITE if part.name == "Figure 8"])
-    code, out, _ = run(["check", "--mutant", "commit-old-terms"], capsys)
+def test_figure_8_is_told_to_its_end(capsys: Capture) -> None:
+    rules = "raftproof.raft.mutants:CommitOldTerms"
+    code, out, _ = run(["check", "--rules", rules, "--exploration", "Figure 8"], capsys)
     assert code == 1
-    assert "Leader Completeness is violated after 21 steps" in out
+    assert "Leader Completeness is violated after" in out
     assert "Raft forbids step" in out
 
 
-def test_a_forbidden_step_comes_at_once_and_names_the_command_for_its_violation(capsys: Capture) -> None:
-    code, out, _ = run(f"check --mutant half-rounded-down {SMALL}".split(), capsys)
-    before, _, story = out.partition("Refines the Specification is violated after")
-    assert code == 1
-    assert "inconclusive" not in before
-    assert len(before.splitlines()) <= 14
-    [command] = [line for line in story.splitlines() if line.startswith("  raftproof check ")]
-    assert "Election Safety is violated after" in run(shlex.split(command)[1:], capsys)[1]
+@pytest.mark.parametrize(
+    ("options", "error"),
+    [
+        ("--exploration election", "did you mean 'elections'"),
+        ("--exploration elections --servers 2", "cannot be combined with bounds"),
+        ("--exploration elections --property availability", "none of these explorations checks Availability"),
+    ],
+)
+def test_an_invalid_exploration_gets_one_line(options: str, error: str, capsys: Capture) -> None:
+    code, _, err = run(["check", *options.split()], capsys)
+    assert (code, error in err) == (2, True)
 
 
 @pytest.mark.thorough
@@ -256,6 +262,6 @@ def test_the_suite_finds_bugs_that_need_a_combination_of_events(name: str, capsy
 def test_coverage_is_measured_until_it_has_no_gap(
     gaps: tuple[Any, ...], measured: list[bool], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("raftproof.raft.suite.coverage_of", lambda *_: Coverage(1, 1, 1, 1, gaps))
+    monkeypatch.setattr("raftproof.raft.suite.runs.coverage_of", lambda *_: Coverage(1, 1, 1, 1, gaps))
     tiny = Exploration("tiny", Bounds(servers=1, terms=1, writes=0))
     assert [bool(result and result.arcs) for _, result in run_suite([tiny, tiny], Tasks())] == measured

@@ -73,6 +73,10 @@ SHORTEST = {
     "members-from-file": 13,
     "snapshot-has-uncommitted-members": 13,
     "snapshot-keeps-old-members": 16,
+    "only-followers-install": 7,
+    "write-hides-pending-change": 11,
+    "ranking-goes-stale": 19,
+    "steps-down-for-pre-vote": 7,
     "pre-vote-keeps-term": 9,
     "pre-vote-in-old-term": 3,
     "stays-with-dead-leader": 7,
@@ -111,15 +115,15 @@ SHORTEST = {
 }
 """BFS mode's counterexamples, which are shortest. Subsumption mode's may be longer by a fifth at most.
 
-Those of change-before-own-commit, snapshot-keeps-old-members, snapshot-drops-suffix and late-heartbeat-confirms are
-subsumption mode's: bfs mode was not tried.
+Those of change-before-own-commit, snapshot-keeps-old-members, snapshot-drops-suffix, late-heartbeat-confirms,
+ranking-goes-stale and write-hides-pending-change are subsumption mode's: bfs mode was not tried.
 """
 
 LONG = {
     "compare-index-only", "commit-old-terms", "heartbeat-truncates", "no-consistency-check", "late-heartbeat-confirms",
     "read-without-confirming", "snapshot-drops-suffix", "change-before-own-commit", "members-from-file",
     "snapshot-has-uncommitted-members", "snapshot-keeps-old-members", "count-learners", "snapshot-keeps-conflict",
-    "learner-confirms-leader", "learner-never-campaigns",
+    "learner-confirms-leader", "learner-never-campaigns", "ranking-goes-stale", "write-hides-pending-change",
 }  # fmt: skip
 """Where bfs mode visits more than a hundred thousand states."""
 
@@ -132,7 +136,8 @@ SLOW = {
     "joint-election-by-union", "leave-joint-early", "learner-never-campaigns", "commit-scan-stops",
     "read-without-confirming", "change-while-pending", "joint-commit-by-new-voters", "reject-behind-snapshot",
     "count-old-refusals", "send-before-persist", "pre-vote-keeps-term", "sticky-server-grants-votes",
-    "rejection-keeps-timer", "stays-with-dead-leader", "removed-leader-never-campaigns",
+    "rejection-keeps-timer", "stays-with-dead-leader", "removed-leader-never-campaigns", "ranking-goes-stale",
+    "write-hides-pending-change",
 }  # fmt: skip
 """They take most of the time of all; others violate the same properties."""
 
@@ -155,7 +160,7 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
     assert found is not None
     file = tmp_path / "counterexample.json"
     file.write_bytes(msgspec.json.encode(recorded(found, mutant.bounds, mutant.name, "test")))
-    assert main(["replay", str(file)]) == 1
+    assert main(["replay", str(file)]) == (5 if mutant.violates == "Refines the Specification" else 1)
     out = capsys.readouterr().out
     assert f"{mutant.violates} is violated after {found.length} step" in out
     assert max(map(len, out.replace(str(file), "").splitlines())) <= 100

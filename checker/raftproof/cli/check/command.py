@@ -16,7 +16,7 @@ from raftproof.cli import options as o
 from raftproof.cli.bounds import has_bounds, parse_bounds, refuse_for_model, with_bounds
 from raftproof.cli.check.library import library_report, library_total
 from raftproof.cli.check.models import arcs_in, model_report
-from raftproof.cli.check.report import mutant_with_more_to_show, result_report
+from raftproof.cli.check.report import result_report
 from raftproof.cli.check.suite import exploration_documents, exploration_line, suite_as_commands, suite_title
 from raftproof.cli.exits import EXIT_CODES, SUCCESS
 from raftproof.cli.output import STDOUT, print_report, print_text, write_json
@@ -33,14 +33,14 @@ from raftproof.model import Property, System
 from raftproof.model.files import blaming, load_model
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.case_split import RaftCheck
-from raftproof.raft.coverage import DIFFERS
+from raftproof.raft.coverage.source import DIFFERS
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.mutant_checks import explore_mutant
 from raftproof.raft.properties import on_request, raft_properties
 from raftproof.raft.rules import code_of, variant_name, variant_named
 from raftproof.raft.selection import select_explorations, select_properties, suite_property_names
-from raftproof.raft.suite import SUITE, Exploration, run_explorations, run_suite
-from raftproof.raft.suite_results import SuiteResults, collect_results
+from raftproof.raft.suite import BY_HAND, Exploration
+from raftproof.raft.suite.results import SuiteResults, collect_results
+from raftproof.raft.suite.runs import run_explorations, run_suite
 from raftproof.raft.system import raft_system
 from raftproof.report import dot, graphml
 from raftproof.tasks import Tasks, require_valid_workers, tasks_on
@@ -72,6 +72,7 @@ SYMMETRY = SEARCH.flag("Explore states that differ only in the servers' names on
 MAX_MEMORY = o.LIMITS.option("SIZE", "Divide the exploration into cases to stay near this size, such as 8G.")
 CASES = o.PARALLEL.option("N", "Divide the exploration into at least N cases, if the bounds allow.")
 CHECKPOINT = o.PARALLEL.option("DIR", "Save finished cases here, and skip those that are saved.")
+EXPLORATION = SEARCH.option("NAME", "Run only this part of the suite; --list has the names. May be repeated.")
 LIST = o.OUTPUT.flag("Only print the explorations of the suite, each as a command.", "--list")
 GRAPH = o.OUTPUT.option(
     "FILE",
@@ -119,6 +120,7 @@ def check(
     allow: Annotated[list[str] | None, ALLOW] = None,
     timeout: Annotated[float | None, TIMEOUT] = None,
     only: o.PropertyOption = None,
+    exploration: Annotated[list[str] | None, EXPLORATION] = None,
     mode: Annotated[str | None, MODE] = None,
     symmetry: Annotated[bool, SYMMETRY] = True,
     max_states: Annotated[int | None, o.LIMITS.option("N", "Stop after this number of states.")] = None,
@@ -138,14 +140,15 @@ def check(
 ) -> int:
     """Check Raft's properties in every behaviour of small clusters.
 
-    Without bounds, a suite of explorations runs on all cores. Together they execute every rule of the implementation:
-    elections, replication, crashes, snapshots, reads, members, transfers, and liveness.
+    Without bounds, a suite of explorations runs on all cores. Together they execute every rule of the implementation,
+    let each pair of features meet, and give every input to every role.
 
     Any bound, such as --servers, selects one exploration; the other bounds then have their defaults. Within the bounds,
     every order of timeouts, requests, deliveries, losses, duplications and crashes is explored. The report names the
     bounds, and the rules that never ran. Liveness and availability are then checked only with --property.
+    After a step that the specification forbids, the search goes on, also beyond the bounds, for a violated property.
 
-    With --adapter, the same explorations run on another library, in any language, within its adapter's capabilities.
+    With --adapter, explorations run on another library, in any language, within its adapter's capabilities.
     With MODEL, a model of your own is explored instead of Raft.
 
     Exit codes:
@@ -154,6 +157,7 @@ def check(
       2  invalid options
       3  inconclusive: a limit was reached, or Ctrl-C
       4  vacuous: a situation that should occur never did, or no step of changed rules differs
+      5  deviates: the specification forbids a step, but no violated property was found
 
     Examples:
       raftproof check
@@ -183,21 +187,19 @@ def check(
     )
     if model is not None:
         return check_model(context, model, options)
-    of_our_own = {"--rules": rules, "--mutant": mutant, "--ray": ray}
+    of_our_own = {"--rules": rules, "--mutant": mutant, "--ray": ray, "--exploration": exploration}
     of_one = {"--graph": graph, "--cases": cases, "--checkpoint": checkpoint}
     if adapter is not None:
         refuse_given(of_our_own | of_one, "cannot be combined with --adapter")
         library = library_check(adapter, allow, timeout, options)
         return check_library(library, bounds if has_bounds(context) else None, options, list_only)
     refuse_given({"--allow": allow, "--timeout": timeout}, "is for another library: give --adapter")
-    if list_only:
-        typer.echo(suite_as_commands(select_explorations(suite_property_names(options.only))))
-        return SUCCESS
-    if has_bounds(context):
+    if has_bounds(context) and not list_only:
+        refuse_given({"--exploration": exploration}, "cannot be combined with bounds: it has its own")
         graph_options = GraphOptions(graph, graph_max_states) if graph else None
         return check_bounds(bounds, options, cases, checkpoint, graph_options)
     refuse_given(of_one, "is for one exploration, not for the suite: give a bound, such as --servers 3")
-    return check_suite(options)
+    return check_suite(options, exploration or (), list_only)
 
 
 def check_model(context: typer.Context, argument: str, options: CheckOptions) -> int:
@@ -213,7 +215,7 @@ def check_model(context: typer.Context, argument: str, options: CheckOptions) ->
             symmetry=options.symmetry,
             workers=options.workers,
             progress=progress,
-            trace_arcs=partial(arcs_in, model),
+            measure_coverage=partial(arcs_in, model),
             **asdict(limits),
         )
     report = model_report(model, result, options.save)
@@ -227,35 +229,22 @@ def refuse_given(options: Mapping[str, object], reason: str) -> None:
             raise UsageError(f"{option} {reason}")
 
 
-def check_suite(options: CheckOptions) -> int:
+def check_suite(options: CheckOptions, names: Sequence[str], list_only: bool) -> int:
     """Print the explorations of the suite as they end, then the verdict; return the exit code."""
     only = suite_property_names(options.only)
-    suite = select_explorations(only)
+    suite = select_explorations(only, names)
+    if list_only:
+        typer.echo(suite_as_commands(suite))
+        return SUCCESS
 
     def run(tasks: Tasks) -> Iterator[tuple[Exploration, Result | None]]:
         return run_suite(suite, tasks, options.variant, only, options.mode, options.symmetry, options.limits)
 
     results = watch_suite(suite, run, options)
-    report = result_report(
-        followed_to_its_end(results, options), results.violated_bounds, options.variant, options.save
-    )
+    report = result_report(results.overall, None, options.variant, options.save)
     write_json({**report.document, "explorations": exploration_documents(results)}, options.json)
     print_text(report.text, options.json)
     return EXIT_CODES[results.overall.verdict]
-
-
-def followed_to_its_end(results: SuiteResults, options: CheckOptions) -> Result:
-    """Return the result of the suite. If it is only a forbidden step of a mutant, go on to the violation that follows.
-
-    That is done only in bounds that are known to contain the violation. In others, the search may take minutes, so the
-    report has its command instead.
-    """
-    mutant = mutant_with_more_to_show(results.overall.counterexample, options.variant)
-    if mutant is None or mutant.bounds != results.violated_bounds or options.only or options.limits != SearchLimits():
-        return results.overall
-    print_note(f"a step is not in the specification; following it to a violation of {mutant.violates}")
-    further = explore_mutant(mutant, mutant.violates, options.workers)
-    return further if further.counterexample else results.overall
 
 
 def watch_suite(
@@ -288,7 +277,7 @@ def library_check(
 def check_library(library: LibraryCheck, bounds: Bounds | None, options: CheckOptions, list_only: bool) -> int:
     """Explore a library within bounds, or by the suite, and print the result; return the exit code."""
     capabilities = capabilities_of_command(library.command, library.timeout)
-    suite = fitted_suite(SUITE, capabilities)
+    suite = fitted_suite(BY_HAND, capabilities)
     if list_only:
         typer.echo(suite_as_commands(suite.explorations, ["--adapter", library.command]))
         return SUCCESS

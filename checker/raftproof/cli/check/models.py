@@ -12,7 +12,7 @@ from raftproof.engine.semantics import Semantics, execute_inputs, execute_start,
 from raftproof.model import Value
 from raftproof.model.actions import SharedVariables
 from raftproof.model.files import MODULE, ModelFile
-from raftproof.raft.coverage import new_measurement, reports_of_functions
+from raftproof.raft.coverage.source import new_measurement, reports_of_functions
 from raftproof.report import PlainLabels, result_document, result_text
 from raftproof.report.document import counterexample_document
 from raftproof.report.narration.narrator import Narrator

@@ -9,22 +9,31 @@ from typing import Any, NamedTuple
 from raftproof.engine import Counterexample, Result, Simulation
 from raftproof.files import write_file
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.coverage import coverage_of
+from raftproof.raft.coverage.situations import count_situations
+from raftproof.raft.coverage.source import coverage_of
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.mutants import MUTANTS, Mutant
+from raftproof.raft.process import has_fixed_members
 from raftproof.raft.rules import split_name, variant_named, variant_options, variant_text
 from raftproof.report import itf_document, result_document, result_text
 from raftproof.report.counterexample_file import narrated, recorded
-from raftproof.report.coverage import coverage_document, coverage_lines, unchecked_rules
+from raftproof.report.coverage import coverage_document, coverage_lines, situation_lines, unchecked_rules
 from raftproof.report.json_text import json_text
 from raftproof.report.narration.records import Narration
 from raftproof.report.steps_text import counterexample_text, mermaid
 from raftproof.report.svg import svg
+from raftproof.report.text import row
 from raftproof.report.web.page import Page, html
+from raftproof.report.wrapping import wrapped
 from raftproof.version import __version__
-from raftspec.properties import REFINES_THE_SPECIFICATION
 
 SUITE_BOUNDS = "those of each exploration above (--list has them in full)"
+
+FIXED_MEMBERS = "fixed: these rules refuse to change the voters, so no change was explored"
+
+NOT_PROVED = (
+    "The proof does not cover these rules: it is about the specification, which they leave. They may be safe, or "
+    "violate a property in a behaviour that was not tried."
+)
 
 
 class SavedCounterexample(NamedTuple):
@@ -51,36 +60,26 @@ def result_report(
             coverage = coverage_of(result.arcs, variant_named(variant), bounds)
         # The coverage of the source says more than the unused inputs.
         result = replace(result, unused=None, warning=unchecked_rules(result, coverage) or result.warning)
-    found = result.counterexample
-    saved = recorded_and_saved(found, bounds, variant, directory) if found and bounds else None
-
-    document = result_document(result, RaftLabels(), saved.document if saved else None)
-    document["mutant"] = variant
+    if result.counterexample:  # the search may have left the bounds after a deviation
+        bounds = Bounds.from_dict(result.bounds)
+    is_fixed = has_fixed_members(variant_named(variant))
     words = bounds.in_words() if bounds else SUITE_BOUNDS
-    lines = [result_text(result, words + variant_text(variant))]
-    if coverage:
-        document["coverage"] = coverage_document(coverage)
+    lines = [result_text(result, words + variant_text(variant), row("members", FIXED_MEMBERS) if is_fixed else ())]
+    document = result_document(replace(result, counterexample=None), RaftLabels()) | {"mutant": variant}
+    if coverage and isinstance(result, Result):
+        situations = [] if bounds else count_situations(result.covered)
+        document["coverage"] = coverage_document(coverage, situations)
         lines += coverage_lines(coverage, "larger bounds, or none for the suite" if bounds else "larger bounds")
-    if found and bounds and saved:
-        lines += ["", counterexample_text(found, narrated(found, bounds, variant)), ""]
-        if mutant := mutant_with_more_to_show(found, variant):
-            lines += [f"This mutant goes on to violate {mutant.violates}. To see how:", f"  {command_for(mutant)}", ""]
+        lines += situation_lines(situations)
+    if found := result.counterexample or result.deviation:
+        within = Bounds.from_dict(result.bounds)
+        saved = recorded_and_saved(found, within, variant, directory)
+        document["deviation" if result.deviation else "counterexample"] = saved.document
+        lines += ["", counterexample_text(found, narrated(found, within, variant)), ""]
+        if result.deviation:
+            lines += [*wrapped(NOT_PROVED), ""]
         lines += next_steps(saved.path, variant)
     return ResultReport(document, "\n".join(lines))
-
-
-def mutant_with_more_to_show(found: Counterexample | None, variant: str | None) -> Mutant | None:
-    """Return the mutant if the counterexample ends at its first forbidden step, before the violation that follows."""
-    mutant = MUTANTS.get(variant or "")
-    if found is None or mutant is None or found.violated != REFINES_THE_SPECIFICATION.name:
-        return None
-    return None if mutant.violates in (None, found.violated) else mutant
-
-
-def command_for(mutant: Mutant) -> str:
-    """Return the command that finds the violation for which a mutant is known."""
-    only = file_stem(mutant.violates or "")
-    return f"raftproof check --mutant {mutant.name} --property {only} {mutant.bounds.as_options()}"
 
 
 def next_steps(path: Path | None, variant: str | None) -> list[str]:

@@ -7,7 +7,7 @@ from typing import Any
 from raftproof.engine import Result
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.suite import SUITE, Exploration
-from raftproof.raft.suite_results import SuiteResults, without_difference_property
+from raftproof.raft.suite.results import SuiteResults, without_difference_property
 from raftproof.report.document import result_document
 from raftproof.report.wrapping import wrapped_list
 from raftproof.wording import counted
@@ -22,7 +22,8 @@ def suite_as_commands(suite: Sequence[Exploration], options: Sequence[str] = ())
     for exploration in suite:
         also = "".join(f", also --property {shlex.quote(name)}" for name in exploration.also)
         lines.append(f"# {exploration.name}{also}")
-        lines.append(f"{command} {exploration.bounds.as_options()}")
+        by_name = shlex.join(["--exploration", exploration.name])
+        lines.append(f"{command} {by_name if exploration.tour else exploration.bounds.as_options()}")
     return "\n".join(lines)
 
 
@@ -39,6 +40,10 @@ def exploration_line(exploration: Exploration, result: Result | None) -> str:
     if result.counterexample:
         return f"  ✗ {statistics}  {result.counterexample.violated} is violated"
     verdict = without_difference_property(result).verdict
+    if verdict == "deviates":
+        return f"  ≠ {statistics}  the specification forbids a step"
+    if verdict == "holds" and exploration.tour:
+        return f"  ✓ {statistics}  one run of {counted(result.depth, 'step')}, and each step off it"
     if verdict == "holds":
         return "\n".join(wrapped_list(exploration.bounds.in_brief().split(", "), ",", f"  ✓ {statistics}  "))
     return f"  ? {statistics}  {verdict}: {result.limit or 'a situation that should occur never did'}"

@@ -20,6 +20,7 @@ def replay(file: Annotated[Path, FILE], rules: o.RulesOption = None) -> int:
       1  it still does
       2  invalid file
       3  inconclusive: the behaviour is no longer possible
+      5  the file has only a deviation, and the specification still forbids its step
 
     Examples:
       raftproof replay found/count-old-votes-election-safety.json

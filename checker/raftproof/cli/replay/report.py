@@ -3,6 +3,7 @@
 from pathlib import Path
 
 from raftproof.raft.bounds import Bounds
+from raftproof.raft.deviations import is_deviation
 from raftproof.raft.rules import variant_text
 from raftproof.report import counterexample_file
 from raftproof.report.steps_text import counterexample_text
@@ -31,5 +32,7 @@ def replay_report(file: Path, rules: str | None) -> tuple[Verdict, str]:
         lines += wrapped(f"NO LONGER VIOLATED: {saved.property}, by this one behaviour of {counted(events, 'event')}.")
         return "not violated", "\n".join(lines)
     narration = counterexample_file.narrated(replayed.found, bounds, variant)
-    lines += ["VIOLATED: it still fails.", "", counterexample_text(replayed.found, narration, details=True)]
-    return "violated", "\n".join(lines)
+    steps = counterexample_text(replayed.found, narration, details=True)
+    if is_deviation(replayed.found):
+        return "deviates", "\n".join([*lines, "DEVIATES: the specification still forbids a step.", "", steps])
+    return "violated", "\n".join([*lines, "VIOLATED: it still fails.", "", steps])

@@ -23,7 +23,7 @@ from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.inference import PRE_VOTES, Content
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.process import CrashWithin, ModelNode, changed, command, joint_changes, members_in
+from raftproof.raft.process import CrashWithin, ModelNode, changed, command, joint_changes_within, members_in
 from raftproof.raft.properties.views import is_leader
 from raftproof.raft.system import NOTHING, ActionLabel, AppliedAt, Committed, ModelReadAnswer
 from raftspec import properties
@@ -184,7 +184,7 @@ class LibrarySteps:
         if members.outgoing:
             yield from () if self.bounds.heartbeats else [event("heartbeat")]
             return
-        for change in joint_changes(self.bounds.all_servers):
+        for change in joint_changes_within(self.bounds):
             if (
                 changed(members, change).voters not in (members.voters, frozenset())
                 and not change.added & members.removed
@@ -194,6 +194,8 @@ class LibrarySteps:
 
     def _changes(self, members: core.Configuration, pid: int) -> Iterator[Membership]:
         """A server only moves from learner to voter to removed, and the last voter stays."""
+        if self.bounds.replacements_only:
+            return
         if self.bounds.promotions_only:
             if pid not in members.voters:
                 yield "voter" if pid in members.learners else "learner"

@@ -97,6 +97,9 @@ class Simulation:
     counterexample: Counterexample | None = None
     """The shrunk walk that violates a property; None after an early Ctrl-C."""
 
+    deviation: Counterexample | None = None
+    """See `Result.deviation`."""
+
     walk: int | None = None
     """The number of that walk, from 1."""
 

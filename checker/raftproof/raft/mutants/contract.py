@@ -74,6 +74,22 @@ class CampaigningLeaderSendsHeartbeats(Raft):
         return core.Step(after, (*outputs, *self.broadcast(state)))
 
 
+@mutant(
+    properties.NO_DISRUPTIVE_ELECTION,
+    Bounds(terms=2, writes=0, pre_vote=True, candidates={1: 0, 2: 1}),
+    "thesis 9.6",
+    invisible="the specification lets a leader step down at any time",
+)
+class StepsDownForPreVote(Raft):
+    """A leader steps down when a server of its term asks for a pre-vote."""
+
+    def handle_message(self, state: core.ServerState, input: core.Receive) -> core.Step:
+        is_asked = isinstance(input.message, core.RequestPreVote) and input.message.term == state.current_term
+        if is_asked and state.role is core.Role.LEADER:
+            return core.Step(self.step_down_in_term(state), (core.ResetElectionTimer(),))
+        return super().handle_message(state, input)
+
+
 @mutant(properties.DOES_AS_REQUESTED, Bounds(terms=1, writes=0, quorum_timeouts=1), "thesis 6.2", invisible=OUTPUTS)
 class IsolatedLeaderStays(Raft):
     """A leader that hears from no quorum does not step down."""

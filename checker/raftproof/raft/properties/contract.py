@@ -102,12 +102,15 @@ def timer_follows_leader(call: CoreCall) -> Iterator[str]:
 
 def no_disruption(call: CoreCall) -> Iterator[str]:
     before = call.before.server
+    after = call.after.server
     is_transfer = isinstance(call.input, core.RequestVote) and call.input.is_transfer
     if call.before.hears_leader and isinstance(call.input, core.VoteRequest) and not is_transfer:
         grants = any(vote.vote_granted for vote in call.sent(core.VoteResponse))
-        if grants or call.after.server.current_term > before.current_term:
+        if grants or allegiance(after) != allegiance(before) or call.sent(core.VoteRequest | core.TimeoutNow):
             yield "it hears a leader, but does not ignore the candidate"
-    if call.after.server.current_term == before.current_term or isinstance(call.input, core.TimeoutNow):
+    if leads(before) and not leads(after) and not may_depose(call):
+        yield "it stops leading, although it has heard of no newer term"
+    if after.current_term == before.current_term or isinstance(call.input, core.TimeoutNow):
         return
     for request in call.sent(core.RequestVote):
         if leads(before):
@@ -116,6 +119,21 @@ def no_disruption(call: CoreCall) -> Iterator[str]:
             yield "it says that the leader has asked for its election"
         if call.bounds.pre_vote and not has_won_pre_vote(call):
             yield "it starts an election without the pre-votes of a majority"
+
+
+def allegiance(server: core.ServerState) -> tuple[object, ...]:
+    return server.current_term, server.role, server.leader_id, server.voted_for
+
+
+def may_depose(call: CoreCall) -> bool:
+    """Return whether an input may end a leadership: any but a late message, or one about a vote in the same term."""
+    if call.sender is None:
+        return True
+    term = call.before.server.current_term
+    if isinstance(call.input, core.ForwardedRequest):  # of any term, it may commit the leader's removal
+        return True
+    is_about_votes = isinstance(call.input, core.VoteRequest | core.VoteResponse)
+    return bool(call.input.term > term if is_about_votes else call.input.term >= term)
 
 
 def has_won_pre_vote(call: CoreCall) -> bool:

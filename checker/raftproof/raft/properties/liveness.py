@@ -19,11 +19,10 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import leads
 from raftimpl.core.raft import Raft
 from raftproof.engine.semantics import describe
-from raftproof.flexible_quorums import flexible_quorums
 from raftproof.model import Deliver, Property, always
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.process import ModelNode, RaftProcess, at_rest, changed, members_in, whole
+from raftproof.raft.process import ModelNode, RaftProcess, at_rest, changed, has_fixed_members, members_in, whole
 from raftspec import properties
 
 LIVENESS = properties.LIVENESS.name
@@ -107,7 +106,7 @@ class SynchronousCluster:
     def __init__(self, bounds: Bounds, variant: type[Raft]) -> None:
         self._bounds = bounds
         self._process = RaftProcess(bounds.raft(variant), bounds)
-        self._quorums = flexible_quorums(variant)
+        self._has_fixed_members = has_fixed_members(variant)
         self._step = cache(self._execute)
         self._next_round = cache(self._run_round)
         self.serve_requests = cache(self._serve_requests)
@@ -173,8 +172,8 @@ class SynchronousCluster:
         leader, members = self._leader_and_members(nodes)
         for voter in sorted(members.voters - {leader}):
             self._transfer(nodes, voter)
-        if self._quorums and self._quorums.fixed_voters:
-            return  # such quorums are only safe because the rules refuse changes
+        if self._has_fixed_members:
+            return
         self._change(nodes, core.Change(min(members.voters), core.Membership.VOTER))  # as for a new address
         new = next(pid for pid in count() if pid not in members.members | members.removed)
         nodes = self._change((*nodes, self._process.initial(len(nodes))), core.Change(new, core.Membership.LEARNER))

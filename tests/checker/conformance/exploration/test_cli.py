@@ -11,7 +11,7 @@ from raftproof.conformance.exploration.capabilities import Capabilities, fitted_
 from raftproof.errors import UsageError
 from raftproof.model import Network
 from raftproof.raft import Bounds
-from raftproof.raft.suite import SUITE
+from raftproof.raft.suite import BY_HAND
 from tests.checker.conformance.lockstep.adapters import COMMAND
 from tests.support import toolchains
 
@@ -22,7 +22,7 @@ PLAIN = Capabilities("plain", Network.UNORDERED, frozenset({"run"}))
 
 @pytest.mark.thorough
 def test_a_suite_that_holds(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    monkeypatch.setattr("raftproof.cli.check.command.SUITE", [each for each in SUITE if each.name == "one server"])
+    monkeypatch.setattr("raftproof.cli.check.command.BY_HAND", [each for each in BY_HAND if each.name == "one server"])
     assert main(["check", "--adapter", ADAPTER, "--workers", "1", "--json", "-"]) == 0
     out, err = capsys.readouterr()
     document = json.loads(out)
@@ -70,8 +70,8 @@ def test_an_adapter_without_hashes(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_the_suite_is_fitted_to_the_capabilities() -> None:
-    fitted = fitted_suite(SUITE, PLAIN)
-    assert len(fitted.explorations) + len(fitted.left_out) == len(SUITE)
+    fitted = fitted_suite(BY_HAND, PLAIN)
+    assert len(fitted.explorations) + len(fitted.left_out) == len(BY_HAND)
     assert {"reads", "snapshots", "members", "PreVote"} <= set(fitted.left_out)
     assert {"one server", "Figure 8"} <= {each.name for each in fitted.explorations}
     for each in fitted.explorations:

@@ -33,22 +33,23 @@ UNSAFE = {
     "AppendEntriesResponse": "commit-old-terms count-old-refusals match-goes-back every-rejection-backs-up "
     "count-learners old-term-confirms-read joint-commit-by-new-voters",
     "InstallSnapshot": "step-down-clears-vote snapshot-sets-term snapshot-drops-suffix install-stale-snapshot "
-    "snapshot-keeps-conflict snapshot-keeps-old-members snapshot-not-restored",
+    "snapshot-keeps-conflict snapshot-keeps-old-members snapshot-not-restored only-followers-install",
     "HeartbeatTimeout": "snapshot-one-too-late unlimited-batch leave-joint-early",
-    "CheckQuorum": "step-aside-clears-vote isolated-leader-stays",
+    "CheckQuorum": "step-aside-clears-vote isolated-leader-stays ranking-goes-stale",
     "ReadRequest": "read-before-own-commit late-heartbeat-confirms read-without-confirming learner-confirms-leader "
     "read-locally-without-leader",
     "Compact": "compact-uncommitted snapshot-has-uncommitted-members",
     "ElectionTimeout": "campaigning-leader-sends-heartbeats",
     "AppendEntries": "truncate-always heartbeat-truncates no-consistency-check commit-beyond-match commit-goes-back "
     "append-behind-snapshot followers-apply-garbage rejection-keeps-timer",
-    "ClientRequest": "overwrite-uncommitted change-while-pending change-before-own-commit",
+    "ClientRequest": "overwrite-uncommitted change-while-pending change-before-own-commit write-hides-pending-change",
+    "RequestPreVote": "steps-down-for-pre-vote",
 }
 """For each mutant that breaks safety, a theorem that fails."""
 
 THEOREM_OF = {name: theorem for theorem, names in UNSAFE.items() for name in names.split()}
-INCONCLUSIVE = {"compact-uncommitted"}
-"""It calls a decoder in C."""
+INCONCLUSIVE = {"compact-uncommitted", "ranking-goes-stale"}
+"""One calls a decoder in C. The other needs an invariant of its own field."""
 
 
 def result_of(variant: type[Raft], theorem: str, compare: bool = False) -> CodeOutcome:
@@ -97,7 +98,7 @@ def test_an_unsafe_mutant_has_a_counterexample(name: str) -> None:
 
 def test_all_unsafe_mutants_are_tried() -> None:
     not_proved = (None, "Liveness Under Synchrony", "Availability", "Flow Is Controlled")
-    unsafe = {name for name, each in MUTANTS.items() if each.violates not in not_proved}
+    unsafe = {name for name, each in MUTANTS.items() if each.violates not in not_proved or each.action}
     assert THEOREM_OF.keys() == unsafe
 
 

@@ -22,6 +22,7 @@ NOT_LIVE = {
     "AppendEntries": "reject-behind-snapshot follows-only-its-candidate never-reset-timer rejection-keeps-timer",
     "AppendEntriesResponse": "pipeline-undoes-backoff heartbeat-ends-no-probe",
     "HeartbeatTimeout": "new-leader-stays-joint lost-snapshot-is-never-repeated",
+    "InstallSnapshot": "only-followers-install",
     "ReadIndexRequest": "learner-read-stays-at-leader",
     "CheckQuorum": "isolated-leader-stays",
 }

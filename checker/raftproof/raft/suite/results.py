@@ -10,8 +10,8 @@ from raftproof.engine import Result
 from raftproof.engine.case_split import WORKERS_LOST, combined
 from raftproof.engine.checking import verdict_of
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.coverage import DIFFERS
-from raftproof.raft.suite import Exploration
+from raftproof.raft.coverage.source import DIFFERS
+from raftproof.raft.suite.explorations import Exploration
 from raftproof.tasks import WorkerLostError
 
 
@@ -53,7 +53,8 @@ def collect_results(
         if result and result.counterexample:
             return SuiteResults(by_name, result, exploration.bounds)
     total = combined(list(by_name.values()), reason_for_gaps, time.monotonic() - started, "explorations")
-    return SuiteResults(by_name, replace(total, bounds={}, cases=1, symmetry=False), None)
+    bounds = total.bounds if total.deviation else {}
+    return SuiteResults(by_name, replace(total, bounds=bounds, cases=1, symmetry=False), None)
 
 
 def without_difference_property(result: Result) -> Result:

@@ -9,7 +9,7 @@ import json
 import linecache
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -19,10 +19,11 @@ import coverage
 
 from raftimpl.core import flow, members, raft
 from raftimpl.core.raft import Raft
-from raftproof.engine.result import Arc
+from raftproof.engine.result import Arc, Covered
 from raftproof.engine.semantics import execute_step
 from raftproof.model import Property, Step, sometimes
 from raftproof.raft.bounds import Bounds
+from raftproof.raft.coverage.situations import situations_of
 from raftproof.raft.process import ModelNode, RaftProcess
 
 DIFFERS = "A step differs from Raft's"
@@ -83,14 +84,27 @@ def differs_from_raft(bounds: Bounds) -> Property:
     return sometimes(DIFFERS, differs, "step", symmetric=True)
 
 
-def arcs_of(bounds: Bounds, variant: type[Raft], steps: Iterable[tuple[int, Any, Any]]) -> frozenset[Arc]:
-    """Return the arcs that steps take, given as (pid, node, input). Inputs without an effect there count too."""
+def covered_by(
+    bounds: Bounds, variant: type[Raft], is_exhaustive: bool, traces: bool, steps: Iterable[tuple[int, Any, Any]]
+) -> Covered:
+    """Return the situations of steps, given as (pid, node, input), and with `traces` also their arcs.
+
+    Inputs without an effect on these nodes count too.
+    """
     inputs = defaultdict(list)
     for _, node, input in steps:
         inputs[node].append(input)
+    if traces or not is_exhaustive:  # the tours reach all their situations, so other explorations save the time
+        process = RaftProcess(bounds.raft(variant), bounds)
+        for node, given in inputs.items():
+            given += process.ignored_inputs(node)
+    arcs = arcs_of(bounds, variant, inputs) if traces else ()
+    return frozenset((*arcs, *situations_of(bounds, inputs, is_exhaustive)))
+
+
+def arcs_of(bounds: Bounds, variant: type[Raft], inputs: Mapping[ModelNode, Iterable[Any]]) -> frozenset[Arc]:
+    """Return the arcs that nodes take with their inputs."""
     process = RaftProcess(bounds.raft(variant), bounds)
-    for node, given in inputs.items():
-        given += process.ignored_inputs(node)
     files = source_files(variant)
     with new_measurement(files.values()) as measurement:
         with measurement.collect():

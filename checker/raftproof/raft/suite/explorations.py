@@ -1,30 +1,28 @@
-"""The suite: small, complete explorations that together execute the whole core.
+"""The suite: small explorations that together execute the whole core, in all its situations.
 
 States multiply with each kind of event, so no single exploration can have all kinds. But a bug needs only a few.
 Its first wrong step is enough, because each step is compared with the specification and the contract.
 
+- `BY_HAND` has exhaustive explorations, each with a subject.
+- More are derived: for each pair of features that do not meet in those, and for writes in large clusters.
+- The tours lead to the roles that are too deep for any of them.
+
 `python -m benchmarks.mutation` measures how many bugs the suite finds.
 """
 
-import gc
-import signal
-from collections.abc import Callable, Collection, Iterator, Sequence
-from dataclasses import asdict, replace
-from typing import Any, NamedTuple, Protocol
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple
 
-from raftproof.budget import INTERRUPTED, Budget, Limit, LimitKind, SearchLimits, default_memory
-from raftproof.engine import Mode, Result
-from raftproof.engine.case_split import MIN_CASE_BYTES, Case
-from raftproof.engine.result import Arc
 from raftproof.model import PropertyKind
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.case_split import RaftCheck
-from raftproof.raft.coverage import DIFFERS, coverage_of
+from raftproof.raft.coverage.features import MIN_SERVERS, PAIRS, Feature
+from raftproof.raft.coverage.situations import LARGE_CLUSTERS
+from raftproof.raft.coverage.tours import TOURS
 from raftproof.raft.properties import raft_properties
 from raftproof.raft.properties.availability import AVAILABILITY
 from raftproof.raft.properties.liveness import LIVENESS
-from raftproof.raft.rules import code_of, variant_named
-from raftproof.tasks import Tasks
+from raftproof.raft.properties.reachability import may_install_snapshots
 
 
 class Exploration(NamedTuple):
@@ -34,20 +32,14 @@ class Exploration(NamedTuple):
     bounds: Bounds
     must_reach: tuple[str, ...] = ()
     also: tuple[str, ...] = ()
+    tour: str | None = None
+    """The name of the tour that it follows. Without one, it is exhaustive."""
 
     @property
     def properties(self) -> tuple[str, ...]:
         """The names of the properties that must always hold."""
         return (*(each.name for each in raft_properties(self.bounds) if each.kind is PropertyKind.ALWAYS), *self.also)
 
-
-MAX_STATES = 2_000_000
-"""The default limit of one exploration: changed rules may have infinitely many states."""
-
-GRACE_S = 5
-"""A worker is interrupted this long after the limit of time."""
-
-MAX_ALARM_S = 10**8
 
 S0_LEADS = {1: 0}
 S0_THEN_S1 = {1: 0, 2: 1}
@@ -57,7 +49,7 @@ PROMOTION = Bounds(
 )
 """s0 promotes the learner s3, and s2 can elect s1 without that entry. No smaller cluster can lose a promotion."""
 
-SUITE = (
+BY_HAND = (
     Exploration(
         "one server",
         Bounds(servers=1, crashes=1, saved_commits=True, reads=1, compactions=1, quorum_timeouts=1, pre_vote=True),
@@ -122,7 +114,7 @@ SUITE = (
         Bounds(servers=2, terms=1, writes=3, heartbeats=1, batch=1, candidates=S0_LEADS),
         also=(LIVENESS,),
     ),
-    Exploration("lost snapshots", Bounds(terms=1, writes=0, compactions=1, heartbeats=2, candidates=S0_LEADS)),
+    Exploration("lost snapshots", Bounds(terms=1, writes=0, compactions=1, heartbeats=2)),
     Exploration(
         "joint consensus",
         Bounds(servers=1, terms=1, writes=0, changes=2, spares=1, joint=True, learners=True, crashes=1),
@@ -149,6 +141,7 @@ SUITE = (
         "reads behind a snapshot", Bounds(terms=1, reads=1, compactions=1, forwarding=True, candidates=S0_LEADS)
     ),
     Exploration("members from a snapshot", Bounds(servers=2, writes=0, changes=1, crashes=1, compactions=1)),
+    Exploration("a write between changes", Bounds(servers=2, terms=1, changes=2, spares=1, candidates=S0_LEADS)),
     Exploration("members", Bounds(writes=0, changes=2, candidates=S0_THEN_S1)),
     Exploration(
         "reads and crashes",
@@ -217,108 +210,53 @@ SUITE = (
     Exploration("members and snapshots", Bounds(writes=0, changes=1, compactions=1, candidates=S0_THEN_S1)),
     Exploration("snapshots and elections", Bounds(compactions=1, heartbeats=1, candidates=S0_THEN_S1)),
 )
-"""Short explorations come first, so that most bugs are reported within seconds.
-
-Those that complete the coverage are next, because the others then need not measure it.
-"""
+"""Short explorations come first, so that most bugs are reported within seconds."""
 
 
-class Checkable(Protocol):
-    """An exploration as plain values, for a worker."""
-
-    def check(self, case: Case, **options: Any) -> Result:
-        """Explore; `options` are the limits and the workers of `raftproof.check`."""
-
-
-class SuiteTask(NamedTuple):
-    """An exploration of the suite, for a worker."""
-
-    position: int
-    problem: Checkable
-    limits: SearchLimits
+def bounds_for(one: Feature, other: Feature) -> Bounds:
+    """Return the smallest bounds in which two features meet. Each term has another leader."""
+    bounds = one.added_to(other.added_to(Bounds(terms=1, writes=0)))
+    if bounds.joint and not bounds.learners:  # all joint changes together have too many states
+        bounds = replace(bounds, spares=1, replacements_only=True)
+    if bounds.forwarding and not bounds.reads:
+        bounds = replace(bounds, writes=1)
+    if bounds.compactions and not may_install_snapshots(bounds):
+        bounds = replace(bounds, heartbeats=1)
+    leaders = {term: term - 1 for term in range(1, bounds.terms + 1)}
+    return replace(bounds, servers=MIN_SERVERS - bounds.spares, candidates=leaders)
 
 
-def run_task(task: SuiteTask) -> Result:
-    gc.collect()  # frees the tables of this worker's previous exploration
-    seconds = task.limits.max_seconds
-    if seconds is not None:  # the search looks at the clock only between steps, and a rule may never return
-        signal.signal(signal.SIGALRM, signal.default_int_handler)
-        signal.setitimer(signal.ITIMER_REAL, min(seconds, MAX_ALARM_S) + GRACE_S)
-    result = task.problem.check((), **asdict(task.limits), workers=1)
-    is_alarm = seconds is not None and result.limit == INTERRUPTED
-    return replace(result, limit=Limit.at(LimitKind.TIME, seconds)) if is_alarm else result
+def pairs_within(bounds: Bounds) -> set[tuple[str, str]]:
+    if bounds.all_servers < MIN_SERVERS:
+        return set()
+    return {(one.name, other.name) for one, other in PAIRS if one.is_within(bounds) and other.is_within(bounds)}
 
 
-def run_suite(
-    suite: Sequence[Exploration],
-    tasks: Tasks,
-    variant: str | None = None,
-    only: Collection[str] = (),
-    mode: Mode | None = None,
-    symmetry: bool = True,
-    limits: SearchLimits | None = None,
-) -> Iterator[tuple[Exploration, Result | None]]:
-    """Explore our own Raft, or other rules: see `run_explorations`.
-
-    `only` has the names of the properties to check, by default all.
-    """
-    must_differ = variant is not None
-    # Coverage executes each step a second time, under a tracer. Once no gap is left, that can add nothing.
-    has_gaps = True
-    arcs: set[Arc] = set()
-
-    def problem_of(part: Exploration) -> RaftCheck:
-        names = [name for name in part.properties if name in only or not only]
-        names += [*part.must_reach, DIFFERS] if must_differ else part.must_reach
-        return RaftCheck(part.bounds, variant, tuple(names), mode, symmetry, code_of(variant), has_gaps)
-
-    # A new process must import everything. But own rules may change global variables, and limits are per process.
-    in_new_process = variant is not None or limits not in (None, SearchLimits())
-    for part, result in run_explorations(suite, tasks, problem_of, limits, in_new_process):
-        if result and any(each.name == DIFFERS and each.verdict == "holds" for each in result.properties):
-            must_differ = False
-        if result and has_gaps and not result.arcs <= arcs:
-            arcs |= result.arcs
-            has_gaps = bool(coverage_of(arcs, variant_named(variant)).gaps)
-        yield part, result
+def for_missing_pairs(given: Sequence[Exploration]) -> Iterator[Exploration]:
+    """Yield explorations for the pairs of features that meet in none of the given ones."""
+    met = {pair for exploration in given for pair in pairs_within(exploration.bounds)}
+    derived = {(one.name, other.name): bounds_for(one, other) for one, other in PAIRS}
+    # Those with the most pairs come first, because they contain others.
+    for pair, bounds in sorted(derived.items(), key=lambda item: -len(pairs_within(item[1]))):
+        if pair not in met:
+            met |= pairs_within(bounds)
+            yield Exploration(" + ".join(pair), bounds)
 
 
-def run_explorations(
-    suite: Sequence[Exploration],
-    tasks: Tasks,
-    problem_of: Callable[[Exploration], Checkable],
-    limits: SearchLimits | None,
-    in_new_process: bool = True,
-) -> Iterator[tuple[Exploration, Result | None]]:
-    """Yield each exploration as it ends, with its result; None if its worker died.
+def for_writes_among(servers: int) -> Exploration:
+    """Return an exploration of every order in which three followers acknowledge a write and the entry before it."""
+    cut = tuple((0, server) for server in range(4, servers))
+    bounds = Bounds(servers=servers, terms=1, writes=1, heartbeats=1, candidates=S0_LEADS, cut=cut)
+    return Exploration(f"writes with {servers} voters", bounds)
 
-    After a violation, only earlier explorations are awaited. So the first violated one does not depend on timing.
-    The limits of time and memory are for the whole suite.
-    """
-    limits = limits or SearchLimits()
-    width = min(tasks.width, len(suite))
-    memory = limits.max_memory or default_memory()
-    if tasks.shares_memory and memory:
-        width = max(1, min(width, memory // MIN_CASE_BYTES))
-        limits = replace(limits, max_memory=memory // width)
-    budget = Budget(replace(limits, max_states=limits.max_states or MAX_STATES), None)
-    awaited = set(range(len(suite)))
-    waiting = (
-        SuiteTask(position, problem_of(part), budget.remaining_limits())
-        for position, part in enumerate(suite)
-        if position in awaited
-    )
-    for task, found in tasks.completed(run_task, waiting, width, in_new_process):
-        # A task has only the time that was left.
-        result = (
-            replace(found, limit=Limit.at(LimitKind.TIME, limits.max_seconds))
-            if found and found.has_reached(LimitKind.TIME)
-            else found
-        )
-        if task.position in awaited:
-            yield suite[task.position], result
-        awaited.discard(task.position)
-        if result and (result.counterexample or result.has_reached(LimitKind.TIME)):
-            awaited -= set(range(task.position, len(suite)))
-        if not awaited:
-            return
+
+QUICK = 12
+"""The first explorations by hand find the common bugs, each with a shortest counterexample."""
+
+SUITE = (
+    *BY_HAND[:QUICK],
+    *(Exploration(f"tour: {name}", tour.bounds, tour=name) for name, tour in TOURS.items()),
+    *map(for_writes_among, LARGE_CLUSTERS),
+    *BY_HAND[QUICK:],
+    *for_missing_pairs(BY_HAND),
+)

@@ -1,0 +1,203 @@
+"""Follows a *deviation*, a step that the specification forbids, to a violated property.
+
+A deviation only shows that some rules are not Raft's. Whether they are unsafe often shows many steps later, beyond the
+bounds in which the step was found. So random continuations of its behaviour are tried, in larger bounds. They consist
+of rounds within a partition: most harm needs a whole election by just the right servers, which single random steps
+rarely complete.
+"""
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from raftimpl.core import types as core
+from raftimpl.core.checks import leads
+from raftimpl.core.raft import Raft
+from raftproof.budget import Budget
+from raftproof.engine import Counterexample, Event
+from raftproof.engine.behaviour import MAX_CACHED, TakenEvent
+from raftproof.engine.counterexamples import counterexample, explained
+from raftproof.engine.monitor import Monitor
+from raftproof.engine.semantics import Semantics
+from raftproof.engine.shrinking import shrink_behaviour
+from raftproof.engine.simulation.scheduler import Rng
+from raftproof.model import PropertyKind
+from raftproof.model.properties import RAISED
+from raftproof.raft.bounds import MAX_COUNT, Bounds
+from raftproof.raft.process import Crash, CrashWithin, HearsLeader
+from raftproof.raft.properties import raft_properties, safety
+from raftproof.raft.properties.contract import CLAUSES
+from raftproof.raft.properties.liveness import LIVENESS, liveness_property
+from raftproof.raft.properties.refinement import NAME
+from raftproof.raft.rounds import Group, Rounds
+from raftproof.raft.system import raft_system
+from raftspec.quorum import majority
+
+CONTINUATIONS = 300
+LEADERSHIPS = 3
+"""The length of a continuation."""
+
+LIVENESS_CONTINUATIONS = 20
+"""If safety holds, so many short continuations are checked for liveness, which is slow."""
+
+MORE_EVENTS = {"terms": 6, "writes": 3, "reads": 5, "crashes": 2, "heartbeats": 19, "quorum_timeouts": 4}
+"""How much each bound grows."""
+
+MORE_IF_ANY = {"compactions": 2, "changes": 2, "transfers": 1}
+"""The same for events that would only distract if the deviation was found without them."""
+
+KINDS: Sequence[type] = (
+    core.ClientRequest,
+    core.ReadRequest,
+    core.Change,
+    core.Compact,
+    core.HeartbeatTimeout,
+    core.TransferLeadership,
+    Crash,
+    CrashWithin,
+    HearsLeader,
+)
+"""The inputs between elections. In place of an impossible one, an old message arrives."""
+
+
+class Consequence(NamedTuple):
+    """A behaviour that violates a property, and bounds that contain it."""
+
+    counterexample: Counterexample
+    bounds: Bounds
+
+
+def is_deviation(found: Counterexample | None) -> bool:
+    """Return whether a counterexample ends in a forbidden step, and shows no more than that."""
+    return found is not None and found.violated == NAME
+
+
+def enlarged(bounds: Bounds) -> Bounds:
+    """Return bounds that contain these, in which any server may be elected and all links work."""
+    more = MORE_EVENTS | {name: count for name, count in MORE_IF_ANY.items() if getattr(bounds, name)}
+    counts: dict[str, Any] = {name: min(getattr(bounds, name) + count, MAX_COUNT) for name, count in more.items()}
+    return replace(bounds, candidates={}, cut=(), **counts)
+
+
+def consequence_of(
+    deviation: Counterexample, bounds: Bounds, variant: type[Raft], names: Collection[str], budget: Budget
+) -> Consequence | None:
+    """Search for a violation of one of the named properties after a deviation. Raises LimitError.
+
+    The result is shrunk, and is the same in every run. None proves nothing.
+    """
+    larger = enlarged(bounds)
+    # A clause of the contract is about one step, too. It would end the search before any harm is done.
+    left_out = {NAME, *(clause.name for clause in CLAUSES)}
+    of_bounds = {each.name for each in raft_properties(bounds) if each.kind is PropertyKind.ALWAYS}
+    wants_all = of_bounds <= set(names)  # the larger bounds have reads, and so one more property
+    properties = [
+        each for each in safety(larger, variant) if (wants_all or each.name in names) and each.name not in left_out
+    ]
+    semantics = Semantics(raft_system(larger, variant), MAX_CACHED)
+    searches = [(Monitor(properties), CONTINUATIONS, LEADERSHIPS)]
+    if wants_all or LIVENESS in names:
+        searches.append((Monitor([liveness_property(larger, variant)]), LIVENESS_CONTINUATIONS, 0))
+    for monitor, count, leaderships in searches:
+        for seed in range(count):
+            budget.require_within_limits(0, 0, 0, count - seed)
+            run = Continuation(semantics, larger, monitor, deviation.events, Rng(seed))
+            run.go_on(leaderships)
+            if run.violated:
+                shortest = shrink_behaviour(semantics, monitor.properties, run.violated, run.events)
+                found = counterexample(semantics, run.violated, run.events if shortest is None else shortest)
+                return Consequence(explained(found, monitor.properties), larger)
+    return None
+
+
+def kind_of_input(input: object) -> type:
+    return core.Change if isinstance(input, core.ClientRequest) and input.change else type(input)
+
+
+class Continuation(Rounds):
+    """A deviation, followed by random rounds. It ends at the first violation."""
+
+    def __init__(
+        self, semantics: Semantics, bounds: Bounds, monitor: Monitor, deviation: Sequence[Event], rng: Rng
+    ) -> None:
+        super().__init__(semantics, bounds)
+        self.violated: str | None = None
+        self._monitor = monitor
+        self._deviation = deviation
+        self._rng = rng
+        # The kinds of input that led to one wrong step are likely to lead to another.
+        self._suspects = [kind for event in deviation if (kind := kind_of_input(event.input)) in KINDS]
+
+    def go_on(self, leaderships: int) -> None:
+        """Deviate, and let the leaders of that moment work. Then elect others."""
+        rng = self._rng
+        self._deviate()
+        self._work()
+        for _ in range(leaderships):
+            pid = rng.below(self.bounds.all_servers)
+            voters = self._group(pid) if rng.chance(0.5) else range(self.bounds.all_servers)
+            self.campaign(pid, voters)
+            if not leads(self.server(pid)):  # its term may have been too old
+                self.campaign(pid, voters)
+            self._work()
+
+    def _deviate(self) -> None:
+        """Take the events of the deviation. A change may name other servers: the first wrong one is often harmless."""
+        rng = self._rng
+        varies = rng.chance(0.5)
+        taken = None
+        for event in self._deviation:
+            others = self._inputs(event.pid, core.Change) if kind_of_input(event.input) is core.Change else []
+            taken = self.take(Event(event.pid, rng.one_of(others)) if varies and others else event)
+        if taken and rng.chance(0.5):  # a wrong message does harm only if it arrives
+            self.deliver(taken.move.envelopes)
+
+    def take(self, event: Event) -> TakenEvent | None:
+        taken = None if self.violated else super().take(event)
+        if taken and taken.move.error:
+            self.events.append(event)
+            self.violated = RAISED
+        elif taken and taken.move.step:
+            by_step = self._monitor.broken_by_step(event.pid, taken.before, event.input, taken.move.step, 0)
+            self.violated = self._monitor.broken_by_state(self.execution.without_network(), 0) or by_step
+        return taken
+
+    def _work(self) -> None:
+        """Give some inputs, mostly to leaders. Then let each leader replicate to a part of the cluster."""
+        rng = self._rng
+        servers = range(self.bounds.all_servers)
+        groups = {pid: self._group(pid) for pid in servers}
+        leaders = [pid for pid in servers if leads(self.server(pid))]
+        for _ in range(rng.below(4)):
+            pid = rng.one_of(leaders if leaders and rng.chance(0.7) else servers)
+            kind = rng.one_of(self._suspects if self._suspects and rng.chance(0.5) else KINDS)
+            self._round(pid, kind, groups[pid] if rng.chance(0.6) else ())
+        for pid in leaders:
+            if rng.chance(0.7):
+                self.heartbeat(pid, groups[pid])
+        if core.ReadRequest in self._suspects:  # a read can be stale only after a later commit
+            for pid in sorted(leaders, key=lambda pid: self.server(pid).current_term)[:-1]:
+                self.read(pid, self._group(pid))
+
+    def _round(self, pid: int, kind: type, among: Group) -> None:
+        if kind is core.ClientRequest:
+            self.write(pid, among)
+        elif kind is core.ReadRequest:
+            self.read(pid, among)
+        elif inputs := self._inputs(pid, kind):
+            self.give(pid, self._rng.one_of(inputs), among)
+        elif inbox := [envelope for envelope in self.sent if envelope.to == pid]:
+            self.deliver([self._rng.one_of(inbox)], among)
+
+    def _inputs(self, pid: int, kind: type) -> list[Any]:
+        inputs = self.execution.semantics.inputs(pid, self.execution.processes[pid])
+        return [input for input in inputs if kind_of_input(input) is kind]
+
+    def _group(self, pid: int) -> list[int]:
+        """Return a server's side of a partition. Half of them are a bare majority of the first voters."""
+        rng = self._rng
+        others = [each for each in range(self.bounds.all_servers) if each != pid]
+        if leads(self.server(pid)) and rng.chance(0.7):  # the others would only depose it
+            others = [each for each in others if self.server(each).current_term <= self.server(pid).current_term]
+        count = majority(self.bounds.servers) - 1 if rng.chance(0.5) else rng.below(len(others) + 1)
+        return [pid, *(others.pop(rng.below(len(others))) for _ in range(min(count, len(others))))]

@@ -1,0 +1,92 @@
+"""Mutants that go wrong only in a rare situation, although every branch of theirs runs in ordinary ones."""
+
+from typing import Any
+
+from msgspec.structs import asdict, replace
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.mutants.catalogue import mutant
+from raftspec import properties
+
+
+@mutant(
+    properties.LIVENESS,
+    Bounds(terms=1, writes=0, compactions=1, heartbeats=1),
+    "the paper's Figure 13",
+    "HandleAppendEntries",
+)
+class OnlyFollowersInstall(Raft):
+    """A candidate acknowledges its leader's snapshot, but only steps down."""
+
+    def handle_install_snapshot(self, state: core.ServerState, leader: int, request: core.InstallSnapshot) -> core.Step:
+        after, outputs = super().handle_install_snapshot(state, leader, request)
+        if state.role is not core.Role.FOLLOWER:
+            after = replace(after, log=state.log, commit_index=state.commit_index)
+        return core.Step(after, outputs)
+
+
+@mutant(
+    properties.LEADER_COMPLETENESS,
+    Bounds(terms=2, writes=1, changes=2, candidates={1: 0, 2: 1}, cut=((0, 2),)),
+    "thesis 4.1",
+    "ChangeConfiguration",
+)
+class WriteHidesPendingChange(Raft):
+    """Only the last entry is tested for a pending change, so a second change may follow a write."""
+
+    def may_change(self, state: core.ServerState) -> bool:
+        last = state.log.last_index
+        is_pending = last > state.commit_index and last in state.log.changes
+        return self.has_committed_in_term(state) and not is_pending
+
+
+class RankedState(core.ServerState, frozen=True):
+    """A server with a field of its own."""
+
+    ranking: tuple[int, ...] = ()
+    """The followers that are ahead of the quorum. They are meant to be in descending order of match_index."""
+
+
+class KeepsRanking(Raft):
+    """The bookkeeping of `RankingGoesStale`: a follower leaves the ranking when the quorum has caught up with it."""
+
+    def start(self, server: int, disk: core.DurableState = core.EMPTY_DISK) -> core.ServerState:
+        return RankedState(**asdict(super().start(server, disk)))
+
+    def follower_in_term(self, state: core.ServerState, term: int, voted_for: int | None = None) -> core.ServerState:
+        return RankedState(**asdict(super().follower_in_term(state, term, voted_for)))
+
+    def handle(self, state: core.ServerState, input: core.Input) -> core.Step:
+        after: Any
+        after, outputs = super().handle(state, input)
+        if after.ranking:
+            held = self.index_held_by_quorum(after)
+            after = replace(after, ranking=tuple(each for each in after.ranking if after.match_index[each] > held))
+        return core.Step(after, outputs)
+
+
+@mutant(
+    properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST,
+    Bounds(servers=7, terms=1, writes=1, heartbeats=1, candidates={1: 0}, cut=((0, 4), (0, 5), (0, 6))),
+    "openraft #1802",
+    "AdvanceCommitIndex",
+)
+class RankingGoesStale(KeepsRanking):
+    """A leader sorts a follower in when it passes the quorum's index, but not again when it goes on."""
+
+    def replicating_to(self, leader: Any, follower: int) -> core.ServerState:
+        ranking = leader.ranking
+        held = leader.match_index
+        if follower not in ranking and follower in self.configuration(leader).all_voters:
+            place = max((at + 1 for at, each in enumerate(ranking) if held[each] >= held[follower]), default=0)
+            ranking = (*ranking[:place], follower, *ranking[place:])
+        return super().replicating_to(replace(leader, ranking=ranking), follower)
+
+    def index_held_by_quorum(self, state: Any) -> int:
+        held = super().index_held_by_quorum(state)
+        for count, last in enumerate(state.ranking, 1):
+            if self.is_quorum(state, {state.id, *state.ranking[:count]}):
+                return max(held, int(state.match_index[last]))
+        return held
