@@ -60,7 +60,7 @@ nav:
       - Simulate a large cluster: guides/simulate.md
       - Check larger bounds: guides/large.md
       - Count failures: guides/fault-tolerance.md
-      - Prove your rules: guides/prove-rules.md
+      - Change Raft, and prove it: guides/change-raft.md
       - How many servers, and where?: guides/placement.md
       - Prove a quorum rule: guides/quorums.md
       - Test another Raft, step by step: guides/lockstep.md

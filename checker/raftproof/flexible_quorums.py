@@ -6,14 +6,15 @@ election quorums determines the least safe size of commit quorums. This module f
 The result is only a proposal. Its quorums always overlap, and the checker and the prover require them of every step.
 """
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
 from functools import reduce
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
 from raftimpl.core import types as core
-from raftimpl.core.raft import MAX_SERVERS, Raft
+from raftimpl.core.raft import MAX_APPEND_BYTES, MAX_SERVERS, Raft
 from raftspec.quorum import majority
 
 COMMIT_RULES = ("index_held_by_quorum", "leader_commit_index", "is_read_confirmed")
@@ -75,19 +76,32 @@ def overrides(variant: type[Raft], rules: Iterable[str]) -> list[str]:
     return [rule for rule in rules if getattr(variant, rule) is not getattr(Raft, rule)]
 
 
-def flexible_quorums(variant: type[Raft], **options: bool) -> FlexibleQuorums | None:
+def flexible_quorums(variant: type[Raft], options: Mapping[str, Any] | None = None) -> FlexibleQuorums | None:
     """Return the quorums of rules with some options of their own; None if they must be judged by majorities."""
     if not overrides(variant, COMMIT_RULES):
         return None
-    try:
-        clusters = [TrialCluster(variant(servers, **options), servers) for servers in range(1, MAX_SERVERS + 1)]
-        if not any(each.commits_without_majority() for each in clusters):
-            return None
-        sizes = tuple(each.election_size() for each in clusters)
-        found = FlexibleQuorums(sizes, fixed_voters=not any(each.changes_voters() for each in clusters))
-    except Exception:  # the check or the proof reports it, if a real state raises it, too
-        return None
-    return found if any(found.commit_size(each.size) < majority(each.size) for each in clusters) else None
+    with suppress(Exception):  # the check or the proof reports it, if a real state raises it, too
+        clusters = trial_clusters(variant, options or {})
+        if any(each.commits_without_majority() for each in clusters):
+            found = quorums_in(clusters)
+            return found if any(found.commit_size(each.size) < majority(each.size) for each in clusters) else None
+    return None
+
+
+def trial_clusters(variant: type[Raft], options: Mapping[str, Any]) -> list["TrialCluster"]:
+    """Return a cluster of each size. Raises any error of the rules."""
+    sizes = range(1, MAX_SERVERS + 1)
+    return [TrialCluster(trial_rules(variant, size, options), size) for size in sizes]
+
+
+def trial_rules(variant: type[Raft], servers: int, options: Mapping[str, Any]) -> Raft:
+    """Call a constructor with all five arguments, as a server does: it need not have defaults."""
+    return variant(servers, 64, MAX_APPEND_BYTES, **{"spares": 0, "pre_vote": False, **options})
+
+
+def quorums_in(clusters: list["TrialCluster"]) -> FlexibleQuorums:
+    sizes = tuple(each.election_size() for each in clusters)
+    return FlexibleQuorums(sizes, fixed_voters=not any(each.changes_voters() for each in clusters))
 
 
 class TrialCluster:

@@ -20,7 +20,7 @@ COMMANDS = [
     ("check --servers 2 --terms 1", 0, "HOLDS"),
     ("check --servers 2 --terms 1 --mutant half-rounded-down --save found", 1, "VIOLATED"),
     ("prove raft", 0, "PROVED"),
-    ("prove code --mutant compare-index-only", 1, "REFUTED"),
+    ("prove code --mutant forget-snapshot", 1, "REFUTED"),
     ("prove quorum", 0, "PROVED"),
     ("spec", 0, "BecomeLeader"),
     ("judge history {data}/histories/stale-read.log --picture history.html", 1, "REJECT"),

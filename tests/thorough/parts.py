@@ -35,7 +35,7 @@ def libraries(*names: str) -> tuple[str, ...]:
 SUBJECTS = (
     Part("spec", "the specification, and its proof", ("spec", "checker/prove/safety", "checker/prove/export")),
     Part("provers", "quorum systems, the interpreter, and the oldest Z3", ("checker/prove",)),
-    Part("proof", "the proof of the code, and wrong rules that it must refute", ("checker/prove/code",), shards=3),
+    Part("proof", "the proof of the code, and wrong rules that it must refute", ("checker/prove/code",), shards=4),
     Part(
         "liveness", "the proof of liveness, and stuck rules that it must refute", ("checker/prove/liveness",), shards=3
     ),

@@ -63,6 +63,13 @@ class QuorumRules(NamedTuple):
     def are_given(self) -> bool:
         return self != QuorumRules()
 
+    @property
+    def text(self) -> str:
+        """The words after the name of the rules; empty without such options."""
+        election, commit = (rule or "a majority" for rule in (self.election_rule, self.commit_rule))
+        members = "fixed" if self.fixed_members else "changing"
+        return f" (elections by {election}, commits by {commit}, {members} members)" if self.are_given else ""
+
     def validate(self, subject: str) -> None:
         """Raise UsageError unless they are formulas, for the proof of the code."""
         if self.are_given and subject != "code":
@@ -158,7 +165,9 @@ def prove(
             outcomes += prove_safety(stored, write_certificate, tasks)
         options = CodeOptions(seed or 0, compare, smtlib and smtlib.absolute())
         proofs = prove_rules(subject, partial(quorums.applied_to, variant), options, tasks)
-    report = code_report(subject, outcomes, proofs, variant) if proofs else theorems_report(subject, outcomes)
+    report = (
+        code_report(subject, outcomes, proofs, variant, quorums.text) if proofs else theorems_report(subject, outcomes)
+    )
     return finish(report, json)
 
 

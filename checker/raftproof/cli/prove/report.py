@@ -111,7 +111,11 @@ def theorems_verdict_line(verdict: Verdict, outcomes: Sequence[TheoremResult]) -
 
 
 def code_report(
-    subject: str, earlier: Sequence[TheoremResult], proofs: Mapping[str, CodeProof], rules: str | None
+    subject: str,
+    earlier: Sequence[TheoremResult],
+    proofs: Mapping[str, CodeProof],
+    rules: str | None,
+    quorums: str = "",
 ) -> ProofReport:
     """Return the report on the proofs "code" and "liveness" of some rules. `earlier` has the theorems before them."""
     results = [result for proof in proofs.values() for result in proof.results]
@@ -130,7 +134,7 @@ def code_report(
     paths = sum(result.paths for result in first)
     examples = sum(result.examples for result in first)
     if verdict == "proved":
-        lines.append(f"The code of {rules or 'the core'} has {counted(paths, 'path')}.")
+        lines.append(f"The code of {rules or 'the core'}{quorums} has {counted(paths, 'path')}.")
         if examples:
             lines.append(f"CPython agrees on an example of {examples:,} of them; the others are proved impossible.")
     assumptions = assumptions_of(subject)

@@ -129,12 +129,13 @@ def require_no_disruption(call: SymbolicCall) -> None:
 
 
 def require_leader_stays(call: SymbolicCall) -> None:
-    """A server that was cut off may send any message of an older term, and late votes."""
+    """A server that was cut off may send any message of an older term, and those of an election that is over."""
     cls = call.input.cls
     # A forwarded request of any term may remove the leader.
     if call.before.role is Role.LEADER and call.given.cls is core.Receive and cls is not core.ForwardedRequest:
         term = call.before.current_term
-        is_late = call.input.term <= term if issubclass(cls, core.VoteResponse) else call.input.term < term
+        is_about_votes = issubclass(cls, core.VoteRequest | core.VoteResponse)
+        is_late = call.input.term <= term if is_about_votes else call.input.term < term
         path.require("a late message deposes no leader", implies(is_late, call.keeps("role")), "property")
 
 

@@ -15,6 +15,7 @@ from typing import Any, get_args
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftproof.flexible_quorums import trial_rules
 
 MESSAGES: tuple[type, ...] = get_args(core.Message)
 
@@ -38,7 +39,7 @@ def own_classes(variant: type[Raft]) -> OwnClasses:
     seen: dict[core.Role | type, set[type]] = defaultdict(set)
     for options in trial_options(variant) if named else ():
         with suppress(Exception):  # the proof reports it
-            for value in random_run(variant(3, **options)):
+            for value in random_run(trial_rules(variant, 3, options)):
                 seen[value.role if isinstance(value, core.ServerState) else core_class(type(value))].add(type(value))
     anywhere = set().union(*seen.values())
     bases: dict[Any, type] = dict.fromkeys(core.Role, core.ServerState) | {cls: cls for cls in MESSAGES}
@@ -55,7 +56,8 @@ def trial_options(variant: type[Raft]) -> list[dict[str, Any]]:
     constructors = [vars(cls).get("__init__") for cls in variant.__mro__]
     signatures = [signature(each) for each in constructors if isinstance(each, FunctionType)]
     parameters = [parameter for each in signatures for parameter in each.parameters.values()]
-    switched = [{each.name: not each.default} for each in parameters if isinstance(each.default, bool)]
+    switches = [each for each in parameters if isinstance(each.default, bool) and each.name != "pre_vote"]
+    switched = [{each.name: not each.default} for each in switches]
     return [{"pre_vote": pre_vote} | own for own, pre_vote in product(({}, *switched), (False, True))]
 
 

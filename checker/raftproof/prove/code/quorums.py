@@ -5,16 +5,25 @@ The choice need not be trusted: the theorem Quorums proves their overlap, and ea
 
 import ast
 import linecache
+from contextlib import suppress
 from functools import reduce
 from typing import Any
 
 from raftimpl.core.raft import Raft
 from raftproof.errors import UsageError
-from raftproof.flexible_quorums import COMMIT_RULES, FlexibleQuorums, flexible_quorums, overrides
+from raftproof.flexible_quorums import (
+    COMMIT_RULES,
+    FlexibleQuorums,
+    flexible_quorums,
+    overrides,
+    quorums_in,
+    trial_clusters,
+)
 from raftproof.prove.code.own_classes import trial_options
 from raftproof.prove.code.spec_state import MAJORITIES, VOTER_COUNT, Quorums, larger
 from raftproof.prove.interpreter.calls import Interpreter
 from raftproof.prove.interpreter.path import SYMBOL, Effort, path
+from raftproof.prove.interpreter.source import class_member, definition_of, inside
 from raftproof.prove.interpreter.terms import Term, as_z3, if_else
 from raftproof.prove.interpreter.values import RecordValue, number
 from raftproof.prove.quorum.rule_text import RuleText, parsed
@@ -27,7 +36,10 @@ def quorums_of(variant: type[Raft]) -> Quorums:
     """Return majorities, unless the rules count commit quorums in their own way, and smaller ones are safe."""
     if not overrides(variant, COMMIT_RULES):
         return MAJORITIES
-    tried = next(filter(None, (flexible_quorums(variant, **options) for options in trial_options(variant))), None)
+    tried = next(filter(None, (flexible_quorums(variant, options) for options in trial_options(variant))), None)
+    if tried is None and refuses_all_changes(variant):  # its quorums may be small in states that no trial has
+        with suppress(Exception):
+            tried = quorums_in(trial_clusters(variant, {}))
     if tried and tried.fixed_voters:
         return Quorums(table_of(tried), fixed_voters=True, text=sizes_text(tried))
     formula = election_formula(variant)
@@ -35,6 +47,11 @@ def quorums_of(variant: type[Raft]) -> Quorums:
         return MAJORITIES
     text = "quorum(n) of n voters elect, and a commit shares a server with each such quorum, also one change apart"
     return Quorums(larger(formula, MAJORITY), text=text)
+
+
+def refuses_all_changes(variant: type[Raft]) -> bool:
+    rule = definition_of(class_member(variant.__mro__, "configuration_after"))
+    return all(ast.unparse(each) in ("return", "return None") for each in inside(rule, ast.Return))
 
 
 def table_of(quorums: FlexibleQuorums) -> Term:

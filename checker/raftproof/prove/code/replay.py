@@ -138,7 +138,7 @@ def refutation(seen: SymbolicStep, goals: list[Goal]) -> Refutation | None:
 def own_causes(seen: SymbolicStep, goals: list[Goal], broken: Goal, replay: StepReplay) -> tuple[str, ...]:
     """Return the own fields on which a broken goal depends, or else the classes that might have been others."""
     fields = seen.own_fields.influencing(goal.formula for goal in goals if goal is broken or goal.kind == "exception")
-    lacks_field = replay.error.startswith("AttributeError")
+    lacks_field = replay.error.startswith(("AttributeError", "TypeError"))
     classes = [cls for cls in seen.own_fields.choices if lacks_field or core_class(cls) is not cls]
     return tuple(fields or (f"the class {cls.__name__}" for cls in classes))
 

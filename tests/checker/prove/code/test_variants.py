@@ -51,6 +51,8 @@ def test_the_whole_proof(variant: type[Raft]) -> None:
     ("election", "commit", "fixed_members", "verdict"),
     [
         ("n - n // 4", "n // 4 + 1", True, "proved"),
+        ("n // 2 + 1 if n < 10 else n", "n // 2 + 1 if n < 10 else 1", True, "proved"),
+        ("n // 2 + 2", "n // 2 + 2", False, "proved"),
         ("n", "min(n, 2)", False, "proved"),
         ("n", "1", False, "deviates"),
     ],
