@@ -125,32 +125,58 @@ class Continuation(Rounds):
         self._monitor = monitor
         self._deviation = deviation
         self._rng = rng
+        self._servers = range(bounds.all_servers)
         # The kinds of input that led to one wrong step are likely to lead to another.
         self._suspects = [kind for event in deviation if (kind := kind_of_input(event.input)) in KINDS]
 
     def go_on(self, leaderships: int) -> None:
         """Deviate, and let the leaders of that moment work. Then elect others."""
-        rng = self._rng
-        self._deviate()
+        self._deviate(is_interrupted=leaderships > 0 and self._rng.chance(0.5))
         self._work()
         for _ in range(leaderships):
-            pid = rng.below(self.bounds.all_servers)
-            voters = self._group(pid) if rng.chance(0.5) else range(self.bounds.all_servers)
-            self.campaign(pid, voters)
-            if not leads(self.server(pid)):  # its term may have been too old
-                self.campaign(pid, voters)
+            pid = self._rng.one_of(self._servers)
+            self._win(pid, self._group(pid) if self._rng.chance(0.5) else self._servers)
             self._work()
 
-    def _deviate(self) -> None:
-        """Take the events of the deviation. A change may name other servers: the first wrong one is often harmless."""
+    def _deviate(self, is_interrupted: bool) -> None:
+        """Take the events of the deviation, or similar ones: the shortest wrong behaviour is often harmless."""
         rng = self._rng
         varies = rng.chance(0.5)
+        length = len(self._deviation)
+        interruption = max(rng.below(length), rng.below(length)) if is_interrupted else None
         taken = None
-        for event in self._deviation:
-            others = self._inputs(event.pid, core.Change) if kind_of_input(event.input) is core.Change else []
-            taken = self.take(Event(event.pid, rng.one_of(others)) if varies and others else event)
+        for position, event in enumerate(self._deviation):
+            if position == interruption:
+                waiting = self._deviation[position:] if rng.chance(0.5) else [event]
+                self._commit_without({each.pid for each in waiting})
+            is_varied = varies and kind_of_input(event.input) is core.Change
+            taken = (None if is_varied else self.take(event)) or self._take_similar(event)
         if taken and rng.chance(0.5):  # a wrong message does harm only if it arrives
             self.deliver(taken.move.envelopes)
+
+    def _take_similar(self, event: Event) -> TakenEvent | None:
+        """Take the last message of the same type on the same link, or any input of the same kind."""
+        if event.envelope:
+            to, sender, message = event.envelope
+            similar = [Event.delivery(each) for each in self.messages(type(message), sender, to)[-1:]]
+        else:
+            similar = [Event(event.pid, input) for input in self._inputs(event.pid, kind_of_input(event.input))]
+        return self.take(self._rng.one_of(similar)) if similar else None
+
+    def _commit_without(self, absent: Group) -> None:
+        """Let the other servers try to commit a write, under their leader or a new one."""
+        group = [pid for pid in self._servers if pid not in absent]
+        if group:
+            pid = self._rng.one_of([pid for pid in group if leads(self.server(pid))] or group)
+            if not leads(self.server(pid)):
+                self._win(pid, group)
+            self.write(pid, group)
+            self.heartbeat(pid, group)
+
+    def _win(self, pid: int, voters: Group) -> None:
+        self.campaign(pid, voters)
+        if not leads(self.server(pid)):  # its term may have been too old
+            self.campaign(pid, voters)
 
     def take(self, event: Event) -> TakenEvent | None:
         taken = None if self.violated else super().take(event)
@@ -165,7 +191,7 @@ class Continuation(Rounds):
     def _work(self) -> None:
         """Give some inputs, mostly to leaders. Then let each leader replicate to a part of the cluster."""
         rng = self._rng
-        servers = range(self.bounds.all_servers)
+        servers = self._servers
         groups = {pid: self._group(pid) for pid in servers}
         leaders = [pid for pid in servers if leads(self.server(pid))]
         for _ in range(rng.below(4)):
@@ -196,7 +222,7 @@ class Continuation(Rounds):
     def _group(self, pid: int) -> list[int]:
         """Return a server's side of a partition. Half of them are a bare majority of the first voters."""
         rng = self._rng
-        others = [each for each in range(self.bounds.all_servers) if each != pid]
+        others = [each for each in self._servers if each != pid]
         if leads(self.server(pid)) and rng.chance(0.7):  # the others would only depose it
             others = [each for each in others if self.server(each).current_term <= self.server(pid).current_term]
         count = majority(self.bounds.servers) - 1 if rng.chance(0.5) else rng.below(len(others) + 1)

@@ -42,6 +42,10 @@ class Rounds:
         node: Any = self.execution.processes[pid]
         return node.server  # type: ignore[no-any-return]
 
+    def messages(self, kind: type, sender: int, to: int) -> list[Envelope]:
+        """Return the messages of a type that were sent on a link, the oldest first."""
+        return [each for each in self.sent if each.link == (to, sender) and isinstance(each.message, kind)]
+
     def take(self, event: Event) -> TakenEvent | None:
         """Take one event; return None if it is impossible. One that raises is not a part of the behaviour."""
         taken = self.execution.take(event)

@@ -10,14 +10,12 @@ kind of message. Then it takes the role, and is cut off while the others go on. 
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
-from types import UnionType
 from typing import Any, NamedTuple
 
 from raftimpl.core import types as core
 from raftproof.engine import Event
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.tour import Tour
-from raftproof.model import Envelope
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage.situations import LARGE_CLUSTERS
 from raftproof.raft.process import MAX_REFUSED, Crash, HearsLeader
@@ -32,6 +30,7 @@ REQUESTS = (core.RequestVote, core.RequestPreVote, core.AppendEntries, core.Read
 
 ADD_LEARNER = core.Change(SPARE, core.Membership.LEARNER)
 ADD_VOTER = core.Change(SPARE, core.Membership.VOTER)
+REMOVE_S2 = core.Change(2, core.Membership.REMOVED)
 REPLACE_S2 = core.JointChange(added=frozenset({SPARE}), removed=frozenset({2}))
 
 FIXED = Bounds(
@@ -71,20 +70,16 @@ class RaftTour(NamedTuple):
 # The parts that the tours of all roles share
 
 
-def sent(run: Rounds, kind: type | UnionType, sender: int, to: int) -> list[Envelope]:
-    return [each for each in run.sent if each.link == (to, sender) and isinstance(each.message, kind)]
-
-
 def repeat_requests(run: Rounds, subject: int, among: Group) -> None:
     """Deliver the subject's old requests to s0 again, so that each kind of response exists in the term of s0."""
     for kind in REQUESTS:
-        run.deliver(sent(run, kind, subject, 0)[:1], among)
+        run.deliver(run.messages(kind, subject, 0)[:1], among)
 
 
 def ask_for_pre_votes(run: Rounds, pid: int) -> None:
-    """Let a server ask, of which only s0 hears. No term changes."""
+    """Let a server ask, to which only s0 answers. No term changes."""
     if run.bounds.pre_vote:
-        run.campaign(pid, (0,))
+        run.campaign(pid, (0, SPARE) if pid == SPARE else (0,))  # the spare may count that pre-vote: it needs two
 
 
 def begin(run: Rounds, among: Group) -> None:
@@ -105,6 +100,7 @@ def follow_then_lead(run: Rounds, subject: int) -> None:
     run.heartbeat(subject, pair)
     run.read(0, pair)
     run.write(0, (subject,))
+    run.write(subject)
     run.read(subject)
     ask_for_pre_votes(run, 1)
     repeat_requests(run, subject, ())
@@ -122,7 +118,7 @@ def go_on_without(run: Rounds, subject: int, terms: int = 2) -> None:
 
 def learn_terms(run: Rounds, subject: int, campaigns: bool = False) -> None:
     """Tell the subject each term that it has missed, by a refused vote. Then let it restart, and catch up."""
-    for refusal in sent(run, core.RequestVoteResponse, 0, subject):
+    for refusal in run.messages(core.RequestVoteResponse, 0, subject):
         message: Any = refusal.message
         if message.term > run.server(subject).current_term:
             run.deliver([refusal])
@@ -158,8 +154,8 @@ def leaving_leader(change: core.Change | core.JointChange, run: Rounds) -> None:
     begin(run, (0, 1))
     follow_then_lead(run, 2)
     run.change(2, change)
-    run.write(2)
     run.compact(2)
+    run.write(2)
     go_on_without(run, 2)
     run.campaign(2)
     learn_terms(run, 2)
@@ -171,9 +167,9 @@ def leaving_follower(run: Rounds) -> None:
     run.give(0, core.TransferLeadership(2))
     run.read(2, (0, 1))
     run.change(0, REPLACE_S2, (0, 1, SPARE))
-    run.deliver(sent(run, core.AppendEntries, 0, 2)[-2:])
+    run.deliver(run.messages(core.AppendEntries, 0, 2)[-2:])
     run.heartbeat(0, (0, 1, SPARE))
-    run.deliver(sent(run, core.AppendEntriesResponse, 2, 0)[-1:], (2,))
+    run.deliver(run.messages(core.AppendEntriesResponse, 2, 0)[-1:], (2,))
 
 
 def joint(run: Rounds) -> None:
@@ -249,6 +245,61 @@ def busy_leader(run: Rounds) -> None:
     run.elect(SPARE, (*VOTERS, SPARE))
 
 
+# The same roles with a stale log, between rivals
+
+
+def stay_behind(run: Rounds, subject: int) -> None:
+    """The others overwrite the subject's last entries. Then its vote decides between s0 and s1, and it catches up."""
+    run.compact(subject)
+    go_on_without(run, subject)
+    run.campaign(1)
+    run.campaign(0, (0, 2, subject))
+    run.heartbeat(0, (*VOTERS, subject))
+
+
+def stale_leaver(change: core.Change | core.JointChange, run: Rounds) -> None:
+    """s2 appends its removal in its second term. It needs s1 for its reads and its next election; only s0 answers."""
+    for group in (VOTERS, (0, 2)):
+        run.elect(2, group)
+        run.read(2, group)
+    run.change(2, change)
+    run.write(2)
+    run.read(2, (0,))
+    run.campaign(2, (0,))
+    stay_behind(run, 2)
+
+
+def stale_learner(run: Rounds) -> None:
+    run.elect(0, VOTERS)
+    run.change(0, ADD_LEARNER, (*VOTERS, SPARE))
+    run.write(0, (0, SPARE))
+    run.write(0, (0, SPARE))
+    run.elect(1, (1, 2))
+    run.compact(1)
+    run.heartbeat(1, VOTERS)
+    run.change(1, ADD_VOTER, VOTERS)
+    stay_behind(run, SPARE)
+
+
+def stale_joiner(run: Rounds) -> None:
+    """s0 and then s1 add s3, which gets their entries only up to that change. s0 campaigns with the older log."""
+    for leader in (0, 1):
+        run.elect(leader, VOTERS[leader:])
+        run.write(leader)
+        run.write(leader)
+        last = run.server(leader).log.entries
+        run.change(leader, ADD_VOTER)
+        run.give(leader, core.HeartbeatTimeout(), (leader, SPARE), until=partial(has_log, run, SPARE, last))
+    run.campaign(0)
+    run.elect(2, VOTERS)
+    run.change(2, ADD_VOTER, VOTERS)
+    stay_behind(run, SPARE)
+
+
+def has_log(run: Rounds, pid: int, entries: core.Entries) -> bool:
+    return run.server(pid).log.entries == entries
+
+
 # The sizes
 
 
@@ -269,7 +320,7 @@ TOURS = {
     "voter": RaftTour(FIXED, voter),
     "candidate": RaftTour(FIXED, candidate),
     "without PreVote": RaftTour(replace(FIXED, pre_vote=False), voter),
-    "removed leader": RaftTour(FIXED, partial(leaving_leader, core.Change(2, core.Membership.REMOVED))),
+    "removed leader": RaftTour(FIXED, partial(leaving_leader, REMOVE_S2)),
     "outgoing leader": RaftTour(REPLACING, partial(leaving_leader, REPLACE_S2)),
     "replaced follower": RaftTour(REPLACING, leaving_follower),
     "joint consensus": RaftTour(replace(GROWING, joint=True, pre_vote=False), joint),
@@ -277,6 +328,11 @@ TOURS = {
     "joining server": RaftTour(replace(GROWING, batch=1), joining),
     "leading learner": RaftTour(GROWING, leading_learner),
     "busy leader": RaftTour(replace(GROWING, saved_commits=True), busy_leader),
+    "asked learner": RaftTour(replace(GROWING, pre_vote=False), leading_learner),
+    "stale removed": RaftTour(replace(FIXED, pre_vote=False), partial(stale_leaver, REMOVE_S2)),
+    "stale outgoing": RaftTour(replace(REPLACING, pre_vote=False), partial(stale_leaver, REPLACE_S2)),
+    "stale learner": RaftTour(replace(GROWING, pre_vote=False), stale_learner),
+    "stale joiner": RaftTour(replace(GROWING, pre_vote=False, batch=1), stale_joiner),
     **{
         f"{servers} voters": RaftTour(replace(FIXED, servers=servers, pre_vote=False), partial(large_cluster, servers))
         for servers in LARGE_CLUSTERS
