@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from functools import cache, lru_cache
 from itertools import product
 from types import FunctionType, UnionType
-from typing import Any
+from typing import Any, get_args
 
 import msgspec
 from msgspec.structs import replace
@@ -67,16 +67,24 @@ They are steps of their own because a delivery is only a message: it cannot carr
 
 ModelInput = core.Input | Crash | NondeterministicChoice
 
+NOT_OF_THE_CORE = Crash | NondeterministicChoice
+
 KINDS_OF_CHANGE = (core.Membership.VOTER, core.Membership.REMOVED, core.Membership.LEARNER)
+
+OUTPUTS = get_args(core.Output)  # a tuple is much faster to hash than the union
 
 MAX_REFUSED = 8
 """Different writes, and reads, that a server without a leader gets. A simulation has hundreds."""
 
 
 class RaftProcess:
-    """One server of a cluster, within bounds. All pids share one object."""
+    """One server of a cluster, within bounds. All pids share one object.
 
-    def __init__(self, raft: Raft, bounds: Bounds) -> None:
+    It does not execute messages on the links `cut`. That only saves time, if the constraint forbids them anyway.
+    """
+
+    def __init__(self, raft: Raft, bounds: Bounds, cut: Iterable[tuple[int, int]] = ()) -> None:
+        self._cut = {link for pair in cut for link in (pair, pair[::-1])}
         self.raft = raft
         self.bounds = bounds
 
@@ -176,6 +184,9 @@ class RaftProcess:
     def step(self, node: ModelNode, input: ModelInput | Deliver) -> Step | Deferral:
         """Execute one step of the core and its outputs."""
         match input:
+            case Deliver():
+                if (node.server.id, input.sender) in self._cut:
+                    return DEFER
             case Crash(commit_index):
                 return self._restart(node.server.id, node.disk, commit_index)
             case CrashWithin(outputs):
@@ -187,7 +198,7 @@ class RaftProcess:
             return Step(node)
         require_types(server, core.ServerState)
         for output in done:
-            require_types(output, core.Output)
+            require_types(output, OUTPUTS)
         if node.crash_after is not None:
             return self._crash_within(node, server, done)
         after = ModelNode(server, disk_after(node.disk, done), applied=applied_after(node.applied, done))

@@ -46,8 +46,10 @@ def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftPr
         'holds'
     """
     raft = bounds.raft(variant)
+    voter = process(raft, bounds, bounds.cut)
+    spare = process(raft, bounds, bounds.cut)  # another object, so that symmetry never swaps the two
     return System(
-        processes=[process(raft, bounds)] * bounds.servers + [process(raft, bounds)] * bounds.spares,
+        processes=[voter] * bounds.servers + [spare] * bounds.spares,
         network=bounds.network,
         lossy=bounds.lossy,
         constraint=BoundsConstraint(bounds),

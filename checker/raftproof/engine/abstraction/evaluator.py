@@ -26,6 +26,7 @@ class AbstractEvaluator:
 
         # Each of these is a cached form of the method `_compute_...` of the same name.
         self._reduced = cache(self._compute_reduced)
+        self._finds_among = cache(self._compute_finds_among)
         self._finds_in = cache(self._compute_finds_in)
         self._finds_at = cache(self._compute_finds_at)
 
@@ -34,6 +35,10 @@ class AbstractEvaluator:
         reduced = tuple(map(self._reduced, nodes))
         if self.property.over == "cluster":
             return self._finds_in(reduced, self._reduced_ghost(ghost))
+        return self._finds_among(reduced)
+
+    def _compute_finds_among(self, reduced: Numbers) -> bool:
+        """Try each process, or each pair."""
         arity = 1 if self.property.over == "process" else 2
         return any(map(self._finds_in, permutations(reduced, arity)))
 

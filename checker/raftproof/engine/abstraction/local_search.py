@@ -191,9 +191,11 @@ class LocalSearch:
         """Evaluate the properties on an allowed step. Raises BrokenStepError."""
         tables = self._tables
         after, sends = tables.outcome(effect.step)
-        stays = after == tables.befores.array[effect.step]
-        node = None if stays else int(tables.permuted_nodes.array[after, effect.permutation])
-        return AllowedResult(node, tuple(tables.permuted_messages.array[sends, effect.permutation].tolist()))
+        stays = after == tables.befores.array.item(effect.step)
+        node = None if stays else tables.permuted_nodes.array.item(after, effect.permutation)
+        if effect.permutation != 0:
+            sends = tables.permuted_messages.array[sends, effect.permutation]
+        return AllowedResult(node, tuple(sends.tolist()))
 
     def _compute_ghost_after(self, ghost: int, label: int, permutation: int) -> int:
         """Return the ghost after a permuted step. The label is not permuted, so the ghost goes there and back."""

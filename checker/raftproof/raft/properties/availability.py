@@ -247,9 +247,18 @@ def availability_property(bounds: Bounds, variant: type[Raft] = Raft) -> Propert
     def is_stuck(situation: Situation) -> bool:
         return not synchronous.finds_write(situation) and continuations.search(situation) is None
 
+    by_logs: dict[tuple[core.Entries, ...], list[Situation]] = {}
+
+    def with_each_quorum(nodes: Nodes, committed: core.Entries) -> Iterator[Situation]:
+        logs = (committed, *map(log_of, nodes))  # they alone decide who may fail
+        if logs not in by_logs:
+            by_logs[logs] = list(with_minimal_quorums(nodes, committed, bounds, elects))
+        for example in by_logs[logs]:
+            yield tuple([FAILED if each is FAILED else node for each, node in zip(example, nodes, strict=True)])
+
     def explain(nodes: Nodes, committed: core.Entries) -> str | None:
         try:
-            stuck = next(filter(is_stuck, with_minimal_quorums(nodes, committed, bounds, elects)), None)
+            stuck = next(filter(is_stuck, with_each_quorum(nodes, committed)), None)
         except UnfinishedError as error:
             return f"on the way to a new write, {error}"
         if stuck is None:

@@ -5,7 +5,9 @@ are checked: a changed rule would then agree with itself.
 """
 
 from collections.abc import Callable, Iterator
-from typing import Any, NamedTuple
+from typing import Any
+
+from msgspec import Struct
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import leads
@@ -14,9 +16,8 @@ from raftproof.model import Deliver, Property, always_step
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import (
-    Crash,
+    NOT_OF_THE_CORE,
     ModelNode,
-    NondeterministicChoice,
     applied_after,
     changed,
     entries_in,
@@ -30,7 +31,7 @@ from raftspec import properties
 text_of = RaftLabels().value
 
 
-class CoreCall(NamedTuple):
+class CoreCall(Struct, frozen=True):
     """A step of the core without a crash."""
 
     bounds: Bounds
@@ -245,8 +246,6 @@ CLAUSES: dict[properties.RaftProperty, Clause] = {
     properties.FLOW_IS_CONTROLLED: flow_is_controlled,
 }
 
-NOT_OF_THE_CORE = Crash | NondeterministicChoice
-
 
 def contract_properties(bounds: Bounds) -> list[Property]:
     """Return the clauses as properties of a cluster's steps."""
@@ -255,10 +254,12 @@ def contract_properties(bounds: Bounds) -> list[Property]:
 
 def property_of(entry: properties.RaftProperty, clause: Clause, bounds: Bounds) -> Property:
     def fault(before: ModelNode, input: Any, step: Any) -> str | None:
-        if before.crash_after is not None or isinstance(input, NOT_OF_THE_CORE):
+        if before.crash_after is not None:
             return None
         if isinstance(input, Deliver):
             return next(clause(CoreCall(bounds, before, input.sender, input.message, step.state, step.outputs)), None)
+        if isinstance(input, NOT_OF_THE_CORE):
+            return None
         return next(clause(CoreCall(bounds, before, None, input, step.state, step.outputs)), None)
 
     def holds(before: ModelNode, input: Any, step: Any) -> bool:

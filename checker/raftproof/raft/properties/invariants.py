@@ -15,7 +15,7 @@ from raftproof.flexible_quorums import FlexibleQuorums
 from raftproof.model import Deliver, Property, Scope, always, always_step
 from raftproof.model.properties import Predicate, View
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.process import Crash, ModelInput, ModelNode, NondeterministicChoice, members_in
+from raftproof.raft.process import NOT_OF_THE_CORE, ModelInput, ModelNode, members_in
 from raftproof.raft.properties.views import (
     LeaderView,
     applied,
@@ -138,7 +138,7 @@ def core_invariant(
         server = step.state.server
         if server is before.server and not step.outputs:
             return True  # nothing happened, so nothing broke
-        crashes = isinstance(input, Crash | NondeterministicChoice) or before.crash_after is not None
+        crashes = isinstance(input, NOT_OF_THE_CORE) or before.crash_after is not None
         return (crashes and not also_across_crashes) or holds(before.server, CoreStep(server, step.outputs))
 
     return always_step(name, predicate, source=properties.CATALOGUE[name].description, symmetric=True)
