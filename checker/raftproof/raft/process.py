@@ -242,12 +242,22 @@ def require_types(value: Any, expected: Any) -> None:
     """
     if not isinstance(value, expected):
         raise TypeError(f"the core returns {value!r}: expected {getattr(expected, '__name__', 'an output')}")
+    if isinstance(value, core.Send) and isinstance(value.message, core.Message):
+        value = replace(value, message=without_own_fields(value.message))
     try:
         msgspec.msgpack.decode(msgspec.msgpack.encode(value), type=type(value))
     except msgspec.ValidationError as error:
         raise TypeError(f"the core returns an invalid {type(value).__name__}: {error}") from None
     except TypeError:
         pass  # own rules may add fields of any type
+
+
+def without_own_fields(message: Any) -> Any:
+    """Return a message as one of the core's classes. Own rules may send a subclass with more fields."""
+    if type(message).__module__ == core.__name__:
+        return message
+    base: Any = next(each for each in type(message).__mro__ if each.__module__ == core.__name__)
+    return base(*(getattr(message, name) for name in base.__struct_fields__))
 
 
 def has_fixed_members(variant: type[Raft]) -> bool:

@@ -18,9 +18,11 @@ from raftproof.files import read_file
 from raftproof.model import Deliver
 from raftproof.model.properties import RAISED
 from raftproof.raft.bounds import Bounds
+from raftproof.raft.labels import RaftLabels
 from raftproof.raft.mutants import mutant_named
-from raftproof.raft.process import ModelInput
+from raftproof.raft.process import ModelInput, without_own_fields
 from raftproof.raft.properties import property_named
+from raftproof.raft.rounds import Rounds
 from raftproof.raft.rules import split_name, variant_name, variant_named
 from raftproof.raft.system import raft_system
 from raftproof.report.document import SCHEMA, counterexample_document
@@ -31,7 +33,7 @@ from raftspec.properties import FORMER_NAMES
 
 
 class RecordedEvent(msgspec.Struct, frozen=True):
-    """One event in a file. `text` is for the reader; the others are executed."""
+    """One event in a file. `text` is for the reader, and tells messages apart that differ only in own fields."""
 
     pid: int
     input: ModelInput
@@ -87,7 +89,7 @@ def recorded(found: Counterexample, bounds: Bounds, mutant: str | None, version:
 
 def _recorded_input(event: Event) -> ModelInput:
     if isinstance(event.input, Deliver):
-        return Receive(event.input.sender, event.input.message)  # type: ignore[arg-type]
+        return Receive(event.input.sender, without_own_fields(event.input.message))
     return event.input  # type: ignore[return-value]
 
 
@@ -119,9 +121,22 @@ def variant_of(read: Recorded, rules: str | None) -> str | None:
     return variant_name(mutant and mutant_named(mutant).name, rules)
 
 
-def events_of(read: Recorded) -> list[Event]:
+def events_of(read: Recorded, rules: str | None = None) -> list[Event]:
+    """Return the events of a file. A message gets its own fields back from the step of these rules that sent it."""
     bounds = Bounds.from_dict(read.bounds)
-    return [_event(event, bounds) for event in read.events]
+    run = Rounds(Semantics(raft_system(bounds, variant_named(variant_of(read, rules)))), bounds)
+    events = []
+    for saved in read.events:
+        event = _event(saved, bounds)
+        alike = [
+            Event.delivery(each, event.lost)
+            for each in run.sent
+            if each._replace(message=without_own_fields(each.message)) == event.envelope
+        ]
+        same_text = [each for each in alike if saved.text.endswith(RaftLabels().input(each.input))]
+        events.append((*same_text, *alike, event)[0])
+        run.take(events[-1])
+    return events
 
 
 def replay(read: Recorded, rules: str | None = None) -> Replayed:
@@ -130,7 +145,7 @@ def replay(read: Recorded, rules: str | None = None) -> Replayed:
     variant = variant_named(variant_of(read, rules))
     properties = [] if read.property == RAISED else [property_named(read.property, bounds, variant)]
     semantics = Semantics(raft_system(bounds, variant))
-    events = events_of(read)
+    events = events_of(read, rules)
     executed = execute(semantics, events)
     if executed is None:
         possible = next(n for n in range(len(events)) if execute(semantics, events[: n + 1]) is None)

@@ -27,6 +27,10 @@ class FollowersCommitAndReadsWait(FollowersCommit):
     def read_index(self, state):
         return state.log.last_index  # a follower may have committed any entry of the leader
 
+class OwnMessageAndNoLogCheck(VotesByPriority):
+    def is_log_up_to_date(self, request, log):
+        return True
+
 class NeverReadyForAChange(Raft):
     def may_change(self, state):
         return False
@@ -63,6 +67,14 @@ def test_the_harm_is_found_beyond_the_bounds_and_replays(tmp_path: Path, capsys:
     assert "ConfirmRead" in found["cause"]["text"]
     assert found["bounds"]["terms"] > 1
     assert run(["replay", str(tmp_path / "read-without-confirming-linearizable-reads.json")], capsys)[0] == 1
+
+
+def test_a_message_with_own_fields_is_no_violation_and_replays(capsys: Capture) -> None:
+    assert answer(f"check {SMALL} --rules different:VotesByPriority", capsys)[0] == 0
+    wrong = f"check {SMALL} --servers 3 --terms 2 --candidates 1:0,2:1 --rules different:OwnMessageAndNoLogCheck"
+    _, out, _ = run([*wrong.split(), "--save", "found"], capsys)
+    assert "Leader Completeness is violated" in out
+    assert run(shlex.split(out.split("To repeat it: raftproof ")[1]), capsys)[0] == 1
 
 
 def test_harm_within_the_bounds_needs_no_luck(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:

@@ -51,7 +51,7 @@ def counterexample_page(file: Path, rules: str | None, address: str | None, is_l
     saved = counterexample_file.load(file)
     variant = counterexample_file.variant_of(saved, rules)
     explorer = RaftExplorer(Bounds.from_dict(saved.bounds), variant, saved.property)
-    return cluster_page(explorer, address or explorer.address(counterexample_file.events_of(saved)), is_live)
+    return cluster_page(explorer, address or explorer.address(counterexample_file.events_of(saved, rules)), is_live)
 
 
 def library_page(adapter: Adapter, start: Bounds | Path, address: str | None, is_live: bool) -> ExplorerPage:

@@ -12,7 +12,7 @@ from raftimpl.core import types as core
 from raftproof.model import Deliver
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage.features import FEATURES, MIN_SERVERS, PAIRS
-from raftproof.raft.process import Crash, ModelNode, members_in, whole
+from raftproof.raft.process import Crash, ModelNode, members_in, whole, without_own_fields
 
 ROLES = (*(role.value for role in core.Role), "learner", "joining server", "outgoing voter", "removed server")
 """The first are those of voters. For the others, see `role_of`."""
@@ -143,8 +143,7 @@ def kind_and_term(server: core.ServerState, input: Any) -> tuple[str, str]:
     if not isinstance(input, Deliver):
         return "Change" if isinstance(input, core.ClientRequest) and input.change else type(input).__name__, ""
     message: Any = input.message
-    # Own rules may send a subclass with more fields.
-    kind = next(base.__name__ for base in type(message).__mro__ if base.__module__ == core.__name__)
+    kind = type(without_own_fields(message)).__name__
     if message.term == server.current_term:
         return kind, "the same"
     return kind, "an older" if message.term < server.current_term else "a newer"

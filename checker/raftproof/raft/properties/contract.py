@@ -24,6 +24,7 @@ from raftproof.raft.process import (
     has_majorities,
     members_in,
     whole,
+    without_own_fields,
 )
 from raftproof.wording import counted
 from raftspec import properties
@@ -140,7 +141,8 @@ def may_depose(call: CoreCall) -> bool:
 def has_won_pre_vote(call: CoreCall) -> bool:
     before = call.before.server
     granted: set[int | None] = {before.id}
-    if before.role is core.Role.PRE_CANDIDATE and call.input == core.PreVoteResponse(before.current_term, True):
+    is_granted = without_own_fields(call.input) == core.PreVoteResponse(before.current_term, True)
+    if before.role is core.Role.PRE_CANDIDATE and is_granted:
         granted |= {call.sender, *before.votes_granted}
     return has_majorities(granted, call.members)
 

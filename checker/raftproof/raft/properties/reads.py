@@ -35,7 +35,10 @@ def involves_reads(before: core.ServerState, step: core.Step) -> bool:
         return True
     return any(
         type(output) is core.ReadReady
-        or (type(output) is core.Send and (type(output.message) is core.ReadIndexResponse or round_of(output.message)))
+        or (
+            type(output) is core.Send
+            and (isinstance(output.message, core.ReadIndexResponse) or round_of(output.message))
+        )
         for output in step.outputs
     )
 
