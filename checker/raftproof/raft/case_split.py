@@ -19,7 +19,7 @@ from raftproof.model import FORBID, LabelledConstraint, PropertyKind, Step, Syst
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage.source import covered_by, differs_from_raft
 from raftproof.raft.coverage.tours import TOURS
-from raftproof.raft.deviations import consequence_of, is_deviation
+from raftproof.raft.deviations import consequence_of, is_deviation, tightened
 from raftproof.raft.process import ModelNode, has_fixed_members
 from raftproof.raft.properties import on_request, raft_properties
 from raftproof.raft.properties.reachability import reachability_of_changes
@@ -132,9 +132,13 @@ class RaftCheck:
         budget = Budget(limits, None)
         result = self.explore(case, **options)
         always = [each for each in result.properties if each.kind is PropertyKind.ALWAYS]
-        if not is_deviation(result.counterexample) or len(always) == 1:
-            return result
-        return replace(self._beyond_deviation(result, case, budget, options), seconds=budget.seconds)
+        if is_deviation(result.counterexample) and len(always) > 1:
+            result = replace(self._beyond_deviation(result, case, budget, options), seconds=budget.seconds)
+        found = result.counterexample or result.deviation
+        if self.tour and found:  # the bounds of a tour say nothing about its counterexample
+            bounds = tightened(Bounds.from_dict(result.bounds), variant_named(self.variant), found.events)
+            result = replace(result, bounds=bounds.to_dict())
+        return result
 
     def _beyond_deviation(self, first: Result, case: Case, budget: Budget, options: dict[str, Any]) -> Result:
         """Try continuations of the deviation. If they violate nothing, explore again without the refinement."""

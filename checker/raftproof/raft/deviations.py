@@ -7,6 +7,7 @@ rarely complete.
 """
 
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any, NamedTuple
 
@@ -16,11 +17,12 @@ from raftimpl.core.raft import Raft
 from raftproof.budget import Budget
 from raftproof.engine import Counterexample, Event
 from raftproof.engine.behaviour import MAX_CACHED, TakenEvent
-from raftproof.engine.counterexamples import counterexample, explained
+from raftproof.engine.counterexamples import counterexample, execute, explained
 from raftproof.engine.monitor import Monitor
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.shrinking import shrink_behaviour
 from raftproof.engine.simulation.scheduler import Rng
+from raftproof.errors import UsageError
 from raftproof.model import PropertyKind
 from raftproof.model.properties import RAISED
 from raftproof.raft.bounds import MAX_COUNT, Bounds
@@ -79,6 +81,19 @@ def enlarged(bounds: Bounds) -> Bounds:
     return replace(bounds, candidates={}, cut=(), **counts)
 
 
+def tightened(bounds: Bounds, variant: type[Raft], events: Sequence[Event]) -> Bounds:
+    """Return bounds with the least counts that still contain a behaviour."""
+    for name in (*MORE_EVENTS, *MORE_IF_ANY):
+        for count in range(getattr(bounds, name)):
+            fewer: dict[str, Any] = {name: count}
+            with suppress(UsageError):  # some flags need at least one event
+                smaller = replace(bounds, **fewer)
+                if execute(Semantics(raft_system(smaller, variant)), events) is not None:
+                    bounds = smaller
+                    break
+    return bounds
+
+
 def consequence_of(
     deviation: Counterexample, bounds: Bounds, variant: type[Raft], names: Collection[str], budget: Budget
 ) -> Consequence | None:
@@ -106,7 +121,7 @@ def consequence_of(
             if run.violated:
                 shortest = shrink_behaviour(semantics, monitor.properties, run.violated, run.events)
                 found = counterexample(semantics, run.violated, run.events if shortest is None else shortest)
-                return Consequence(explained(found, monitor.properties), larger)
+                return Consequence(explained(found, monitor.properties), tightened(larger, variant, found.events))
     return None
 
 

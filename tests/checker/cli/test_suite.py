@@ -265,3 +265,31 @@ def test_coverage_is_measured_until_it_has_no_gap(
     monkeypatch.setattr("raftproof.raft.suite.runs.coverage_of", lambda *_: Coverage(1, 1, 1, 1, gaps))
     tiny = Exploration("tiny", Bounds(servers=1, terms=1, writes=0))
     assert [bool(result and result.arcs) for _, result in run_suite([tiny, tiny], Tasks())] == measured
+
+
+FOUND_BY_TOUR = {
+    "voter": "PreCandidateVotesAgain TransferSkipsLogCheck PreCandidateDropsSnapshot LeaderStepsDownForLateVote",
+    "candidate": "SnapshotClearsCandidatesVote",
+    "removed leader": "CompactionForgetsPendingChange",
+    "joint consensus": "JointReadByNewVoters",
+    "learner": "LearnerAcceptsOldLeader",
+    "leading learner": "PreVoteReleasesReads",
+    "stale removed": "RemovedVotesForAnyLog LeavingLeaderIgnoresTerms",
+    "stale learner": "LearnerVotesTwice LearnerSkipsConsistencyCheck",
+    "stale joiner": "JoinerVotesTwice",
+    "7 voters": "ThreeConfirmARead WindowOfFiveVoters",
+}
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("name", "exploration", "code"),
+    [
+        *((name, f"tour: {tour}", 1) for tour, names in FOUND_BY_TOUR.items() for name in names.split()),
+        ("PreCandidateHidesItsSnapshot", "snapshots + PreVote", 5),
+        ("PreVotesSurviveAsVotes", "tour: learner", 5),
+    ],
+)
+def test_a_bug_of_a_rare_situation_is_found(name: str, exploration: str, code: int, capsys: Capture) -> None:
+    Path("theirs.py").write_text(Path(__file__).with_name("rare_bugs.py").read_text())
+    assert checked(f"--rules theirs:{name} --exploration '{exploration}'", capsys)[0] == code

@@ -152,7 +152,6 @@ BY_HAND = (
         "snapshots and crashes",
         Bounds(servers=2, crashes=1, crash_points=True, saved_commits=True, compactions=1, candidates=S0_THEN_S1),
     ),
-    Exploration("snapshots and liveness", Bounds(writes=0, compactions=1, candidates=S0_THEN_S1), also=(LIVENESS,)),
     Exploration(
         "members and crashes",
         Bounds(servers=2, writes=0, changes=1, spares=1, crashes=1, candidates=S0_THEN_S1),
@@ -240,7 +239,7 @@ def for_missing_pairs(given: Sequence[Exploration]) -> Iterator[Exploration]:
     for pair, bounds in sorted(derived.items(), key=lambda item: -len(pairs_within(item[1]))):
         if pair not in met:
             met |= pairs_within(bounds)
-            yield Exploration(" + ".join(pair), bounds)
+            yield Exploration(" + ".join(pair), bounds, also=(LIVENESS,))
 
 
 def for_writes_among(servers: int) -> Exploration:
@@ -251,7 +250,7 @@ def for_writes_among(servers: int) -> Exploration:
 
 
 QUICK = 12
-"""The first explorations by hand find the common bugs, each with a shortest counterexample."""
+"""The first explorations by hand find the common bugs, with shorter counterexamples than a tour."""
 
 SUITE = (
     *BY_HAND[:QUICK],
