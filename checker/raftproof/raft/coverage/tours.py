@@ -303,6 +303,17 @@ def has_log(run: Rounds, pid: int, entries: core.Entries) -> bool:
 # The sizes
 
 
+def competing_changes(run: Rounds) -> None:
+    """Two new leaders of four are each asked to remove another voter (the correction of 2015 to thesis 4.1)."""
+    run.campaign(0, range(4))
+    run.change(0, core.Change(3, core.Membership.REMOVED))
+    run.campaign(1, (1, 2, 3))
+    run.change(1, core.Change(0, core.Membership.REMOVED))
+    run.heartbeat(1, (1, 3))
+    run.campaign(0, (0, 2))
+    run.campaign(0, (0, 2))
+
+
 def large_cluster(servers: int, run: Rounds) -> None:
     """The first and then the last server lead with a bare quorum, whose logs all differ in length."""
     for order in (range(servers), range(servers)[::-1]):
@@ -317,6 +328,7 @@ def large_cluster(servers: int, run: Rounds) -> None:
 
 
 TOURS = {
+    "competing changes": RaftTour(replace(FIXED, servers=4, pre_vote=False), competing_changes),
     "voter": RaftTour(FIXED, voter),
     "candidate": RaftTour(FIXED, candidate),
     "without PreVote": RaftTour(replace(FIXED, pre_vote=False), voter),

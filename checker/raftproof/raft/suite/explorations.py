@@ -51,12 +51,6 @@ PROMOTION = Bounds(
 
 BY_HAND = (
     Exploration(
-        "one server",
-        Bounds(servers=1, crashes=1, saved_commits=True, reads=1, compactions=1, quorum_timeouts=1, pre_vote=True),
-        ("A leader steps down",),
-        also=(LIVENESS,),
-    ),
-    Exploration(
         "elections",
         Bounds(writes=0, crashes=1),
         (
@@ -64,6 +58,22 @@ BY_HAND = (
             "Leaders of two terms",
             "A vote is refused for a stale log",
             "A server restarts after a vote",
+        ),
+    ),
+    Exploration(
+        "one server",
+        Bounds(servers=1, crashes=1, saved_commits=True, reads=1, compactions=1, quorum_timeouts=1, pre_vote=True),
+        ("A leader steps down",),
+        also=(LIVENESS,),
+    ),
+    Exploration(
+        "replication",
+        Bounds(terms=1, writes=2, heartbeats=1, quorum_timeouts=1, batch_bytes=3, forwarding=True, candidates=S0_LEADS),
+        (
+            "A write is committed everywhere",
+            "Several entries arrive in one message",
+            "A forwarded write is appended",
+            "A leader sends heartbeats",
         ),
     ),
     # Only from four servers on, a candidate can have another's vote and still lose.
@@ -77,16 +87,6 @@ BY_HAND = (
     Exploration("availability", Bounds(servers=4, terms=1, writes=0, candidates=S0_LEADS), also=(AVAILABILITY,)),
     Exploration("crash points", Bounds(terms=1, writes=0, crashes=1, crash_points=True)),
     Exploration("liveness", Bounds(writes=0, candidates={2: 1}), also=(LIVENESS,)),
-    Exploration(
-        "replication",
-        Bounds(terms=1, writes=2, heartbeats=1, quorum_timeouts=1, batch_bytes=3, forwarding=True, candidates=S0_LEADS),
-        (
-            "A write is committed everywhere",
-            "Several entries arrive in one message",
-            "A forwarded write is appended",
-            "A leader sends heartbeats",
-        ),
-    ),
     Exploration(
         "new leader",
         Bounds(batch=1, batch_bytes=1, candidates=S0_THEN_S1),
