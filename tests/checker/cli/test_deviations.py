@@ -143,3 +143,9 @@ def test_members_are_fixed_only_on_purpose(capsys: Capture) -> None:
     live = f"check {SMALL} --property liveness-under-synchrony"
     assert answer(f"{live} {DIFFERENT} --changes 1", capsys)[0] == 0
     assert answer(f"{live} --rules different:NeverReadyForAChange", capsys)[0] == 1
+
+
+@pytest.mark.thorough
+def test_servers_that_let_a_timeout_pass_are_live(capsys: Capture) -> None:
+    options = "--exploration 'crashes + transfers' --exploration 'transfers + joint'"
+    assert answer(f"check --rules different:WaitsItsTurn {options}", capsys)[0] == 0

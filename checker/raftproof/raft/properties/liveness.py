@@ -23,6 +23,7 @@ from raftproof.model import Deliver, Property, always
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import ModelNode, RaftProcess, at_rest, changed, has_fixed_members, members_in, whole
+from raftproof.raft.rounds import MAX_TIMEOUTS
 from raftspec import properties
 
 LIVENESS = properties.LIVENESS.name
@@ -139,11 +140,22 @@ class SynchronousCluster:
         # Timeouts are random, so a server with the most up-to-date log eventually has the first one.
         servers = sorted((node.server for node in nodes), key=lambda s: (-s.log.last_term, -s.log.last_index))
         for server in servers * MAX_ATTEMPTS:
-            after = self._give(nodes, [(server.id, core.ElectionTimeout())])
+            after = self._campaign(nodes, server.id)
             nodes = after.nodes
             if leader_of(nodes):
                 return after
         raise StuckError("no leader is elected")
+
+    def _campaign(self, nodes: Nodes, pid: int) -> Quiet:
+        """Give an election timeout. Repeat it for rules that only count it, such as those with leader priorities."""
+        for _ in range(MAX_TIMEOUTS):
+            before = at_rest(nodes[pid])
+            after = self._give(nodes, [(pid, core.ElectionTimeout())])
+            nodes = after.nodes
+            has_sent = self._step(before, core.ElectionTimeout(), False).deliveries
+            if has_sent or nodes[pid] == before or leader_of(nodes):
+                break
+        return after
 
     def _missing(self, nodes: Nodes) -> str | None:
         """Return why the cluster has not settled yet, None if it has."""
