@@ -190,9 +190,16 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
 
 
 def require_natural_numbers(seen: SymbolicStep) -> None:
-    """Require that no own number of a sent message is negative, unless an own option or field was so before."""
+    """Require that no own number of a sent message is negative, unless an own option or field was so before.
+
+    Each step assumes the limits of a received number, because `Raft.step` refuses any other message before a rule sees
+    it. An own `step` may see it, so then no such message may ever be sent.
+    """
     given = [*seen.own_fields.values.values(), *(option.value for option in seen.own_options.values())]
-    for name, is_natural, _ in seen.own_fields.sent_numbers:
+    for name, is_natural, has_64_bits in seen.own_fields.sent_numbers:
+        if seen.variant.step is not Raft.step:
+            subject = f"an own `step`, if a sent {name} may be negative or have more than 63 bits"
+            path.require(subject, all_of(is_natural, has_64_bits), "support")
         path.require(f"a sent {name} is not negative", any_of(is_natural, *map(has_negative_number, given)))
 
 

@@ -4,11 +4,18 @@ import ast
 from collections.abc import Collection
 from inspect import Parameter, signature
 from types import FunctionType, SimpleNamespace
-from typing import Any, NamedTuple, get_type_hints
+from typing import Any, NamedTuple, get_args, get_type_hints
 
 from raftimpl.core.raft import Raft
 from raftproof.prove.interpreter.calls import Interpreter
-from raftproof.prove.interpreter.conversion import arbitrary_named, has_type, lifted, normalized
+from raftproof.prove.interpreter.conversion import (
+    arbitrary_named,
+    field_names,
+    field_types,
+    has_type,
+    lifted,
+    normalized,
+)
 from raftproof.prove.interpreter.path import Goal, SourceLine, UnsupportedError, path
 from raftproof.prove.interpreter.source import class_member, definition_of, inside
 from raftproof.prove.interpreter.values import RecordValue, Value
@@ -34,12 +41,19 @@ class Construction(Interpreter):
         self._variant = variant
         self._standard = standard
         self._gets_callers_arguments = True
+        self._positional: dict[str, Value] = {}
         self._refusals: set[tuple[SourceLine, str]] = set()
 
     def make(self, *arguments: Value, **keywords: Value) -> RecordValue:
         """Return the rules. Raises UnsupportedError, with the name of an option that has no supported type."""
         first = path.name_count
         rules = self.call(self._variant, *arguments, **keywords)
+        limits = [rules.fields.get(name) for name in ("max_append_entries", "max_append_bytes")]
+        for given, limit in zip(arguments[1:], limits, strict=False):
+            for name, value in self._positional.items():
+                # It has only the values of that limit, which may not even include its default.
+                if value is given and value is not limit and name not in self._standard:
+                    raise UnsupportedError(f"the option {name} has the position of one of Raft's: make it keyword-only")
         for goal in list(path.goals):
             # No server runs with a value that its constructor refuses.
             if self._is_refusal(goal) and self.options and path.depends_on([goal.formula], path.names_since(first)):
@@ -75,6 +89,7 @@ class Construction(Interpreter):
             given = signature(function).bind_partial(None, *arguments, **keywords).arguments
         except TypeError:
             path.raises("TypeError")
+        self._positional |= given
         known = {*given, *(self._standard if function is Raft.__init__ else ())}
         starred = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
         parameters = signature(function).parameters.values()
@@ -86,10 +101,19 @@ class Construction(Interpreter):
             raise UnsupportedError(f"the option {name} is positional-only, or has a default in two constructors")
         hint = type_of_option(function, parameter)
         value = arbitrary_named(hint, f"the option {name}")
+        if has_subclasses(hint):
+            raise UnsupportedError(f"the type of the option {name} has subclasses, which may behave differently")
         if parameter.default is not Parameter.empty and not path.knows(has_type(lifted(parameter.default), hint)):
             raise UnsupportedError(f"the default of the option {name} is not of its type")
         self.options[name] = OwnOption(hint, value)
         return value
+
+
+def has_subclasses(hint: Any) -> bool:
+    """Return whether a supported type contains a record that another class extends."""
+    if isinstance(hint, type) and field_names(hint) is not None:
+        return bool(hint.__subclasses__()) or any(map(has_subclasses, field_types(hint).values()))
+    return any(map(has_subclasses, get_args(hint)))
 
 
 def type_of_option(function: FunctionType, parameter: Parameter) -> Any:

@@ -4,6 +4,7 @@
 
 from typing import Optional
 
+from msgspec import Struct
 from msgspec.structs import asdict, replace
 
 from raftimpl.core.raft import Raft
@@ -260,6 +261,51 @@ class QuorumsByAnOption(LessThanHalfCommits):
 
     def index_held_by_quorum(self, state):
         return super().index_held_by_quorum(state) if self.all_elect else Raft.index_held_by_quorum(self, state)
+
+
+# Values that the proof would leave out
+
+
+@wrong("TimeoutNow", "inconclusive", "RankedRequest.priority")
+class SeesARefusedMessage(Raft):
+    def __init__(self, *arguments, priority: int = -1, **keywords):
+        super().__init__(*arguments, **keywords)
+        self.priority = priority
+
+    def request_votes(self, candidate, request):
+        if isinstance(request, RequestVote):
+            request = RankedRequest(**asdict(request), priority=self.priority)
+        return super().request_votes(candidate, request)
+
+    def step(self, state, input):
+        if isinstance(input, Receive) and isinstance(input.message, RankedRequest) and input.message.priority < 0:
+            input = replace(input, message=replace(input.message, priority=0))
+            state = replace(state, voted_for=None)
+        return super().step(state, input)
+
+
+@wrong("Start", "inconclusive", "the option sync")
+class OptionInThePlaceOfALimit(MayForget):
+    def __init__(self, servers, sync=True, verbose=False, **keywords):
+        super().__init__(servers, **keywords)
+        self.forgets = not sync
+
+
+class Policy(Struct, frozen=True):
+    def forgets(self):
+        return False
+
+
+class FastPolicy(Policy, frozen=True):
+    def forgets(self):
+        return True
+
+
+@wrong("Start", "inconclusive", "the option policy")
+class OptionWithASubclass(MayForget):
+    def __init__(self, *arguments, policy: Policy | None = None, **keywords):
+        super().__init__(*arguments, **keywords)
+        self.forgets = policy is not None and policy.forgets()
 
 
 # A server that was cut off
