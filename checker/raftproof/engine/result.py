@@ -201,6 +201,11 @@ class Result:
         """The code of the model that a complete exploration has executed, if that was measured."""
         return frozenset(each for each in self.covered if not isinstance(each, str))
 
+    @property
+    def has_tour(self) -> bool:
+        """Whether a part of the search followed a tour, instead of all behaviours."""
+        return "tour" in self.mode.split()
+
     def has_reached(self, kind: LimitKind) -> bool:
         """Return whether a limit of this kind has ended the search."""
         return self.limit is not None and self.limit.kind is kind

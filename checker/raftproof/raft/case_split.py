@@ -9,7 +9,7 @@ from functools import partial
 from itertools import product
 from typing import Any, NamedTuple
 
-from raftproof.budget import INTERRUPTED, Budget, LimitError, SearchLimits
+from raftproof.budget import INTERRUPTED, Budget, Limit, LimitError, LimitKind, SearchLimits
 from raftproof.engine import Mode, PropertyResult, Result, check
 from raftproof.engine.case_split import Case
 from raftproof.engine.checking import verdict_of
@@ -163,6 +163,8 @@ class RaftCheck:
             result = others.explore(case, **options | {"max_seconds": budget.remaining_limits().max_seconds})
         if result.counterexample:
             return result
+        if result.has_reached(LimitKind.TIME):  # the second search had only the time that was left
+            result = replace(result, limit=Limit.at(LimitKind.TIME, options["max_seconds"]))
         properties = (*result.properties, refinement)
         verdict = verdict_of(None, result.complete, properties)
         return replace(result, verdict=verdict, properties=properties, deviation=deviation)

@@ -19,7 +19,6 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft, persisted
-from raftproof.flexible_quorums import flexible_quorums
 from raftproof.model import DEFER, Deferral, Deliver, Network, Send, Step
 from raftproof.raft.bounds import Bounds
 from raftspec.quorum import majority
@@ -264,15 +263,11 @@ def has_fixed_members(variant: type[Raft]) -> bool:
     """Return whether rules declare that the members never change: their `configuration_after` only returns None.
 
     This reads the code, not its results. Rules that refuse all changes by mistake are stuck, and must not pass.
-    Flexible quorums need no declaration: they are safe only because the voters are fixed.
     """
 
     def instructions(function: Any) -> list[tuple[str, Any]]:
         return [(each.opname, each.argval) for each in dis.get_instructions(function)]
 
-    quorums = flexible_quorums(variant)
-    if quorums and quorums.fixed_voters:
-        return True
     rule = variant.configuration_after
     return isinstance(rule, FunctionType) and instructions(rule) == instructions(lambda: None)
 

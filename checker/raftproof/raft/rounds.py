@@ -6,6 +6,7 @@ impossible is skipped, so the same rounds can be given to any rules.
 
 from collections import deque
 from collections.abc import Callable, Collection, Iterable
+from itertools import takewhile
 from types import UnionType
 from typing import Any
 
@@ -14,6 +15,7 @@ from raftproof.engine import Event
 from raftproof.engine.behaviour import Execution, TakenEvent
 from raftproof.engine.semantics import Semantics
 from raftproof.model import Envelope
+from raftproof.model.networks import QueuesNetwork
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import command
 
@@ -71,9 +73,17 @@ class Rounds:
                 break
             envelope = queue.popleft()
             arrives = envelope.to in among and isinstance(envelope.message, only)
+            self._lose_earlier(envelope)
             if taken := self.take(Event.delivery(envelope, lost=not arrives)):
                 queue += taken.move.envelopes
         return bool(first)
+
+    def _lose_earlier(self, envelope: Envelope) -> None:
+        """On a FIFO network, the messages that were left behind would block the link."""
+        network = self.execution.network
+        if isinstance(network, QueuesNetwork):
+            for message in takewhile(lambda each: each != envelope.message, network.get(envelope.link, ())):
+                self.take(Event.delivery(envelope._replace(message=message), lost=True))
 
     def deliver(self, envelopes: Iterable[Envelope], among: Group = ()) -> None:
         """Deliver messages that were sent earlier, each in a round of its own."""

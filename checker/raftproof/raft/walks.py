@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
 
-from raftproof.budget import INTERRUPTED, Budget, LimitError, SearchLimits, SearchProgress
+from raftproof.budget import INTERRUPTED, Budget, Limit, LimitError, LimitKind, SearchLimits, SearchProgress
 from raftproof.engine import SimulatedProperty, Simulation, simulate
 from raftproof.engine.simulation.walks import joined, refuse_unless_valid, seed_of_walk
 from raftproof.model import Property, PropertyKind
@@ -67,6 +67,8 @@ class RaftWalks:
         result = others._run_walks(seed, walks, tasks, progress, None)
         if result.verdict == "violated":
             return result
+        if result.limit and result.limit.kind is LimitKind.TIME:  # these walks had only the time that was left
+            result = replace(result, limit=Limit.at(LimitKind.TIME, self.max_seconds))
         verdict = "deviates" if result.verdict == "not violated" else result.verdict
         return replace(result, verdict=verdict, deviation=deviation)
 

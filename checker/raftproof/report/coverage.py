@@ -18,7 +18,7 @@ def unchecked_rules(result: Result, coverage: Coverage | None) -> str | None:
         return "no explored step differs from Raft's: the changed rules were not checked"
     gaps = coverage.gaps if coverage else ()
     own = dict.fromkeys(gap.rule for gap in gaps if gap.is_own)
-    return f"changed code never ran, and was not checked, in {', '.join(own)}" if own else None
+    return f"some changed code never ran, and was not checked, in {', '.join(own)}" if own else None
 
 
 def coverage_lines(coverage: Coverage, other_advice: str) -> Iterator[str]:

@@ -19,6 +19,8 @@ EXPLANATIONS = {
     "deviates": "the specification forbids a step, but no violated property was found",
 }
 
+HOLDS_WITH_TOURS = "all properties are true in all explorations; a tour has only one run, and the steps off it"
+
 LIVENESS_OF_ACTIONS = "eventually, assuming weak fairness of each action"
 LIVENESS = "eventually, assuming weak fairness of each process and of the delivery of each message"
 
@@ -65,6 +67,8 @@ def _bounds_row(bounds: str) -> list[str]:
 def _exploration_lines(result: Result, bounds: str, rows: Sequence[str]) -> Iterator[str]:
     is_interrupted = result.limit == INTERRUPTED
     explanation = "the exploration was interrupted" if is_interrupted else EXPLANATIONS[result.verdict]
+    if result.verdict == "holds" and result.has_tour:
+        explanation = HOLDS_WITH_TOURS
     yield f"{result.verdict.upper()}: {explanation}."
     yield from row("limit", limit_text(result))
     yield from row("warning", result.warning)

@@ -59,8 +59,9 @@ def answer(command: str, capsys: Capture) -> tuple[int, dict[str, Any]]:
     return code, json.loads(out)
 
 
-def test_the_harm_is_found_beyond_the_bounds_and_replays(tmp_path: Path, capsys: Capture) -> None:
-    options = f"--mutant read-without-confirming {SMALL} --servers 3 --reads 1 --save {tmp_path}"
+@pytest.mark.parametrize("network", ["duplicating", thorough("fifo"), thorough("unordered")])
+def test_the_harm_is_found_beyond_the_bounds_and_replays(network: str, tmp_path: Path, capsys: Capture) -> None:
+    options = f"--mutant read-without-confirming {SMALL} --servers 3 --reads 1 --network {network} --save {tmp_path}"
     code, document = answer(f"check {options}", capsys)
     found = document["counterexample"]
     assert (code, found["property"]) == (1, "Linearizable Reads")

@@ -62,9 +62,9 @@ def result_report(
         result = replace(result, unused=None, warning=unchecked_rules(result, coverage) or result.warning)
     if result.counterexample:  # the search may have left the bounds after a deviation
         bounds = Bounds.from_dict(result.bounds)
-    is_fixed = has_fixed_members(variant_named(variant))
+    rows = row("members", FIXED_MEMBERS) if has_fixed_members(variant_named(variant)) else []
     words = bounds.in_words() if bounds else SUITE_BOUNDS
-    lines = [result_text(result, words + variant_text(variant), row("members", FIXED_MEMBERS) if is_fixed else ())]
+    lines = [result_text(result, words + variant_text(variant), rows)]
     document = result_document(replace(result, counterexample=None), RaftLabels()) | {"mutant": variant}
     if coverage and isinstance(result, Result):
         situations = [] if bounds else count_situations(result.covered)
