@@ -162,7 +162,8 @@ def test_theorems_have_different_names() -> None:
 
 
 def test_the_axiom_of_the_safety_proof_names_the_theorems_that_prove_it() -> None:
-    [axiom] = RAFT.axioms
+    axiom, of_commits = RAFT.axioms
+    assert of_commits.name == "Commit Quorums Intersect Election Quorums"  # for majorities, it is the first again
     named = re.findall('"([^"]+)"', axiom.source)
     assert len(named) == 3
     assert set(named) <= {theorem.name for theorem in THEOREMS}
