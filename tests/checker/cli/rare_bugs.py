@@ -134,3 +134,9 @@ class SnapshotClearsCandidatesVote(Raft):
         if state.role is Role.CANDIDATE and after.log != state.log:
             after = replace(after, voted_for=None)
         return Step(after, outputs)
+
+
+class JointAddsOnlyMembers(Raft):
+    def configuration_after(self, state, change):
+        is_new = isinstance(change, core.JointChange) and not change.added <= self.configuration(state).members
+        return None if is_new else super().configuration_after(state, change)

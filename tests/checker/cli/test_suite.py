@@ -286,6 +286,7 @@ FOUND_BY_TOUR = {
     ("name", "exploration", "code"),
     [
         *((name, f"tour: {tour}", 1) for tour, names in FOUND_BY_TOUR.items() for name in names.split()),
+        ("JointAddsOnlyMembers", "joint consensus", 1),
         ("PreCandidateHidesItsSnapshot", "snapshots + PreVote", 5),
         ("PreVotesSurviveAsVotes", "tour: learner", 5),
     ],

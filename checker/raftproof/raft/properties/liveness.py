@@ -188,9 +188,10 @@ class SynchronousCluster:
             return
         self._change(nodes, core.Change(min(members.voters), core.Membership.VOTER))  # as for a new address
         new = next(pid for pid in count() if pid not in members.members | members.removed)
-        nodes = self._change((*nodes, self._process.initial(len(nodes))), core.Change(new, core.Membership.LEARNER))
-        if self._bounds.joint:
-            self._change(nodes, core.JointChange(added=frozenset({new}), removed=frozenset({leader})))
+        with_spare = (*nodes, self._process.initial(len(nodes)))
+        nodes = self._change(with_spare, core.Change(new, core.Membership.LEARNER))
+        for start in (nodes, with_spare) if self._bounds.joint else ():
+            self._change(start, core.JointChange(added=frozenset({new}), removed=frozenset({leader})))
         nodes = self._change(nodes, core.Change(new, core.Membership.VOTER))
         self._change(nodes, core.Change(leader, core.Membership.REMOVED))
 
