@@ -301,7 +301,7 @@ def main() -> int:
     parser.add_argument("--results", type=Path, help="append a JSON line for each mutant, and skip those in the file")
     parser.add_argument("--prove", action="store_true", help="also try to prove the unsafe mutants")
     parser.add_argument("--seconds", type=float, default=MAX_CPU_S, help="CPU time of one run of the suite")
-    parser.add_argument("--sample", type=int, help="only so many mutants, the same random ones in every run")
+    parser.add_argument("--sample", type=int, help="a number of random mutants, the same in every run")
     options = parser.parse_args()
     chosen = [each for each in mutations() if not options.rules or each.function.split(".")[-1] in options.rules]
     if not chosen:

@@ -40,7 +40,7 @@ LEADERSHIPS = 3
 """The length of a continuation."""
 
 LIVENESS_CONTINUATIONS = 20
-"""If safety holds, so many short continuations are checked for liveness, which is slow."""
+"""The number of short continuations that are checked for liveness, which is slow."""
 
 MORE_EVENTS = {"terms": 6, "writes": 3, "reads": 5, "crashes": 2, "heartbeats": 19, "quorum_timeouts": 4}
 """How much each bound grows."""

@@ -146,7 +146,7 @@ def check(
     Any bound, such as --servers, selects one exploration; the other bounds then have their defaults. Within the bounds,
     every order of timeouts, requests, deliveries, losses, duplications and crashes is explored. The report names the
     bounds, and the rules that never ran. Liveness and availability are then checked only with --property.
-    After a step that the specification forbids, the search goes on, also beyond the bounds, for a violated property.
+    After a step that the specification forbids, the search continues, also beyond the bounds, for a violated property.
 
     With --adapter, explorations run on another library, in any language, within its adapter's capabilities.
     With MODEL, a model of your own is explored instead of Raft.

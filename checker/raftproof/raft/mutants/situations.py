@@ -74,7 +74,7 @@ class KeepsRanking(Raft):
     "AdvanceCommitIndex",
 )
 class RankingGoesStale(KeepsRanking):
-    """A leader sorts a follower in when it passes the quorum's index, but not again when it goes on."""
+    """A leader sorts a follower in when it passes the quorum's index, but not again when it advances."""
 
     def replicating_to(self, leader: Any, follower: int) -> core.ServerState:
         ranking = leader.ranking
