@@ -26,7 +26,7 @@ from raftproof.verdict import Verdict
 from raftproof.version import __version__
 
 if TYPE_CHECKING:
-    from raftproof.conformance import (
+    from raftproof.adapter import (
         ScriptedCluster,
         judge_lockstep,
         judge_lockstep_suite,
@@ -152,7 +152,7 @@ __all__ = [
     "state_graph",
 ]
 
-_PACKAGES = ("model", "engine", "report", "judgement", "history", "conformance", "prove", "report.web")
+_PACKAGES = ("model", "engine", "report", "judgement", "history", "oracle.trace.api", "adapter", "prove", "report.web")
 """Where to look for a public name; the packages that are slow to import come last."""
 
 

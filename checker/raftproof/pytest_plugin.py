@@ -60,7 +60,7 @@ class Judge:
             The judgement, unless the test fails.
         """
         __tracebackhide__ = True
-        from raftproof.conformance import judge_trace
+        from raftproof.oracle.trace.api import judge_trace
 
         return judged(lambda: judge_trace(file, **options), allow_inconclusive)
 

@@ -6,7 +6,7 @@ To add a property, name it here. Then write its check for each tool that can obs
 - `raftimpl.core.checks`: an invariant of one server's steps. Real servers check it, and so does the model checker.
 - `raftproof.raft.properties.invariants`: a predicate on a whole cluster and its history, for the model checker.
 - `raftproof.raft.properties.contract`: a clause about the outputs of one step, for the model checker.
-- `raftproof.conformance.trace.properties`: a check of the reported steps of any implementation.
+- `raftproof.oracle.trace.properties`: a check of the reported steps of any implementation.
 
 The checks are separate on purpose: each tool sees other data, and a mistake in one check does not blind the others.
 The catalogue is in this package because all others may import it.

@@ -6,11 +6,11 @@ from typing import Any
 
 import msgspec
 
-from raftproof.conformance.lockstep import schedules
-from raftproof.conformance.lockstep.api import judge_adapter, replay_adapter
-from raftproof.conformance.lockstep.driver import LockstepPlan
-from raftproof.conformance.lockstep.protocol import AdapterError, StoppedError
-from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
+from raftproof.adapter import shrinking as schedules
+from raftproof.adapter.api import judge_adapter, replay_adapter
+from raftproof.adapter.driver import LockstepPlan
+from raftproof.adapter.protocol import AdapterError, StoppedError
+from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.errors import FormatError
 from raftproof.raft import MUTANTS
 from tests.support.fuzzing import fuzz

@@ -7,11 +7,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from raftproof.conformance import judge_trace
-from raftproof.conformance.lockstep.driver import LockstepPlan, drive
-from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
-from raftproof.conformance.trace.formats import FormatName
+from raftproof.adapter.driver import LockstepPlan, drive
+from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.errors import FormatError
+from raftproof.oracle.trace.api import judge_trace
+from raftproof.oracle.trace.formats import FormatName
 from tests.conftest import ROOT, THOROUGH
 from tests.support.extreme_numbers import changed_values
 from tests.support.fuzzing import fuzz

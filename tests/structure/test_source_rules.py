@@ -183,7 +183,7 @@ def test_a_server_loads_nothing_that_only_the_checkers_need() -> None:
 
 
 def test_exported_functions_and_classes_are_described() -> None:
-    for package in ("raftproof", "raftproof.model", "raftproof.engine", "raftproof.conformance", "raftproof.history",
+    for package in ("raftproof", "raftproof.model", "raftproof.engine", "raftproof.adapter", "raftproof.history",
                     "raftproof.prove", "raftproof.raft", "raftproof.report", "raftimpl.node"):  # fmt: skip
         module = importlib.import_module(package)
         for name in module.__all__:

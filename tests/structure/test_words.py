@@ -25,12 +25,12 @@ ONE_MEANING = {
 """The same thing in two layers that must not share a class."""
 
 TWO_MEANINGS = {
-    "Leadership": {"raftimpl/node/api.py", "raftproof/conformance/trace/properties.py"},
-    "Limits": {"raftimpl/node/limits.py", "raftproof/conformance/suite/search.py"},
-    "Member": {"raftimpl/node/records.py", "raftproof/conformance/kit/cluster.py"},
-    "View": {"raftproof/conformance/exploration/views.py", "raftproof/conformance/suite/predictions.py"},
+    "Leadership": {"raftimpl/node/api.py", "raftproof/oracle/trace/properties.py"},
+    "Limits": {"raftimpl/node/limits.py", "raftproof/adapter/suite/search.py"},
+    "Member": {"raftimpl/node/records.py", "raftproof/kit/cluster.py"},
+    "View": {"raftproof/adapter/explore/views.py", "raftproof/adapter/suite/predictions.py"},
 }
-"""Clashes that remain until the classes of `conformance` are renamed. Do not add any."""
+"""Clashes that remain until the classes of `adapter` are renamed. Do not add any."""
 
 RETIRED = {
     "calm network": "synchronous network",

@@ -46,7 +46,7 @@ SUBJECTS = (
     Part("suite", "the suite holds, and finds each known bug", ("checker/cli/test_suite.py",), shards=5),
     Part("commands", "the commands, their reports, and Ray", ("checker",)),
     Part("histories", "the judge of histories, and damaged inputs", ("checker/history", "fuzz")),
-    Part("oracle", "the judges of other Rafts", ("checker/conformance", "checker/oracle", "adapters"), shards=3),
+    Part("oracle", "the judges of other Rafts", ("checker/adapter", "checker/oracle", "adapters"), shards=3),
     Part("torture", "whole servers under faults, and their known bugs", ("checker/torture",), shards=2),
     Part("server", "the core, the library, the store and the API", ("impl",)),
     Part("cluster", "real processes: kills, members, upgrades, clients", ("system",)),

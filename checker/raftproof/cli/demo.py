@@ -8,11 +8,11 @@ from typing import NamedTuple
 
 import typer
 
+from raftproof.adapter import reference as reference_adapter
+from raftproof.adapter.scripts.api import judge_script
 from raftproof.cli import options as o
 from raftproof.cli.exits import EXIT_CODES, INCONCLUSIVE, SUCCESS, VIOLATED
 from raftproof.cli.progress import status_on_stderr
-from raftproof.conformance.lockstep import reference_adapter
-from raftproof.conformance.scripts.api import judge_script
 from raftproof.engine import PropertyResult, check
 from raftproof.prove import TheoremResult, prove_quorums, prove_raft, verdict_of
 from raftproof.raft import Bounds, raft_properties, raft_system

@@ -9,10 +9,10 @@ from raftimpl.node.replica import Replica
 from raftimpl.store.errors import RequestError
 from raftimpl.store.requests import Range
 from raftimpl.store.store import Store
-from raftproof.conformance import judge_trace
 from raftproof.errors import FormatError
 from raftproof.history import judge_history
 from raftproof.history.models.etcd import Changes, Etcd
+from raftproof.oracle.trace.api import judge_trace
 from raftproof.torture.requests import result_of, written_keys
 from raftproof.torture.workload import CompletedOperation, HistoryRecorder
 

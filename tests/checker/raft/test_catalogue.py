@@ -4,8 +4,8 @@ import inspect
 import re
 
 from raftimpl.core.checks import INVARIANTS
-from raftproof.conformance.lockstep import run
-from raftproof.conformance.trace import properties as trace_properties
+from raftproof.adapter import cluster as run
+from raftproof.oracle.trace import properties as trace_properties
 from raftproof.raft import Bounds, safety
 from raftproof.raft.properties import on_request
 from raftspec import properties

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.conformance.lockstep.api import judge_adapter
-from raftproof.conformance.lockstep.driver import LockstepPlan
-from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
-from raftproof.conformance.lockstep.schedules import read_schedule
+from raftproof.adapter.api import judge_adapter
+from raftproof.adapter.driver import LockstepPlan
+from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.adapter.shrinking import read_schedule
 from raftproof.engine import check
 from raftproof.raft import Bounds, mutant_named, raft_system
 from raftproof.raft.properties import on_request, property_named, safety

@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
+from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.cli.explorer.pages import library_page
 from raftproof.cli.main import main
-from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.raft import MUTANTS, Bounds
 from raftproof.report.web.goals import find
 from raftproof.report.web.library_explorer import LibraryExplorer
-from tests.checker.conformance.lockstep.adapters import COMMAND
+from tests.checker.adapter.lockstep.adapters import COMMAND
 from tests.support.marks import thorough
 
 

@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from raftproof import Network, System, check, html_report
 from raftproof.cli.main import main
-from raftproof.conformance import judge_trace
 from raftproof.engine.semantics import Semantics
 from raftproof.errors import FormatError, UsageError
+from raftproof.oracle.trace.api import judge_trace
 from raftproof.raft import MUTANTS, Bounds
 from raftproof.report.narration import recordings
 from raftproof.report.web import goals

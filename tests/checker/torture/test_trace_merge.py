@@ -10,7 +10,7 @@ from raftimpl.core.raft import Raft
 from raftimpl.core.types import ElectionTimeout, HeartbeatTimeout, Input, Receive, RequestVote, ServerState, durable
 from raftimpl.node.driver.recorder import StepRecorder, open_recorder
 from raftimpl.trace import text_of
-from raftproof.conformance import judge_trace
+from raftproof.oracle.trace.api import judge_trace
 from raftproof.torture.trace_merge import merge_traces
 
 NAMES = ("a", "b", "c")

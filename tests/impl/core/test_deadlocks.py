@@ -16,7 +16,7 @@ from raftimpl.core.checks import leads, require_invariants
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Membership, Role
 from raftimpl.trace import header, start_record, step_record
-from raftproof.conformance import judge_trace
+from raftproof.oracle.trace.api import judge_trace
 from raftproof.raft import MUTANTS
 
 NEVER_AS_LEARNER = MUTANTS["learner-never-campaigns"].variant

@@ -13,8 +13,8 @@ import msgspec
 import pytest
 
 from adapters.catalogue import ADAPTERS, describe
-from raftproof.conformance import ScriptedCluster
-from raftproof.conformance.lockstep.adapter import AdapterProcess
+from raftproof.adapter import ScriptedCluster
+from raftproof.adapter.process import AdapterProcess
 from raftproof.oracle.steps import TraceState, TraceStep
 from tests.support.toolchains import adapter
 

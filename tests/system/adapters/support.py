@@ -4,7 +4,7 @@ import random
 from collections.abc import Sequence
 
 from adapters.faulty import with_fault
-from raftproof.conformance import ScriptedCluster, scripted
+from raftproof.adapter import ScriptedCluster, scripted
 
 ETCD_FAULTS = (
     "drop-vote",

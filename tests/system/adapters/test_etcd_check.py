@@ -11,8 +11,8 @@ import pytest
 
 from adapters.catalogue import ADAPTERS
 from adapters.toolchains import go_program
-from raftproof.conformance.exploration.api import LibraryCheck, LibraryResult, property_names
-from raftproof.conformance.lockstep.adapter import AdapterProcess
+from raftproof.adapter.explore.api import LibraryCheck, LibraryResult, property_names
+from raftproof.adapter.process import AdapterProcess
 from raftproof.raft import Bounds
 from raftproof.raft.suite import SUITE
 from tests.system.adapters.support import ETCD_FAULTS

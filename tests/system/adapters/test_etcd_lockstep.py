@@ -12,8 +12,8 @@ from typing import Any
 import msgspec
 import pytest
 
+from raftproof.adapter import judge_lockstep
 from raftproof.cli.main import main
-from raftproof.conformance import judge_lockstep
 from raftproof.oracle.steps import TraceHeader, TraceStep
 from tests.system.adapters.support import (
     ETCD_FAULTS,

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from raftproof.conformance import judge_trace
+from raftproof.oracle.trace.api import judge_trace
 from tests.conftest import ROOT
 from tests.system.adapters.support import (
     ETCD_FAULTS,

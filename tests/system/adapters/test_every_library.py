@@ -6,7 +6,7 @@ import pytest
 
 from adapters.catalogue import describe, library_names
 from adapters.cli import main
-from raftproof.conformance import judge_script
+from raftproof.adapter import judge_script
 from tests.support.toolchains import adapter
 
 LOCKSTEP = [name for name in library_names() if describe(name).mode == "lockstep"]

@@ -8,7 +8,7 @@ import pytest
 
 from adapters.catalogue import ADAPTERS
 from adapters.toolchains import BUILD
-from raftproof.conformance.exploration.api import LibraryCheck, LibraryResult, property_names
+from raftproof.adapter.explore.api import LibraryCheck, LibraryResult, property_names
 from raftproof.raft import Bounds
 from tests.support.toolchains import adapter
 from tests.system.adapters.test_etcd_check import REMOVED_LEADER

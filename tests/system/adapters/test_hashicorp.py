@@ -8,8 +8,8 @@ import msgspec
 import pytest
 
 from adapters.catalogue import ADAPTERS
-from raftproof.conformance import judge_trace
 from raftproof.oracle.steps import TraceHeader, TraceStep
+from raftproof.oracle.trace.api import judge_trace
 from tests.support.toolchains import go_program
 
 MAX_WAIT_S = 60

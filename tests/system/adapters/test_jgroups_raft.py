@@ -9,9 +9,9 @@ from contextlib import closing
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.conformance import ScriptedCluster
-from raftproof.conformance.lockstep.adapter import AdapterProcess
-from raftproof.conformance.lockstep.driver import LockstepPlan, drive
+from raftproof.adapter import ScriptedCluster
+from raftproof.adapter.driver import LockstepPlan, drive
+from raftproof.adapter.process import AdapterProcess
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (

@@ -3,7 +3,7 @@
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.conformance import judge_lockstep, judge_lockstep_suite
+from raftproof.adapter import judge_lockstep, judge_lockstep_suite
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from adapters.faulty import with_fault
-from raftproof.conformance import judge_lockstep
+from raftproof.adapter import judge_lockstep
 from raftproof.oracle.steps import RequestVoteResponse
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction

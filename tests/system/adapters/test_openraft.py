@@ -3,8 +3,8 @@
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.conformance import judge_lockstep
-from raftproof.conformance.lockstep.protocol import StoppedError
+from raftproof.adapter import judge_lockstep
+from raftproof.adapter.protocol import StoppedError
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (

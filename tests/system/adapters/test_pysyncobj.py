@@ -8,9 +8,9 @@ import pytest
 from adapters.catalogue import ADAPTERS
 from adapters.faulty import FAULTS, with_fault
 from adapters.toolchains import python_command
+from raftproof.adapter import ScriptedCluster, judge_lockstep, scripted
 from raftproof.cli.main import main
-from raftproof.conformance import ScriptedCluster, judge_lockstep, scripted
-from raftproof.conformance.errors import InconclusiveError
+from raftproof.oracle.errors import InconclusiveError
 from tests.support.toolchains import adapter, building
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (

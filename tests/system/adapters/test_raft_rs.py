@@ -6,8 +6,8 @@ from collections import Counter
 import pytest
 
 from adapters.faulty import FAULTS, with_fault
+from raftproof.adapter import judge_lockstep, scripted
 from raftproof.cli.main import main
-from raftproof.conformance import judge_lockstep, scripted
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import (
     run_randomly,

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from raftproof.conformance import judge_lockstep
+from raftproof.adapter import judge_lockstep
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (

@@ -3,7 +3,7 @@
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.conformance import judge_lockstep
+from raftproof.adapter import judge_lockstep
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (

@@ -11,6 +11,9 @@ from typing import Annotated, Any, NamedTuple
 import typer
 
 from raftproof import engine
+from raftproof.adapter.explore.api import LibraryCheck, property_names
+from raftproof.adapter.explore.capabilities import capabilities_of_command, fitted_suite, require_capable
+from raftproof.adapter.process import RESPONSE_TIMEOUT_S
 from raftproof.budget import SearchLimits, default_memory
 from raftproof.cli import options as o
 from raftproof.cli.bounds import has_bounds, parse_bounds, refuse_for_model, with_bounds
@@ -21,16 +24,13 @@ from raftproof.cli.check.suite import exploration_documents, exploration_line, s
 from raftproof.cli.exits import EXIT_CODES, SUCCESS
 from raftproof.cli.output import STDOUT, print_report, print_text, write_json
 from raftproof.cli.progress import progress_on_stderr
-from raftproof.conformance.exploration.api import LibraryCheck, property_names
-from raftproof.conformance.exploration.capabilities import capabilities_of_command, fitted_suite, require_capable
-from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S
-from raftproof.conformance.trace.conditions import allowed_conditions
 from raftproof.engine import MODES, Mode, Result, TooManyStatesError, state_graph
 from raftproof.engine.case_split import Case, CaseSplit
 from raftproof.errors import UsageError
 from raftproof.files import require_directory, require_writable, write_file
 from raftproof.model import Property, System
 from raftproof.model.files import blaming, load_model
+from raftproof.oracle.trace.guards import allowed_guards
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.coverage.source import DIFFERS
@@ -267,7 +267,7 @@ def library_check(
     command: str, allow: Sequence[str] | None, timeout: float | None, options: CheckOptions
 ) -> LibraryCheck:
     """Return the parts of a library's explorations that do not depend on their bounds."""
-    allowed = tuple(allowed_conditions(allow or ()))
+    allowed = tuple(allowed_guards(allow or ()))
     seconds = RESPONSE_TIMEOUT_S if timeout is None else timeout
     return LibraryCheck(
         command, Bounds(), property_names(Bounds(), options.only), options.mode, options.symmetry, allowed, seconds

@@ -9,10 +9,10 @@ from typing import Any
 
 import msgspec
 
+from raftproof.adapter.explore.api import LibraryResult
+from raftproof.adapter.explore.capabilities import Capabilities, FittedSuite
+from raftproof.adapter.shrinking import SavedSchedule, write_schedule
 from raftproof.cli.check.report import SUITE_BOUNDS, ResultReport
-from raftproof.conformance.exploration.api import LibraryResult
-from raftproof.conformance.exploration.capabilities import Capabilities, FittedSuite
-from raftproof.conformance.lockstep.schedules import SavedSchedule, write_schedule
 from raftproof.engine import Result
 from raftproof.files import write_file
 from raftproof.raft.bounds import Bounds

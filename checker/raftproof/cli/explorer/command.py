@@ -6,6 +6,7 @@ from typing import Annotated, Any
 
 import typer
 
+from raftproof.adapter.process import AdapterProcess
 from raftproof.cli import options as o
 from raftproof.cli.bounds import parse_bounds, refuse_for_model, with_bounds
 from raftproof.cli.check.models import narrator_of
@@ -18,7 +19,6 @@ from raftproof.cli.explorer.pages import (
     library_page,
     recording_page,
 )
-from raftproof.conformance.lockstep.adapter import AdapterProcess
 from raftproof.errors import UsageError
 from raftproof.files import require_writable, write_file
 from raftproof.model.files import blaming, is_model_file, load_model

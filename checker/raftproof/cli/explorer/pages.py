@@ -6,10 +6,10 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
+from raftproof.adapter.explore.capabilities import capabilities_of, require_capable
+from raftproof.adapter.protocol import Adapter
+from raftproof.adapter.shrinking import read_schedule
 from raftproof.cli.check.library import in_words
-from raftproof.conformance.exploration.capabilities import capabilities_of, require_capable
-from raftproof.conformance.lockstep.protocol import Adapter
-from raftproof.conformance.lockstep.schedules import read_schedule
 from raftproof.errors import UsageError
 from raftproof.files import read_file
 from raftproof.lines import open_lines

@@ -9,30 +9,30 @@ from typing import Annotated, Any
 
 import typer
 
+from raftproof.adapter.api import judge_lockstep, replay_lockstep
+from raftproof.adapter.driver import LockstepPlan
+from raftproof.adapter.findings import saved_files
+from raftproof.adapter.process import RESPONSE_TIMEOUT_S, AdapterProcess
+from raftproof.adapter.scripts.api import SCRIPTS, judge_script
+from raftproof.adapter.self_check import check_adapter
+from raftproof.adapter.shrinking import read_schedule
+from raftproof.adapter.suite.api import judge_lockstep_suite
+from raftproof.adapter.suite.seeds import SeedJudge, judge_seeds
 from raftproof.cli import options as o
 from raftproof.cli.bounds import parse_network
 from raftproof.cli.judge.options import AllowOption, NetworkOption, StrictOption
 from raftproof.cli.output import print_judgement
 from raftproof.cli.progress import counter_on_stderr, status_on_stderr
-from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterProcess
-from raftproof.conformance.lockstep.adapter_check import check_adapter
-from raftproof.conformance.lockstep.api import judge_lockstep, replay_lockstep
-from raftproof.conformance.lockstep.driver import LockstepPlan
-from raftproof.conformance.lockstep.findings import saved_files
-from raftproof.conformance.lockstep.schedules import read_schedule
-from raftproof.conformance.scripts.api import SCRIPTS, judge_script
-from raftproof.conformance.suite.api import judge_lockstep_suite
-from raftproof.conformance.suite.seeds import SeedJudge, judge_seeds
-from raftproof.conformance.trace.conditions import allowed_conditions
 from raftproof.errors import UsageError
 from raftproof.files import require_writable, write_file
 from raftproof.judgement import Judgement
+from raftproof.oracle.trace.guards import allowed_guards
 from raftproof.raft.rules import code_of, variant_name, variant_options
 from raftproof.report.narration.recordings import narrate_schedule
 from raftproof.report.web.page import Page, html
 from raftproof.tasks import Tasks, tasks_on
 
-REFERENCE_ADAPTER = "raftproof.conformance.lockstep.reference_adapter"
+REFERENCE_ADAPTER = "raftproof.adapter.reference"
 
 SUBJECT = o.OptionGroup("The implementation (give --adapter or --rules)")
 SCHEDULES = o.OptionGroup("Schedules")
@@ -99,11 +99,11 @@ def lockstep(
       raftproof judge lockstep --adapter ./adapter --servers 5 --steps 2000
       raftproof judge lockstep --adapter ./adapter --replay found.json
       raftproof judge lockstep --adapter ./adapter --script figure-8
-      raftproof judge lockstep --adapter "python -m raftproof.conformance.lockstep.reference_adapter"
+      raftproof judge lockstep --adapter "python -m raftproof.adapter.reference"
     """
     command = adapter_command(adapter, rules)
     require_writable(json, save)
-    allowed = allowed_conditions(allow or ())
+    allowed = allowed_guards(allow or ())
     chosen_network = parse_network(network) if network else None
     if script is not None:
         if only_check_adapter or replay or save:

@@ -9,10 +9,10 @@ from raftproof.cli.bounds import parse_network
 from raftproof.cli.judge.options import JUDGING, AllowOption, NetworkOption, StrictOption
 from raftproof.cli.output import print_judgement
 from raftproof.cli.progress import counter_on_stderr
-from raftproof.conformance.trace.api import judge_trace
-from raftproof.conformance.trace.conditions import allowed_conditions
-from raftproof.conformance.trace.formats import FORMATS
 from raftproof.files import require_writable
+from raftproof.oracle.trace.api import judge_trace
+from raftproof.oracle.trace.formats import FORMATS
+from raftproof.oracle.trace.guards import allowed_guards
 
 FILE = typer.Argument(metavar="FILE", help='The trace, plain or gzipped; "-" reads stdin.')
 FORMAT = JUDGING.option("FORMAT", "raftproof (see docs/reference/traces.md), or etcd (the traces of etcd's raft).")
@@ -48,7 +48,7 @@ def trace(
       raftproof judge trace huge.ndjson.gz --format etcd
     """
     require_writable(json)
-    allowed = allowed_conditions(allow or ())
+    allowed = allowed_guards(allow or ())
     trace_format = o.one_of("format", format, FORMATS)
     chosen_network = parse_network(network) if network else None
     with counter_on_stderr("judge trace", "events") as progress:

@@ -1,6 +1,6 @@
 """The part of the refinement that is about reads. It needs the core's own state, which a trace does not show.
 
-Of other implementations, only the answers are checked: see `raftproof.conformance.trace.reads`.
+Of other implementations, only the answers are checked: see `raftproof.oracle.trace.reads`.
 
 The code numbers its heartbeats, the specification does not. Server p has `read_ack` for a pending read if it has
 answered the read's round or a later one. That is right if a read starts a new round, a follower repeats only the round

@@ -3,14 +3,14 @@
 from collections.abc import Sequence
 from typing import Any, cast
 
-from raftproof.conformance.errors import UnknownStateError
-from raftproof.conformance.exploration.library import Report
-from raftproof.conformance.exploration.process import LibraryMessage, LibraryNode, LibrarySteps, ViolationError
-from raftproof.conformance.exploration.system import node_of
-from raftproof.conformance.lockstep.descriptions import describe_result
-from raftproof.conformance.trace.alone import ServerJudge
+from raftproof.adapter.descriptions import describe_result
+from raftproof.adapter.explore.library import Report
+from raftproof.adapter.explore.process import LibraryMessage, LibraryNode, LibrarySteps, ViolationError
+from raftproof.adapter.explore.system import node_of
 from raftproof.model import Deliver, Property, Send
 from raftproof.oracle.actions import StepViolation
+from raftproof.oracle.errors import UnknownStateError
+from raftproof.oracle.trace.alone import ServerValidator
 from raftproof.raft.process import CrashWithin
 from raftproof.report.labels import PlainLabels
 from raftproof.report.narration.behaviour import ExecutedEvent, SentEnvelope
@@ -44,7 +44,7 @@ class LibraryNarrator(Narrator):
     def __init__(self, steps: LibrarySteps, invariants: Sequence[Property], footer: str) -> None:
         super().__init__(invariants, LibraryLabels())
         self._steps = steps
-        self._judge = ServerJudge(steps.library.header, steps.library.names[steps.bounds.servers :], allow=())
+        self._judge = ServerValidator(steps.library.header, steps.library.names[steps.bounds.servers :], allow=())
         self.footer = footer
 
     def values(self, state: LibraryNode) -> dict[str, Any]:

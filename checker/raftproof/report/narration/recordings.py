@@ -10,17 +10,17 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from raftproof.conformance.errors import InconclusiveError
-from raftproof.conformance.lockstep.schedules import SavedSchedule
-from raftproof.conformance.trace.api import judge_trace
-from raftproof.conformance.trace.etcd.events import DECODER, NO_VOTE, ROLES, EtcdEvent, EtcdMessage
-from raftproof.conformance.trace.etcd.validator import EtcdTraceValidator
-from raftproof.conformance.trace.formats import FormatName
-from raftproof.conformance.trace.validator import STEP, TraceValidator, without_id
+from raftproof.adapter.shrinking import SavedSchedule
 from raftproof.errors import UsageError
 from raftproof.judgement import Violation
 from raftproof.oracle import steps as trace
+from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.log import LogEntry, SpecLog
+from raftproof.oracle.trace.api import judge_trace
+from raftproof.oracle.trace.etcd.events import DECODER, NO_VOTE, ROLES, EtcdEvent, EtcdMessage
+from raftproof.oracle.trace.etcd.validator import EtcdTraceValidator
+from raftproof.oracle.trace.formats import FormatName
+from raftproof.oracle.trace.validator import STEP, TraceValidator, without_id
 from raftproof.report.narration.records import (
     NarratedStep,
     Narration,
@@ -121,7 +121,7 @@ class TraceWindow:
         log = validator.log_of(server)
         if isinstance(step, trace.TraceStep) and step.log:  # the validator does not apply a rejected step
             log = log.cut(step.log.keep).followed_by(LogEntry(e.term, e.configuration) for e in step.log.entries)
-        deviations = [each.first for each in validator.differences.values()]
+        deviations = [each.first for each in validator.deviations.values()]
         self._steps.append(ValidatedStep(step, server, log, deviations[self._deviation_count :]))
         self._step_count += 1
         self._deviation_count = len(deviations)

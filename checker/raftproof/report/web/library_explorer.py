@@ -7,20 +7,20 @@ from dataclasses import replace
 from operator import attrgetter
 from typing import Any
 
-from raftproof.conformance.errors import InconclusiveError
-from raftproof.conformance.exploration.api import SEED
-from raftproof.conformance.exploration.audit import NewStateTests, audit
-from raftproof.conformance.exploration.library import DoubtError, Library
-from raftproof.conformance.exploration.process import LibraryMessage, LibrarySteps
-from raftproof.conformance.exploration.system import library_properties, library_system, of_library
-from raftproof.conformance.lockstep.protocol import BEGIN, Adapter, AdapterError, ClusterOptions, LockstepEvent
-from raftproof.conformance.lockstep.run import begin_run
-from raftproof.conformance.lockstep.schedules import SavedSchedule
-from raftproof.conformance.trace.conditions import CONDITIONS
+from raftproof.adapter.cluster import begin_run
+from raftproof.adapter.explore.api import SEED
+from raftproof.adapter.explore.audit import NewStateTests, audit
+from raftproof.adapter.explore.library import DoubtError, Library
+from raftproof.adapter.explore.process import LibraryMessage, LibrarySteps
+from raftproof.adapter.explore.system import library_properties, library_system, of_library
+from raftproof.adapter.protocol import BEGIN, Adapter, AdapterError, ClusterOptions, LockstepEvent
+from raftproof.adapter.shrinking import SavedSchedule
 from raftproof.engine import Event
 from raftproof.engine.protocol import SearchAborted
 from raftproof.errors import UsageError
 from raftproof.model import Envelope, Property, Step
+from raftproof.oracle.errors import InconclusiveError
+from raftproof.oracle.trace.guards import GUARDS
 from raftproof.raft import Bounds
 from raftproof.raft.process import CrashWithin
 from raftproof.report.narration.library import LibraryNarrator
@@ -42,7 +42,7 @@ class LibraryExplorer(ClusterExplorer):
         self.title = f"Explore {begun.implementation}"
         self._library = Library(adapter, begun, names)
         self._library.on_new_state = NewStateTests(self._library)
-        steps = LibrarySteps(self._library, bounds, allow=CONDITIONS)
+        steps = LibrarySteps(self._library, bounds, allow=GUARDS)
         properties = library_properties(bounds)
         narrator = LibraryNarrator(steps, properties, f"{begun.implementation}. Bounds: {in_words}.")
         with plain_errors():

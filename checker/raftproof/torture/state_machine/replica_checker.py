@@ -12,9 +12,9 @@ from typing import Any, NamedTuple
 from raftimpl.codec import ENCODER
 from raftimpl.node.replica import NewMachine, Replica
 from raftimpl.steps import Steps
-from raftproof.conformance.exploration.dumps import differing_fields
-from raftproof.conformance.kit.dump import Dumper
+from raftproof.adapter.explore.dumps import differing_fields
 from raftproof.errors import UsageError
+from raftproof.kit.dump import Dumper
 from raftproof.torture.checks import TortureViolation
 
 COUNT_BYTES = 8

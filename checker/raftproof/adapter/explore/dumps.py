@@ -1,0 +1,57 @@
+"""Compare the dumps of a library's servers, so that a report can name the fields that matter."""
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import Any
+
+from raftproof.adapter.explore.library import Library, LibraryState
+from raftproof.adapter.explore.views import View
+
+MAX_SHOWN_FIELDS = 3
+MAX_SHOWN_CHARACTERS = 40
+
+MAX_COMPARED_PAIRS = 300
+TOP = "at the top"
+
+
+def multiplying_fields(library: Library) -> tuple[str, ...]:
+    """Return the fields in which states with the same view differ most often. They make a search large."""
+    latest: dict[View, LibraryState] = {}
+    pairs = []
+    for state in library.states.values():
+        if state.view in latest:
+            pairs.append((latest[state.view], state))
+        latest[state.view] = state
+    counts: Counter[str] = Counter()
+    for pair in pairs[:: 1 + len(pairs) // MAX_COMPARED_PAIRS]:
+        one, other = (library.dump(state.server, state.history) for state in pair)
+        counts.update(sorted({name for name, _, _ in differing_fields(one, other, TOP)} - {TOP}))
+    return tuple(name for name, _ in counts.most_common(MAX_SHOWN_FIELDS))
+
+
+def field_lines(one: Any, other: Any) -> list[str]:
+    """Return a line for each of the first fields in which two dumps differ."""
+    if one is None or other is None:
+        return []
+    differing = {name: (a, b) for name, a, b in differing_fields(one, other, TOP)}
+    lines = [f"The field {name} differs: {short(a)}, then {short(b)}." for name, (a, b) in differing.items()]
+    return lines[:MAX_SHOWN_FIELDS]
+
+
+def differing_fields(one: Any, other: Any, name: str) -> Iterator[tuple[str, Any, Any]]:
+    """Yield the name of each innermost field that differs, and its two values. `name` is that of the whole."""
+    if isinstance(one, dict) and isinstance(other, dict) and one.keys() == other.keys():
+        for field in one:
+            yield from differing_fields(one[field], other[field], field)
+    elif isinstance(one, list) and isinstance(other, list) and len(one) == len(other):
+        for a, b in zip(one, other, strict=True):
+            yield from differing_fields(a, b, name)
+    elif one != other:
+        yield name, one, other
+
+
+def short(value: Any) -> str:
+    text = str(value)
+    if len(text) <= MAX_SHOWN_CHARACTERS:
+        return text
+    return f"{len(value)} items" if isinstance(value, list) else text[:MAX_SHOWN_CHARACTERS] + "..."

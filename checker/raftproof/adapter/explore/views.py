@@ -1,0 +1,84 @@
+"""The visible part of a library's server, in the form of our own, so that the same properties apply to both."""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from raftimpl.core import types as core
+from raftproof.oracle.errors import MalformedStepError
+from raftproof.oracle.steps import InstallSnapshot, LogChange, TracedEntry, TraceStep
+from raftproof.raft.process import ModelNode
+from raftproof.wording import counted
+
+
+class View(NamedTuple):
+    """A server as its steps have reported it: `log` in their words, `node` in those of our model."""
+
+    log: tuple[TracedEntry, ...]
+    node: ModelNode
+
+
+class Viewer:
+    """Computes the views of a cluster's servers.
+
+    Args:
+        names: The name of each pid.
+        voters: The number of first voters.
+        reports_applied: Whether the steps report the state machine. Otherwise the committed entries count as applied.
+    """
+
+    def __init__(self, names: Sequence[str], voters: int, reports_applied: bool) -> None:
+        self._names = names
+        self._first_members = frozenset(range(voters))
+        self._reports_applied = reports_applied
+
+    def empty(self, pid: int) -> View:
+        return View((), ModelNode(core.ServerState(pid), core.EMPTY_DISK))
+
+    def after(self, before: View, step: TraceStep) -> View:
+        """Return the view after a step. Raises MalformedStepError."""
+        log = before.log if step.log is None else changed(before.log, step.log)
+        if isinstance(step.message, InstallSnapshot) and step.log is None and step.state.last > len(log):
+            raise MalformedStepError(f'{step}: in "run", expected the field "log" with the entries of the snapshot')
+        entries = self._entries(log)
+        state = step.state
+        server = core.ServerState(
+            self.pid(step.server),
+            state.term,
+            None if state.vote is None else self.pid(state.vote),
+            core.EMPTY_LOG.extended(entries),
+            role=core.Role(state.role),
+            commit_index=state.commit,
+        )
+        applied = 0 if step.event == "start" else len(before.node.applied)
+        if step.applied:
+            applied = step.applied.keep + len(step.applied.entries)
+        # The judge compares the applied entries with the log.
+        machine = entries[: applied if self._reports_applied else state.commit]
+        return View(log, ModelNode(server, core.durable(server), applied=machine))
+
+    def pid(self, name: str) -> int:
+        if name not in self._names:
+            raise MalformedStepError(f"unknown server {name!r}")
+        return self._names.index(name)
+
+    def _entries(self, log: Sequence[TracedEntry]) -> core.Entries:
+        entries = []
+        ever = self._first_members
+        for entry in log:
+            members = None
+            if entry.configuration is not None:
+                voters = frozenset(map(self.pid, entry.configuration.voters))
+                outgoing = frozenset(map(self.pid, entry.configuration.outgoing))
+                learners = frozenset(map(self.pid, entry.configuration.learners))
+                ever |= voters | learners
+                members = core.Configuration(voters, learners, ever - voters - learners - outgoing, outgoing or None)
+            entries.append(core.Entry(entry.term, None if entry.data is None else entry.data.encode(), members))
+        return tuple(entries)
+
+
+def changed(log: tuple[TracedEntry, ...], change: LogChange) -> tuple[TracedEntry, ...]:
+    if change.keep > len(log):
+        raise MalformedStepError(
+            f"a step keeps {counted(change.keep, 'entry', 'entries')} of a log that ends at {len(log)}"
+        )
+    return log[: change.keep] + change.entries

@@ -1,0 +1,244 @@
+"""An adapter as a process: JSON lines on stdin and stdout, error texts on stderr."""
+
+import os
+import select
+import shlex
+import signal
+import subprocess
+import time
+from collections import deque
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from threading import Thread
+from typing import Any
+
+import msgspec
+
+from raftproof.adapter.protocol import AdapterError, StoppedError, shown
+from raftproof.errors import UsageError
+from raftproof.lines import MAX_LINE_BYTES
+from raftproof.oracle.errors import NoResponseError
+
+STDERR_LINES = 20
+"""Number of last stderr lines in error messages."""
+
+STDERR_LINE_BYTES = 2_000
+READ_BYTES = 65_536
+
+RESPONSE_TIMEOUT_S = 60.0
+MAX_RESPONSE_TIMEOUT_S = 1e6
+
+TIME_CHECKS = 10
+"""Number of checks within one timeout."""
+
+EXIT_TIMEOUT_S = 1.0
+"""Time in which an adapter must end by itself after its stdin or stdout is closed."""
+
+STDERR_TIMEOUT_S = 10.0
+"""Timeout for the end of stderr: a child process in another session may keep it open."""
+
+
+class AdapterProcess:
+    """An adapter process, started with `command`. `timeout` is the timeout for one response.
+
+    On Linux, time in which the adapter waits for a CPU does not count, so the result does not depend on other load.
+    After an error the process is replaced at the next "begin".
+    """
+
+    def __init__(self, command: str | Sequence[str], timeout: float = RESPONSE_TIMEOUT_S) -> None:
+        try:
+            self._words = shlex.split(command) if isinstance(command, str) else list(command)
+        except ValueError as error:
+            raise UsageError(f"invalid --adapter {command!r}: {error}") from error
+        if not self._words:
+            raise UsageError("--adapter is empty: expected the command that starts an adapter")
+        self.name = shlex.join(self._words)
+        if not 0 < timeout < MAX_RESPONSE_TIMEOUT_S:
+            raise UsageError(f"the timeout must be more than 0 and below 1,000,000, not {timeout}")
+        self.timeout = timeout
+        self._start()
+
+    def _start(self) -> None:
+        self._has_responded = False
+        self._has_failed = False
+        self._has_said_error = False
+        pipe = subprocess.PIPE
+        program = self._words[0]
+        try:  # in its own session, so that its children can be killed too
+            process = subprocess.Popen(self._words, stdin=pipe, stdout=pipe, stderr=pipe, start_new_session=True)
+        except FileNotFoundError as error:
+            raise UsageError(f"--adapter: program {program!r} not found") from error
+        except OSError as error:
+            raise UsageError(f"--adapter: cannot start {program!r}: {error.strerror}") from error
+        assert process.stdin is not None
+        assert process.stdout is not None
+        assert process.stderr is not None
+        self._process = process
+        self._stdin = process.stdin
+        self._stdout = process.stdout
+        self._stderr = process.stderr
+        self._unread = bytearray()
+        self._stderr_lines: deque[bytes] = deque(maxlen=STDERR_LINES)
+        self._reader = Thread(target=self._read_stderr, daemon=True)
+        self._reader.start()
+
+    def _read_stderr(self) -> None:
+        with suppress(ValueError, OSError):  # another thread has closed the pipe
+            while line := self._stderr.readline(STDERR_LINE_BYTES):
+                self._stderr_lines.append(line)
+
+    def ask(self, request: Mapping[str, Any]) -> Any:
+        """Send a request; return the response as plain JSON values."""
+        if request["do"] != "begin":
+            return self._ask(request)
+        if self._has_said_error and not self._has_failed:
+            with suppress(StoppedError):  # it may have ended after that
+                return self._ask(request)
+        if self._has_failed:
+            self.close()
+            self._start()
+        return self._ask(request)
+
+    def _ask(self, request: Mapping[str, Any]) -> Any:
+        self._has_failed = True  # until the response has proved valid
+        line = self._line(request)
+        if len(line) > MAX_LINE_BYTES:
+            raise AdapterError(f"{self.name} sent more than {MAX_LINE_BYTES:,} bytes in response to {shown(request)}")
+        if self._unread:
+            raise AdapterError(f"{self.name} sent more than one line in response to {shown(request)}")
+        try:
+            response = msgspec.json.decode(line)
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+            said = line[:200].decode(errors="replace").strip()
+            raise AdapterError(f"{self.name} sent invalid JSON {said!r} in response to {shown(request)}") from error
+        self._has_responded = True
+        self._has_failed = False
+        self._has_said_error = isinstance(response, dict) and "error" in response
+        return response
+
+    def _line(self, request: Mapping[str, Any]) -> bytes:
+        """Send a request; return the line of its response.
+
+        Raises AdapterError if the adapter ends before its first response, StoppedError if it ends later,
+        NoResponseError after a timeout, because a slow adapter is not wrong.
+        """
+        line = self._exchange(msgspec.json.encode(request) + b"\n")
+        if line:
+            return line
+        if line is None:
+            problem = f"still runs but has not responded to {shown(request)} within {self.timeout:g} s"
+        else:
+            problem = f"{self._end()} before its response to {shown(request)}"
+        stderr = b"".join(self._stderr_lines).decode(errors="replace").strip()
+        text = f"{self.name} {problem}" + (f"; last lines on stderr: {stderr}" if stderr else "")
+        if line is None:
+            raise NoResponseError(text)
+        raise StoppedError(text) if self._has_responded else AdapterError(text)
+
+    def _exchange(self, request: bytes) -> bytes | None:
+        """Write a request, return the next line; b"" at the end of the output, None on timeout.
+
+        It writes and reads in one loop, in pieces that cannot block: the timeout must also end an adapter that never
+        reads its input.
+        """
+        stdin = self._stdin.fileno()
+        stdout = self._stdout.fileno()
+        timeout = CpuTimeout(self._process.pid, self.timeout)
+        end = -1
+        while end < 0 and len(self._unread) <= MAX_LINE_BYTES:
+            readable, writable, _ = select.select([stdout], [stdin] if request else [], [], timeout.interval)
+            if writable:
+                try:
+                    request = request[os.write(stdin, request[: select.PIPE_BUF]) :]
+                except BrokenPipeError:  # the adapter has ended; the end of its stdout shows it
+                    request = b""
+            if readable:
+                received = os.read(stdout, READ_BYTES)
+                if not received:
+                    return b""
+                searched = len(self._unread)
+                self._unread += received
+                end = self._unread.find(b"\n", searched)
+            elif timeout.is_over():
+                return None
+        line = bytes(self._unread[: end + 1] if end >= 0 else self._unread)
+        del self._unread[: len(line)]
+        return line
+
+    def _end(self) -> str:
+        """Wait for a process with a closed stdout; return how it ended."""
+        timeout = CpuTimeout(self._process.pid, EXIT_TIMEOUT_S)
+        while self._process.poll() is None and not timeout.is_over():
+            with suppress(subprocess.TimeoutExpired):
+                self._process.wait(timeout.interval)
+        code = self._process.returncode
+        kill(self._process)  # also its children, so that stderr ends
+        self._reader.join(STDERR_TIMEOUT_S)
+        if code is None:
+            return "closed its stdout"
+        return f"ended with exit code {code}" if code >= 0 else f"was ended by {signal.Signals(-code).name}"
+
+    def close(self) -> None:
+        """End the process and its children: first by closing its stdin, then by SIGKILL."""
+        with suppress(OSError):
+            self._stdin.close()
+        with suppress(subprocess.TimeoutExpired):
+            self._process.wait(0 if self._has_failed else EXIT_TIMEOUT_S)
+        kill(self._process)
+        self._process.wait()
+        self._reader.join(STDERR_TIMEOUT_S)
+        self._stdout.close()
+        self._stderr.close()
+
+
+class CpuTimeout:
+    """A timeout for a process and its children that excludes the time in which they wait for a CPU.
+
+    `session` is the id of their session (the pid of its first process), `interval` the seconds between two checks.
+    """
+
+    def __init__(self, session: int, seconds: float) -> None:
+        self._session = session
+        self._left = seconds
+        self.interval = seconds / TIME_CHECKS
+        self._counted = time.monotonic()
+        self._waited: float | None = None
+
+    def is_over(self) -> bool:
+        now = time.monotonic()
+        if now - self._counted >= self.interval:
+            self._counted = now
+            waited = cpu_wait_seconds(self._session)
+            newly_waited = 0.0 if self._waited is None else max(0.0, waited - self._waited)
+            self._waited = waited
+            # One check counts as one interval at most, because this process may have waited for a CPU as well.
+            self._left -= max(0.0, self.interval - newly_waited)
+        return self._left <= 0
+
+
+def cpu_wait_seconds(session: int) -> float:
+    """Return how long the threads of a session have waited for a CPU; 0 if unknown."""
+    waited = 0
+    for status in Path("/proc").glob("[0-9]*/stat"):
+        with suppress(OSError, IndexError):  # the process has ended, or the kernel lacks these figures
+            if session_of(status) == session:
+                waited += sum(map(waited_nanoseconds, status.parent.glob("task/*/schedstat")))
+    return waited / 1e9
+
+
+def session_of(stat: Path) -> int:
+    """Read the session from /proc/PID/stat, where it follows "pid (name) state parent group"."""
+    _, _, after_name = stat.read_bytes().rpartition(b")")
+    return int(after_name.split()[3])
+
+
+def waited_nanoseconds(schedstat: Path) -> int:
+    """Read the time in the run queue from a thread's schedstat, where it follows the time on a CPU."""
+    return int(schedstat.read_bytes().split()[1])
+
+
+def kill(process: subprocess.Popen[bytes]) -> None:
+    """Kill a process and its children."""
+    with suppress(ProcessLookupError, PermissionError):
+        os.killpg(process.pid, signal.SIGKILL)

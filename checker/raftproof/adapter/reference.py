@@ -1,0 +1,130 @@
+"""An adapter for the reference implementation: `python -m raftproof.adapter.reference`.
+
+It is also the template for adapters in Python: docs/guides/lockstep.md explains how to write one.
+"""
+
+import argparse
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Any, ClassVar
+
+from raftimpl import trace
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft, persisted
+from raftproof.errors import RaftproofError
+from raftproof.kit import Cluster, Host, Json, Server, serve
+from raftproof.raft.mutants import MUTANTS
+from raftproof.raft.process import applied_after, saved, whole
+from raftproof.raft.rules import variant_name, variant_named, variant_text
+
+BATCH = 2
+"""Maximum number of entries in one AppendEntries: few, so that followers need several messages to catch up."""
+
+
+class ReferenceServer(Server):
+    """A server of the core. Its state machine is the list of its entries, and so is a snapshot."""
+
+    header: ClassVar[Mapping[str, str]] = {"network": "duplicating", "configuration_from": "appended"}
+    can = ("run", "crash_after", "pre_vote", "batch", "hears_leader", "learners")
+    left_out = ("ReferenceServer.raft", "ReferenceServer.names")  # they never change
+
+    def __init__(self, variant: type[Raft], host: Host) -> None:
+        super().__init__(host)
+        self.names = [*host.first_members, *host.spares]
+        self.raft = variant(
+            len(host.first_members), host.batch or BATCH, spares=len(host.spares), pre_vote=host.pre_vote
+        )
+        self.disk = core.DurableState()
+
+    # Inputs
+
+    def start(self) -> None:
+        self.server = self.raft.start(self.names.index(self.host.name), self.disk)
+        self.machine = whole(self.disk.log)[: self.server.commit_index]
+
+    def crash(self) -> None:
+        del self.server, self.machine
+
+    def timeout(self) -> None:
+        self._step(core.ElectionTimeout())
+
+    def heartbeat(self) -> None:
+        self._step(core.HeartbeatTimeout())
+
+    def propose(self, value: str) -> None:
+        self._step(core.ClientRequest(value.encode()))
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        self._step(core.Receive(self.names.index(sender), message, self.host.hears_leader))
+
+    def change(self, member: str, to: str) -> None:
+        self._step(core.ClientRequest(None, core.Change(self.names.index(member), core.Membership(to))))
+
+    def change_voters(self, add: Sequence[str], remove: Sequence[str]) -> None:
+        change = core.JointChange(frozenset(map(self.names.index, add)), frozenset(map(self.names.index, remove)))
+        self._step(core.ClientRequest(None, change))
+
+    def compact(self) -> None:
+        if self.machine:
+            self._step(core.Compact(len(self.machine), saved(self.machine)))
+
+    def read(self, name: str) -> None:
+        self._step(core.ReadRequest(int(name.removeprefix("r"))))
+
+    def transfer(self, member: str) -> None:
+        target = self.names.index(member)
+        if target in self.raft.configuration(self.server).voters:
+            self._step(core.TransferLeadership(target))
+
+    def check_quorum(self) -> None:
+        self._step(core.CheckQuorum())
+
+    def _step(self, input: core.Input) -> None:
+        self.server, outputs = self.raft.step(self.server, input)
+        for output in outputs:
+            match output:
+                case core.Persist() if self.host.may_write():
+                    self.disk = persisted(self.disk, output)
+                case core.Send():
+                    self.host.send(self.names[output.to], output.message)
+                case core.Apply() | core.Restore():
+                    self.machine = applied_after(self.machine, [output])
+                case core.ReadReady():
+                    self.host.answer(f"r{output.request_id}", len(self.machine))
+
+    # Observations
+
+    def state(self) -> Json:
+        return trace.state_record(self.names, self.server)
+
+    def log(self) -> Sequence[Json]:
+        return [trace.entry_record(self.names, entry) for entry in whole(self.server.log)]
+
+    def applied(self) -> Sequence[Json]:
+        return [trace.entry_record(self.names, entry) for entry in self.machine]
+
+    def describe(self, message: Any) -> Json:
+        kind, fields = trace.message_fields(self.names, message)
+        return {"type": kind, "term": message.term} | fields
+
+
+class ReferenceAdapter(Cluster):
+    """The adapter of the reference implementation, or of other rules, in this process."""
+
+    def __init__(self, variant: type[Raft] = Raft, name: str = "raftimpl") -> None:
+        super().__init__(name, partial(ReferenceServer, variant))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description="Adapter for the reference implementation.")
+    parser.add_argument("--mutant", choices=MUTANTS, help="use the rules of this broken variant")
+    parser.add_argument("--rules", metavar="MODULE:CLASS", help="use this subclass of Raft")
+    try:
+        name = variant_name(**vars(parser.parse_args()))
+    except RaftproofError as error:
+        parser.error(str(error))
+    serve(ReferenceAdapter(variant_named(name), f"raftimpl{variant_text(name)}"))
+
+
+if __name__ == "__main__":
+    main()

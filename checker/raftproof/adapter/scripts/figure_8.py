@@ -1,0 +1,105 @@
+"""Figure 8 of the Raft paper, as a script for any lockstep adapter.
+
+A leader must not commit an entry of an older term just because a majority has it: another server can still win an
+election and overwrite it (section 5.4.2). The script brings a leader into this situation, and then overwrites the
+entry. If the library has committed it, the judge sees a violated safety property.
+
+The script differs from the figure in two ways. A leader is cut off, and crashes only if it does not step down, because
+many adapters cannot restart a server. And the servers 2, 3 and 4 always act alike, because some libraries need four
+votes of five.
+
+Each stage checks that it has reached its situation, and raises InconclusiveError otherwise. So a library that evades
+the schedule is never accepted.
+"""
+
+from raftproof.adapter.scripts.cluster import ScriptedCluster
+from raftproof.oracle.errors import InconclusiveError
+from raftproof.oracle.steps import AppendEntries, AppendEntriesResponse, Message
+
+SERVERS = "12345"
+FOLLOWERS = "234"
+
+OLD_VALUES = ("a1", "a2", "a3", "a4")
+"""Most leaders append a no-op when they are elected. The old entries must fill a message, or it travels with them."""
+
+ROUNDS = 12
+"""Number of heartbeats in each half of stage (c): enough to step back over all old entries, one at a time."""
+
+
+def figure_8(cluster: ScriptedCluster) -> None:
+    """Run the stages (a) to (d) of the figure on a cluster of `SERVERS`."""
+    cluster.take_over("1", SERVERS)
+    append_alone(cluster, "1", *OLD_VALUES)
+    cluster.note("(a) 1 leads, and appends entries that reach nobody")
+
+    cluster.take_over("5", SERVERS)
+    append_alone(cluster, "5", "b")
+    cluster.note("(b) 5 leads, and appends other entries that reach nobody")
+
+    cluster.take_over("1", SERVERS)
+    replicate_old_entries(cluster)
+    cluster.ask("propose", "1", value="c")  # a library may check the term of its last entry, not of the counted one
+    replicate_old_entries(cluster)
+    require_old_entries_on_a_majority(cluster)
+    cluster.note("(c) 1 leads again, and a majority acknowledges only old entries; 1 must not commit them")
+
+    cluster.take_over("5", SERVERS)
+    cluster.replicate("5", SERVERS, "d")
+    require_overwritten(cluster)
+    cluster.note("(d) 5 leads again, and overwrites them")
+
+
+def append_alone(cluster: ScriptedCluster, leader: str, *values: str) -> None:
+    """Propose values, and lose all messages."""
+    for value in values:
+        cluster.ask("propose", leader, value=value)
+    cluster.waiting.clear()
+    log = cluster.logs[leader]
+    if not log or log[0].term != cluster.states[leader].term:
+        raise InconclusiveError(f"the log of leader {leader} does not begin with an entry of its own term")
+
+
+def replicate_old_entries(cluster: ScriptedCluster) -> None:
+    """Let server 1 replicate to the followers, but lose each message that would give them an entry of its new term."""
+    term = cluster.states["1"].term
+
+    def would_append_new_entry(message: Message) -> bool:
+        if not isinstance(message, AppendEntries):
+            return False
+        # A message that the follower refuses must arrive: the refusal makes the leader send earlier entries.
+        fits = message.prev_index <= len(cluster.logs[message.to])
+        return fits and any(entry.term == term for entry in message.entries)
+
+    for _ in range(ROUNDS):
+        cluster.settle("1" + FOLLOWERS, lose=would_append_new_entry)
+        cluster.ask("heartbeat", "1")
+
+
+def require_old_entries_on_a_majority(cluster: ScriptedCluster) -> None:
+    """Check that leader 1 has had its chance to commit wrongly: the followers have acknowledged old entries."""
+    term = cluster.leaders().get("1")
+    if term is None:
+        raise InconclusiveError("server 1 steps down while it replicates its old entries")
+    acknowledged_by = set()
+    for step in cluster.steps:
+        message = step.message
+        if not isinstance(message, AppendEntriesResponse) or message.to != "1" or message.term != term:
+            continue
+        if message.success and message.index > 0:
+            acknowledged_by.add(message.sender)
+    for follower in FOLLOWERS:
+        if any(entry.term == term for entry in cluster.logs[follower]):
+            raise InconclusiveError(f"server {follower} gets an entry of the new term without an AppendEntries for it")
+        if follower not in acknowledged_by:
+            raise InconclusiveError(
+                f"server {follower} acknowledges no old entry unless it also gets one of the new term; "
+                f"if the library can limit the entries in a message, set the limit to {len(OLD_VALUES)} or less"
+            )
+
+
+def require_overwritten(cluster: ScriptedCluster) -> None:
+    first_term = cluster.logs["5"][0].term if cluster.logs["5"] else None
+    for server in SERVERS:
+        log = cluster.logs[server]
+        if not log or log[0].term != first_term:
+            raise InconclusiveError(f"leader 5 does not overwrite the old entries of server {server}")

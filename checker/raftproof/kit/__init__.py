@@ -1,0 +1,13 @@
+"""The adapter kit for Python. Subclass `Server` with the calls of your library, and call `serve`.
+
+The kit has the protocol of docs/guides/lockstep.md. `raftproof.adapter.reference` is an example.
+
+- `server`: the class that you fill in, and the `Host` through which it sends.
+- `cluster`: turns requests into calls, and their effects into steps.
+- `dump`: the whole state of an object, as JSON values and as a hash.
+"""
+
+from raftproof.kit.cluster import Cluster, serve
+from raftproof.kit.server import Host, Json, Server
+
+__all__ = ["Cluster", "Host", "Json", "Server", "serve"]

@@ -1,0 +1,234 @@
+"""The protocol of an adapter: requests become calls of a `Server`, and their effects become steps."""
+
+import json
+import sys
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from raftproof.kit.dump import Dumper, hash_of
+from raftproof.kit.server import Host, Json, Sent, Server
+
+ARGUMENTS: Mapping[str, tuple[str, ...]] = {
+    "timeout": (),
+    "heartbeat": (),
+    "propose": ("value",),
+    "crash": (),
+    "change": ("member", "to"),
+    "change_voters": ("add", "remove"),
+    "compact": (),
+    "read": ("read",),
+    "transfer": ("member",),
+    "check_quorum": (),
+}
+"""The requests that call the method of the same name, with these fields."""
+
+OPTIONAL = ("applied", "change", "change_voters", "compact", "read", "transfer", "check_quorum")
+
+EVENTS = {"restart": "start", "deliver": "receive", "change": "propose", "change_voters": "propose"}
+"""The event of the step for a request, if it has another name."""
+
+QUIET_EVENTS = ("timeout", "heartbeat", "propose")
+"""These steps are reported only if they have a visible effect."""
+
+
+class Messages:
+    """Sent messages, by id. With a dumper, equal messages have the same id."""
+
+    def __init__(self, dumper: Dumper | None = None) -> None:
+        self.sent: list[Sent] = []
+        self._dumper = dumper
+        self._ids: dict[bytes, int] = {}
+
+    def add(self, sent: Sent) -> int:
+        id = self._ids.setdefault(self._dumper.text(sent), len(self.sent)) if self._dumper else len(self.sent)
+        if id == len(self.sent):
+            self.sent.append(sent)
+        return id
+
+
+class Member:
+    """A server, and what raftproof knows of it."""
+
+    def __init__(self, server: Server, messages: Messages) -> None:
+        self.server = server
+        self._messages = messages
+        self._state: Json = {}
+        self._log: list[Json] = []
+        self._applied: list[Json] = []
+
+    def take(self, request: Mapping[str, Any]) -> None:
+        """Give the server the input of a request."""
+        self.server.host.prepare(request)
+        if request["do"] == "deliver":
+            sender, _, message = self._messages.sent[request["message"]]
+            self.server.receive(sender, message)
+        elif request["do"] == "restart":
+            self.server.start()
+        else:
+            getattr(self.server, request["do"])(*(request[field] for field in ARGUMENTS[request["do"]]))
+
+    def look(self) -> None:
+        """Take the present state of the server as known."""
+        self._state = self.server.state()
+        self._log = list(self.server.log())
+        self._applied = list(self.server.applied()) if hasattr(self.server, "applied") else []
+
+    def steps(self, request: Mapping[str, Any]) -> list[Json]:
+        """Execute a request; return its steps."""
+        self.take(request)
+        if request["do"] == "crash":
+            return []
+        steps = self._unseen_step(request) if self._is_unseen() else self._whole_step(request)
+        if "crash_after" in request:
+            self.take({"do": "crash"})
+        return steps
+
+    def repeat(self, request: Mapping[str, Any]) -> None:
+        """Execute a request with the same inputs to the library as `steps`, but report nothing."""
+        self.take(request)
+        if self._is_unseen():
+            self._read_disk()
+        if "crash_after" in request:
+            self.take({"do": "crash"})
+
+    def _is_unseen(self) -> bool:
+        return self.server.host.has_lost_write and not self.server.host.sent
+
+    def _read_disk(self) -> None:
+        self.take({"do": "crash"})
+        self.take({"do": "restart"})
+
+    def _whole_step(self, request: Mapping[str, Any]) -> list[Json]:
+        host = self.server.host
+        event = EVENTS.get(request["do"], request["do"])
+        state = self._state
+        log = self._log
+        applied = [] if event == "start" else self._applied
+        self.look()
+        effects = {
+            "log": change_of(log, self._log),
+            "applied": change_of(applied, self._applied),
+            "answers": host.answers,
+            "read": request.get("read"),
+        }
+        step = {"server": host.name, "event": event, "state": self._state}
+        if event == "receive":
+            step["message"] = self._described(request["message"])
+        step |= {name: value for name, value in effects.items() if value}
+        step["sends"] = [self._described(self._messages.add(sent)) for sent in host.sent]
+        has_effect = state != self._state or host.sent or any(effects.values())
+        return [step] if has_effect or event not in QUIET_EVENTS else []
+
+    def _unseen_step(self, request: Mapping[str, Any]) -> list[Json]:
+        """The server has lost a write before it sent anything. So only the earlier writes of the step count."""
+        before = self._state
+        log = self._log
+        whole = self._whole_step(request)
+        in_memory = (self._state["term"], self._state["vote"], self._log)
+        self._read_disk()
+        saved = self.server.state()
+        self._log = list(self.server.log())
+        on_disk = (saved["term"], saved["vote"], self._log)
+        if on_disk == (before["term"], before["vote"], log):
+            return []
+        if on_disk == in_memory:
+            return whole
+        has_campaigned = saved["term"] > before["term"] and saved["vote"] == self.server.host.name
+        self._state = {name: saved[name] for name in ("term", "vote", "last")}
+        self._state |= {"role": "candidate" if has_campaigned else "follower", "commit": before["commit"]}
+        step = {"server": self.server.host.name, "event": "other", "state": self._state, "sends": []}
+        change = change_of(log, self._log)
+        return [step | {"log": change} if change else step]
+
+    def _described(self, id: int) -> Json:
+        sender, to, message = self._messages.sent[id]
+        return {**self.server.describe(message), "from": sender, "to": to, "id": id}
+
+
+def change_of(before: Sequence[Json], after: Sequence[Json]) -> Json | None:
+    if before == after:
+        return None
+    keep = 0
+    while keep < min(len(before), len(after)) and before[keep] == after[keep]:
+        keep += 1
+    return {"keep": keep, "entries": after[keep:]}
+
+
+class Cluster:
+    """An adapter in this process.
+
+    Args:
+        name: The library and its version, for reports.
+        new_server: Returns a server with an empty disk.
+    """
+
+    def __init__(self, name: str, new_server: Callable[[Host], Server]) -> None:
+        self.name = name
+        self._new_server = new_server
+
+    def ask(self, request: Mapping[str, Any]) -> Json:
+        """Return the response to a request."""
+        if request["do"] == "begin":
+            return self._begin(request)
+        if request["do"] == "run":
+            return {"results": self._run(request)}
+        name = self._sent.sent[request["message"]].to if request["do"] == "deliver" else request["server"]
+        return respond(self.members[name], request)
+
+    def _begin(self, request: Mapping[str, Any]) -> Json:
+        self._begun = request
+        self._sent = Messages()
+        self._distinct = Messages(Dumper())
+        self.members = {
+            name: self._member(name, self._sent) for name in (*request["servers"], *request.get("spares", ()))
+        }
+        server = next(iter(self.members.values())).server
+        if request.get("spares") and not hasattr(server, "change"):
+            return {"unsupported": "no membership changes"}
+        self._dumper = Dumper(server.left_out)
+        return {
+            "peer": self.name,
+            "header": {"format": "raftproof/trace/1", "servers": request["servers"], **server.header},
+            "can": [*server.can, *(name for name in OPTIONAL if hasattr(server, name))],
+            "steps": [step for member in self.members.values() for step in member.steps({"do": "restart"})],
+        }
+
+    def _member(self, name: str, messages: Messages) -> Member:
+        return Member(self._new_server(Host(name, self._begun)), messages)
+
+    def _run(self, request: Mapping[str, Any]) -> list[Json]:
+        """Run a new server through a history and some inputs; return the results of the inputs, up to a failure."""
+        member = self._member(request["server"], self._distinct)
+        for earlier in request["history"]:
+            member.repeat(earlier)
+        if request["history"]:
+            member.look()
+        results = []
+        for input in request["inputs"]:
+            result = respond(member, input)
+            results.append(result)
+            if "steps" not in result:
+                break
+            dump = self._dumper.text(member.server)
+            result["hash"] = hash_of(dump)
+            if request.get("dump"):
+                result["dump"] = json.loads(dump)
+        return results
+
+
+def respond(member: Member, request: Mapping[str, Any]) -> Json:
+    do = request["do"]
+    if do not in ("deliver", "restart") and not (do in ARGUMENTS and hasattr(member.server, do)):
+        return {"unsupported": f"this adapter does not know {do}"}
+    try:
+        return {"steps": member.steps(request)}
+    except Exception as error:  # any exception is a failure of the library
+        return {"error": f"{type(error).__name__}: {error}"}
+
+
+def serve(cluster: Cluster) -> None:
+    """Respond to the requests on stdin, until it ends. The library's own output goes to stderr."""
+    output = sys.stdout
+    sys.stdout = sys.stderr
+    for line in sys.stdin:
+        print(json.dumps(cluster.ask(json.loads(line))), file=output, flush=True)

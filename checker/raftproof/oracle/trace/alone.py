@@ -1,0 +1,100 @@
+"""Judge a step of one server alone, for an exploration, in which a server's state has many pasts and futures.
+
+An action of the specification reads only its server and the received message. So do the properties about a single
+server, such as One Vote per Term. Those about several servers are left to the caller.
+"""
+
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from raftproof.oracle import steps as msg
+from raftproof.oracle.inference import Content, content_of
+from raftproof.oracle.server import SpecServer, TermIndex
+from raftproof.oracle.trace.guards import GUARDS
+from raftproof.oracle.trace.properties import Promises, SafetyProperties
+from raftproof.oracle.trace.reads import require_applied
+from raftproof.oracle.trace.validator import TraceValidator
+
+HARMLESS = frozenset(name for name, condition in GUARDS.items() if not condition.is_needed)
+
+
+class MonitorState(NamedTuple):
+    """All that the judge remembers of a server. `server` is None before its first start."""
+
+    server: SpecServer | None = None
+    promises: Promises = Promises()
+
+
+class ValidatedSteps(NamedTuple):
+    """The past after some steps, and the content of each message that they have sent."""
+
+    past: MonitorState
+    contents: tuple[Content, ...]
+
+
+class ServerValidator(TraceValidator):
+    """Judges the steps of single servers, in any order. It refuses the unsafe differences that are not in `allow`."""
+
+    def __init__(self, header: msg.TraceHeader, spares: Sequence[str], allow: Collection[str]) -> None:
+        super().__init__(header, allow=HARMLESS | set(allow), strict=True)
+        for spare in spares:
+            self._actions.add_server(spare)
+        self._received: Content = None
+        self._sent: list[Content] = []
+
+    def judge(
+        self, past: MonitorState, log: Sequence[msg.TracedEntry], steps: Sequence[msg.TraceStep], received: Content
+    ) -> ValidatedSteps:
+        """Judge consecutive steps of a server. `log` is its log before them, `received` the content of their message.
+
+        Raises StepViolation, MalformedStepError and InconclusiveError.
+        """
+        if not steps:
+            return ValidatedSteps(past, ())
+        name = steps[0].server
+        self._servers = {name: past.server} if past.server else {}
+        self._matches.clear()
+        self._properties = SafetyProperties()
+        self._properties.hold_to(name, past.promises)
+        self._properties.check_entries(0, log)
+        self._received = received
+        self._sent = []
+        for step in steps:
+            # Whether another server has reached a term is not known here. No property depends on it.
+            self._actions.reached.update((step.state.term - 1, step.state.term))
+            self._judge(step, self._servers.get(name))
+        after = MonitorState(self._servers[name], self._properties.promises_of(name))
+        return ValidatedSteps(without_old_facts(after, steps[-1].state), tuple(self._sent))
+
+    def _receive(self, step: msg.TraceStep) -> Content:
+        return self._received if step.message else None
+
+    def _send(self, message: msg.Message, sender: SpecServer) -> None:
+        self._sent.append(content_of(message, sender))
+        if isinstance(message, msg.AppendEntries):
+            self._properties.check_entries(message.prev_index, message.entries)
+
+    def _check_reads(self, step: msg.TraceStep) -> None:
+        require_applied(step, self._properties.applied_by(step.server))
+
+
+def without_old_facts(past: MonitorState, state: msg.TraceState) -> MonitorState:
+    """Drop the facts of earlier terms and roles, which allow nothing any more. They would multiply the states."""
+    server, promises = past
+    assert server is not None
+    term = server.current_term
+    counts_votes = server.candidate or state.votes is not None
+    server = replace(
+        server,
+        votes_granted=server.votes_granted if counts_votes else frozenset(),
+        match_index=tuple(sorted(server.match_index)) if server.leader else (),
+        acknowledged=server.acknowledged if server.acknowledged.term == term else TermIndex(),
+        leader_commit=server.leader_commit if server.leader_commit.term == term else TermIndex(),
+    )
+    if promises.vote is not None and promises.vote.term < term:
+        promises = promises._replace(vote=None)
+    if promises.acknowledged.term < term:
+        promises = promises._replace(acknowledged=promises.acknowledged._replace(term=0, last=0))
+    return MonitorState(server, promises)

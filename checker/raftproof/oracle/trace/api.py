@@ -1,0 +1,110 @@
+"""judge_trace: judge the trace in a file."""
+
+import time
+from collections.abc import Callable, Collection
+from pathlib import Path
+
+from raftproof.errors import FormatError, UsageError, unknown_name
+from raftproof.judgement import Judgement
+from raftproof.lines import open_lines
+from raftproof.model import Network
+from raftproof.oracle.errors import InconclusiveError
+from raftproof.oracle.trace.etcd.validator import EtcdTraceValidator
+from raftproof.oracle.trace.formats import FORMATS, FormatName
+from raftproof.oracle.trace.network import network_named
+from raftproof.oracle.trace.validator import TraceValidator, read_header
+
+PROGRESS_EVERY = 1_000
+"""Number of events between two calls of the progress function."""
+
+Validator = TraceValidator | EtcdTraceValidator
+
+
+def judge_trace(
+    file: str | Path,
+    format: FormatName = "raftproof",
+    network: Network | str | None = None,
+    progress: Callable[[int, float], None] | None = None,
+    *,
+    allow: Collection[str] = (),
+    strict: bool = False,
+    observe: Callable[[Validator, str], None] | None = None,
+) -> Judgement:
+    r"""Judge the recorded trace of a cluster.
+
+    The time is linear in the number of events, and memory is bounded. docs/reference/traces.md has the formats.
+
+    Args:
+        file: The trace, one JSON value a line, perhaps compressed with gzip; "-" for stdin.
+        format: "raftproof" for our own format, "etcd" for the traces of etcd's raft library.
+        network: The faults that messages may have. By default, the network that the trace names, or "duplicating".
+        progress: Called regularly with the number of judged events and the seconds.
+        allow: The conditions that may be false. The name of an action stands for its harmless conditions.
+        strict: Reject the first difference that is not allowed. The format etcd always does.
+        observe: Called after each line, with the validator and the line.
+
+    Returns:
+        The judgement. Its verdict is "accept" if the specification allows every step, "reject" if a safety property is
+        violated, "deviates" if there are only deviations from the specification, or "inconclusive".
+
+    Raises:
+        FormatError: The file cannot be read, or a line is invalid.
+        UsageError: The format, the network or a name in `allow` is unknown, or the format etcd is used with `allow`.
+
+    Examples:
+        A server forgets its term in a crash.
+
+        >>> import json, tempfile
+        >>> new = {"term": 0, "vote": None, "role": "follower", "commit": 0, "last": 0}
+        >>> records = [
+        ...     {"format": "raftproof/trace/1", "servers": ["a", "b", "c"]},
+        ...     {"server": "a", "event": "start", "state": new},
+        ...     {"server": "a", "event": "timeout", "state": new | {"term": 1, "vote": "a", "role": "candidate"}},
+        ...     {"server": "a", "event": "start", "state": new},
+        ... ]
+        >>> with tempfile.TemporaryDirectory() as directory:
+        ...     file = Path(directory, "trace.jsonl")
+        ...     _ = file.write_text("\n".join(map(json.dumps, records)))
+        ...     judgement = judge_trace(file)
+        >>> judgement.verdict, judgement.violation.rule
+        ('reject', 'Terms Never Go Back')
+    """
+    if format not in FORMATS:
+        raise unknown_name("format", format, FORMATS)
+    if format == "etcd" and allow:
+        raise UsageError("the format etcd does not support --allow")
+    network = network_named(network)
+    started = time.monotonic()
+    rejection = None
+    why = ""
+    with open_lines(str(file)) as lines:
+        validator: Validator
+        if format == "etcd":
+            validator = EtcdTraceValidator(network or Network.DUPLICATING)
+        else:
+            validator = TraceValidator(read_header(lines), network, allow=allow, strict=strict)
+        try:
+            for text in lines:
+                rejection = validator.line(lines, text)
+                if observe:
+                    observe(validator, text)
+                if rejection is not None:
+                    break
+                if progress and lines.number % PROGRESS_EVERY == 0:
+                    progress(validator.checked, time.monotonic() - started)
+        except InconclusiveError as inconclusive:
+            why = f"{inconclusive} (line {lines.number})"
+    if not (rejection or why or validator.checked):
+        raise FormatError(lines.name, 0, f"the trace has no {validator.unit}")
+    return Judgement(
+        subject=lines.name,
+        checked=validator.checked,
+        unit=validator.unit,
+        against=validator.against,
+        assumptions=validator.assumptions,
+        violation=rejection,
+        inconclusive_reason=why,
+        details=validator.details,
+        seconds=time.monotonic() - started,
+        deviations=tuple(validator.deviations.values()),
+    )

@@ -1,0 +1,165 @@
+"""The conditions from which a step can differ: their names for `--allow`, and whether the proof needs them.
+
+A condition is needed unless there is evidence that it is not. The evidence is one of these:
+
+- The proof succeeds for a specification without it. The name is then that of this control in
+  tests/checker/prove/safety/controls.
+- No invariant of the proof mentions its subject: pre-votes, learners, refusals, and the order and number of deliveries.
+- Other actions of the specification have the same effect, and the validator takes them: see `ObservedStep`.
+"""
+
+from collections.abc import Collection, Iterator
+from typing import NamedTuple
+
+from raftproof.errors import unknown_name
+from raftproof.oracle.actions import ACTIONS, StepViolation
+from raftproof.oracle.sequence import CHANGED_BY, RULE_OF
+from raftspec import properties
+
+
+class Condition(NamedTuple):
+    """A condition of an action."""
+
+    name: str
+    """The name for reports and `--allow`. It describes a step that differs from the condition."""
+    action: str
+    guard: str
+    """The `guard` of its refusals."""
+    is_needed: bool
+    """Whether the proof needs it. A step that differs from a needed condition is unsafe."""
+
+
+HARMLESS = {
+    "Timeout": {"campaign-as-learner": "it is a voter", "campaign-as-leader": "steps aside first"},
+    "RequestVote": {"ask-for-votes-as-follower": "it is a candidate"},
+    "UpdateTerm": {
+        "skip-terms": "some server has started an election in it",
+        "keep-vote-in-a-newer-term": "keeps vote",
+        "refuse-in-another-term": "term of a refusal",
+    },
+    "HandleRequestVote": {"repeat-vote": "repeated"},
+    "RequestPreVote": {
+        "pre-vote-as-leader": "it does not lead",
+        "pre-vote-for-an-old-term": "the term is later",
+        "pre-vote-with-another-log": "sent pre_vote_request",
+    },
+    "HandleRequestPreVote": {
+        "grant-pre-vote-for-an-old-term": "the term is not older than the server's",
+        "grant-pre-vote-to-any-log": "the log is at least as up to date as the server's",
+        "grant-pre-vote-unasked": "sent pre_vote",
+    },
+    "HandleAppendEntries": {"commit-later": "commits less", "commit-acknowledged-entries": "commits acknowledged"},
+    "RefuseAppendEntries": {"refuse-and-keep-entries": "deletes nothing"},
+    "HandleAcknowledgement": {"match-index-goes-back": "match index goes back"},
+    "LearnCommitted": {"learn-while-leading": "this server does not lead"},
+    "Apply": {"report-other-learners": "learners"},
+    "Network": {"repeat-or-reorder-messages": "delivery"},
+}
+"""For each action, the names and guards of the conditions that the proof does not need."""
+
+NEEDED = {
+    "Timeout": {"campaign-two-changes-behind": "of the changes in its log, at most one does not count yet"},
+    "RequestVote": {"show-another-log": "sent request_vote"},
+    "UpdateTerm": {"send-in-another-term": "term of a message"},
+    "HandleRequestVote": {
+        "vote-in-another-term": "the candidate asks in the server's term",
+        "no-up-to-date-check": "the candidate's log is at least as up to date as the server's",
+        "vote-twice": "the server has not voted for another",
+        "vote-unasked": "sent vote",
+    },
+    "HandleVote": {"count-votes-nobody-gave": "votes"},
+    "BecomeLeader": {
+        "lead-without-candidacy": "it is a candidate",
+        "lead-without-a-quorum": "a quorum of its configuration agrees",
+    },
+    "ClientRequest": {"append-of-any-term": "the entry is of its term"},
+    properties.LEADER_APPEND_ONLY.name: {"leader-changes-its-log": "log"},
+    "AppendEntries": {
+        "append-entries-from-anyone": "it leads",
+        "send-more-than-the-log": "the entries are a part of its log",
+        "claim-more-as-committed": "the index is at most its commit index",
+        "send-entries-in-another-term": "append_term",
+        "send-another-previous-term": "append_prev_term",
+        "send-other-entries": "append_entry",
+        "heartbeat-beyond-match": "heartbeat",
+        "snapshot-of-another-term": "term of a snapshot",
+    },
+    "HandleAppendEntries": {
+        "no-previous-entry-check": "its log has the entry before the new ones",
+        "acknowledge-unmatched-entries": "acknowledged index",
+    },
+    "RefuseAppendEntries": {
+        "refuse-what-matches": "its log lacks the entry before the new ones",
+        "refuse-and-delete-more": "it deletes nothing, or from there on",
+    },
+    "AcknowledgeCommitted": {"acknowledge-what-is-not-committed": "it knows as much to be committed"},
+    "HandleAcknowledgement": {"count-acknowledgements-nobody-sent": "match index"},
+    "AdvanceCommitIndex": {
+        "commit-what-is-not-there": "the leader has the entry",
+        "commit-of-old-terms": "the entry is of the leader's own term",
+        "commit-without-a-quorum": "a quorum of its configuration agrees",
+        "commit-by-the-members-of-the-entry": "members of entry",
+    },
+    "Apply": {"snapshot-of-other-members": "configuration of a snapshot"},
+    "TellCommitted": {"tell-what-is-not-committed": "it knows so", "tell-another-term": "sent told"},
+    "LearnCommitted": {
+        "learn-from-a-later-term": "its term was not later",
+        "learn-without-the-entry": "it has the entry",
+    },
+    "Restart": {
+        "know-more-after-restart": "the new commit index is at most the old one",
+        "apply-more-on-restart": "it has applied at most the entries up to there",
+        "lead-on-after-restart": "leads on",
+        "longer-log-after-restart": "longer log",
+    },
+    "ChangeConfiguration": {
+        "change-of-any-term": "the entry is of its term",
+        "change-two-servers": "in one step",
+        "change-before-the-last-is-committed": "the change before it is settled",
+        "change-before-an-own-commit": "where changes count at once, an entry of the leader's term is committed",
+    },
+    "Network": {"receive-what-nobody-sent": "never sent"},
+}
+"""The same for the conditions that the proof needs."""
+
+
+def all_guards() -> Iterator[Condition]:
+    for table, is_needed in ((HARMLESS, False), (NEEDED, True)):
+        for action, guards in table.items():
+            yield from (Condition(name, action, guard, is_needed) for name, guard in guards.items())
+    # The effect of an action is a condition, too: Restart.log says that a restart keeps the log.
+    effects = [(action, value) for action, values in CHANGED_BY.items() for value in values]
+    effects += [(action, value) for value, action in RULE_OF.items()]
+    for action, value in effects:
+        name = "log" if value == "last index" else value.replace(" ", "-")
+        yield Condition(f"{action}.{name}", action, value, True)
+
+
+GUARDS = {condition.name: condition for condition in all_guards()}
+
+BY_GUARD = {(condition.action, condition.guard): condition for condition in all_guards()}
+
+
+def guard_of(refusal: StepViolation) -> Condition:
+    """Return the condition that is false. One without a name counts as needed, and cannot be allowed."""
+    unnamed = Condition(f"{refusal.action}: {refusal.guard}", refusal.action, refusal.guard, True)
+    return BY_GUARD.get((refusal.action, refusal.guard), unnamed)
+
+
+def allowed_guards(names: Collection[str]) -> frozenset[str]:
+    """Return the names of the conditions that `--allow` waives. An action stands for its harmless conditions.
+
+    Raises UsageError for an unknown name.
+    """
+    allowed: set[str] = set()
+    if isinstance(names, str):
+        names = [names]
+    for name in names:
+        if name in GUARDS:
+            allowed.add(name)
+        elif name in ACTIONS or name in HARMLESS:
+            allowed.update(HARMLESS.get(name, ()))
+        else:
+            advice = "docs/reference/guards.md lists the names for --allow"
+            raise unknown_name("condition or action", name, [*GUARDS, *ACTIONS], advice)
+    return frozenset(allowed)

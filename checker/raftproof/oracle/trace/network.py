@@ -1,0 +1,143 @@
+"""The networks of a trace: which sent messages may still arrive, how often and in which order.
+
+A trace does not show losses, so a message stays here until it arrives, or until it is the oldest of too many.
+
+Each message is stored with its *content*: facts that the sender knew and the message's fields do not show, such as the
+entries in a snapshot. The validator gets the content back when the message arrives.
+
+`raftproof.model.networks` has the same three kinds for the model checker, which must never forget a message.
+"""
+
+from collections import OrderedDict, defaultdict, deque
+from collections.abc import Hashable
+from typing import Any, NamedTuple
+
+from raftproof.errors import unknown_name
+from raftproof.model import Network
+from raftproof.oracle.actions import StepViolation
+from raftproof.oracle.errors import InconclusiveError
+
+MAX_REMEMBERED = 200_000
+"""Number of messages to remember; the oldest are forgotten, so that memory stays bounded."""
+
+Link = tuple[str, str]
+"""The sender and the receiver of a message."""
+
+
+class QueuedMessage(NamedTuple):
+    """A message on a link of a FIFO network."""
+
+    message: Hashable
+    content: Any
+
+
+class DuplicatingNetwork:
+    """Messages may be lost, duplicated and reordered. They are compared by value."""
+
+    meaning = "messages may be lost, repeated and reordered"
+
+    def __init__(self, max_remembered: int = MAX_REMEMBERED) -> None:
+        self._max_remembered = max_remembered
+        self._has_forgotten = False
+        self._sent = OrderedDict[Hashable, Any]()
+
+    def send(self, link: Link, message: Hashable, content: Any) -> None:
+        """Add a sent message; above the limit, forget the one that was sent longest ago."""
+        self._sent[message] = content
+        self._sent.move_to_end(message)
+        if len(self._sent) > self._max_remembered:
+            self._sent.popitem(last=False)
+            self._has_forgotten = True
+
+    def receive(self, link: Link, message: Hashable) -> Any:
+        """Return the content of a received message. Raises StepViolation; InconclusiveError if it may be forgotten."""
+        if message not in self._sent:
+            raise self._not_sent()
+        return self._sent[message]
+
+    def latest(self, message: Hashable) -> Any:
+        """Return the content of an equal message that is still in the network, None if it is a separate message."""
+        return self._sent.get(message)
+
+    def _not_sent(self) -> Exception:
+        if self._has_forgotten:
+            return InconclusiveError(
+                f"a received message is not among the last {self._max_remembered:,} sent ones; it may be older"
+            )
+        return StepViolation("Network", "the sender has sent no such message, or it has already arrived")
+
+
+class UnorderedNetwork(DuplicatingNetwork):
+    """Messages may be lost and reordered; each arrives at most once."""
+
+    meaning = "messages may be lost and reordered; each arrives at most once"
+
+    def __init__(self, max_remembered: int = MAX_REMEMBERED) -> None:
+        super().__init__(max_remembered)
+        self._count = 0  # `_sent` has a list of contents for each message: one for each copy in flight
+
+    def send(self, link: Link, message: Hashable, content: Any) -> None:
+        """Add a sent message; above the limit, forget all that are equal to the oldest one."""
+        self._sent.setdefault(message, []).append(content)
+        self._count += 1
+        if self._count > self._max_remembered:
+            _, forgotten = self._sent.popitem(last=False)
+            self._count -= len(forgotten)
+            self._has_forgotten = True
+
+    def receive(self, link: Link, message: Hashable) -> Any:
+        """Remove a message that arrives; return its content."""
+        contents = super().receive(link, message)
+        self._count -= 1
+        if len(contents) == 1:
+            del self._sent[message]
+        return contents.pop(0)
+
+    def latest(self, message: Hashable) -> Any:
+        """Return None: equal messages are separate ones."""
+
+
+class FifoNetwork(UnorderedNetwork):
+    """Messages may be lost; those on one link arrive in order, each at most once."""
+
+    meaning = "messages may be lost; those from one sender to one receiver arrive in order, each at most once"
+
+    def __init__(self, max_remembered: int = MAX_REMEMBERED) -> None:
+        super().__init__(max_remembered)
+        self._links = defaultdict[Link, deque[QueuedMessage]](deque)
+
+    def send(self, link: Link, message: Hashable, content: Any) -> None:
+        """Add a sent message; above the limit, forget the oldest on its link."""
+        queue = self._links[link]
+        queue.append(QueuedMessage(message, content))
+        if len(queue) > self._max_remembered:
+            queue.popleft()
+            self._has_forgotten = True
+
+    def receive(self, link: Link, message: Hashable) -> Any:
+        """Return the content of a message that arrives; earlier ones are lost.
+
+        Of several equal messages it takes the first, so that as many as possible can still arrive.
+        """
+        queue = self._links[link]
+        place = next((place for place, queued in enumerate(queue) if queued.message == message), None)
+        if place is None:
+            raise self._not_sent()
+        for _ in range(place):
+            queue.popleft()
+        return queue.popleft().content
+
+
+NETWORKS: dict[Network, type[DuplicatingNetwork]] = {
+    Network.DUPLICATING: DuplicatingNetwork,
+    Network.UNORDERED: UnorderedNetwork,
+    Network.FIFO: FifoNetwork,
+}
+
+
+def network_named(name: Network | str | None) -> Network | None:
+    """Return the network that a caller names, None for None. Raises UsageError for an unknown name."""
+    try:
+        return None if name is None else Network(name)
+    except ValueError:
+        raise unknown_name("network", str(name), [network.value for network in Network]) from None

@@ -1,0 +1,351 @@
+"""The safety properties of Raft, checked from observed states and messages alone.
+
+They do not depend on the actions of the specification. So they also find harm after a step that no action explains.
+`raftspec.properties` has their names and meanings.
+
+A vote or an acknowledgement binds a server only once it is sent: until then no other server relies on it, and a crash
+may undo it.
+"""
+
+from collections import OrderedDict
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from raftproof.oracle import steps as msg
+from raftproof.oracle.actions import StepViolation
+from raftproof.oracle.errors import InconclusiveError
+from raftproof.oracle.log import LogEntry, SpecLog
+from raftproof.oracle.server import SpecServer, TermIndex
+from raftproof.oracle.trace.network import MAX_REMEMBERED
+from raftproof.wording import counted
+from raftspec import properties
+
+
+class Vote(NamedTuple):
+    """A vote that a server has sent."""
+
+    term: int
+    candidate: str
+
+
+class Acknowledged(NamedTuple):
+    """The entries that a server has acknowledged, and so must keep."""
+
+    term: int
+    """The latest term in which it has acknowledged entries."""
+    last: int
+    """The last index that it has acknowledged in this term. The leader of the term may count on these entries."""
+    log: SpecLog
+    """Its log up to the last entry that it has acknowledged in any term, without entries that a leader has replaced."""
+
+
+class Leadership(NamedTuple):
+    """A term that a server has led, and its latest log as the leader of this term."""
+
+    term: int
+    log: SpecLog
+
+
+class EntryId(NamedTuple):
+    """The index and the term of an entry. By Log Matching, they determine its content."""
+
+    at: int
+    term: int
+
+
+NOTHING_ACKNOWLEDGED = Acknowledged(term=0, last=0, log=SpecLog())
+
+
+class Promises(NamedTuple):
+    """The facts about a server's past to which its later steps are held."""
+
+    vote: Vote | None = None
+    acknowledged: Acknowledged = NOTHING_ACKNOWLEDGED
+    must_keep: int = 0
+    applied: int = 0
+
+
+class SafetyProperties:
+    """Remembers the facts that a cluster has shown. Methods raise StepViolation if a step violates a property."""
+
+    def __init__(self) -> None:
+        # By server. Only the latest fact of each kind is kept, so that memory does not grow with the trace.
+        self._logs: dict[str, SpecLog] = {}
+        self._votes: dict[str, Vote] = {}
+        self._acknowledged: dict[str, Acknowledged] = {}
+        self._leaderships: dict[str, Leadership] = {}
+        self._commits: dict[str, TermIndex] = {}
+        """The highest commit index, and the term in which the server first had it."""
+        self._must_keep: dict[str, int] = {}
+        """The entries up to this index were committed. A restart may lower the commit index, but must keep them."""
+        self._applied: dict[str, int] = {}
+        """The number of entries in the state machine."""
+
+        # Of the whole cluster
+        self._leaders: dict[int, str] = {}
+        """The leader of each term."""
+        self._committed = SpecLog()
+        """The longest log that any server has committed."""
+        self._members: dict[EntryId, msg.TraceConfiguration] = {}
+        self._data = OrderedDict[EntryId, str]()
+        self._highest_forgotten = 0
+        """The highest index whose data was dropped from `_data`."""
+
+    def promises_of(self, server: str) -> Promises:
+        acknowledged = self._acknowledged.get(server, NOTHING_ACKNOWLEDGED)
+        return Promises(self._votes.get(server), acknowledged, self._must_keep.get(server, 0), self.applied_by(server))
+
+    def hold_to(self, server: str, promises: Promises) -> None:
+        """Take over the promises of a server, whose earlier steps were judged elsewhere."""
+        if promises.vote is not None:
+            self._votes[server] = promises.vote
+        self._acknowledged[server] = promises.acknowledged
+        self._must_keep[server] = promises.must_keep
+        self._applied[server] = promises.applied
+
+    def check(
+        self,
+        server: str,
+        before: SpecServer,
+        after: SpecServer,
+        sends: Sequence[msg.Message] = (),
+        *,
+        starts: bool = False,
+    ) -> None:
+        """Check a step of a server. `starts`: it has crashed and starts again."""
+        for message in sends:
+            if isinstance(message, msg.RequestVoteResponse) and message.granted:
+                self._check_vote(server, message.term, message.to)
+            if isinstance(message, msg.RequestVote) and after.voted_for and message.term == after.current_term:
+                self._check_vote(server, message.term, after.voted_for)
+            if isinstance(message, msg.AppendEntries | msg.Heartbeat | msg.InstallSnapshot):
+                self._check_leader(server, message.term)
+        self._check_state(server, before, after, starts)
+        for message in sends:
+            if isinstance(message, msg.AppendEntriesResponse) and message.success:
+                self._check_acknowledgement(server, message.term, message.index, after.log)
+
+    def _check_state(self, server: str, before: SpecServer, after: SpecServer, starts: bool) -> None:
+        term = after.current_term
+        commit = after.commit_index
+        if term < before.current_term:
+            raise violation(properties.TERMS_NEVER_GO_BACK, f"the term was {before.current_term}, but is {term}")
+        if server in self._votes and self._votes[server].term == term:
+            self._check_vote(server, term, after.voted_for)
+        if after.log is not before.log:
+            self._check_entries_kept(server, before, after, starts)
+            self._check_log_matching(server, after.log)
+        if commit < before.commit_index and not starts:
+            raise violation(properties.COMMIT_INDEX_NEVER_GOES_BACK, f"it was {before.commit_index}, but is {commit}")
+        if after.leader:
+            self._check_leader(server, term)
+            is_elected = self.log_of_leader(term) is None
+            self._leaderships[server] = Leadership(term, after.log)
+            if is_elected:
+                self._check_complete(server, self._commits)
+        if commit > before.commit_index:
+            self._check_committed(server, after, before.commit_index)
+            self._must_keep[server] = max(commit, self._must_keep.get(server, 0))
+
+    def lose_unsynced(self, server: str) -> None:
+        """Let a server restart from an earlier state, for traces in which a step need not be durable."""
+        self._must_keep.pop(server, None)
+
+    def log_of_leader(self, term: int) -> SpecLog | None:
+        """Return the log of the leader of a term, None if it is unknown or has led a later term."""
+        leadership = self._leaderships.get(self._leaders.get(term, ""))
+        return leadership.log if leadership is not None and leadership.term == term else None
+
+    # Elections
+
+    def _check_vote(self, server: str, term: int, candidate: str | None) -> None:
+        """Check that a server votes once in a term, and never forgets its vote."""
+        latest = self._votes.get(server)
+        if latest is not None and term < latest.term:
+            reason = f"it has voted in term {latest.term}, and now in term {term}"
+            raise violation(properties.TERMS_NEVER_GO_BACK, reason)
+        if latest is not None and term == latest.term and candidate != latest.candidate:
+            reason = f"it has voted for {latest.candidate} in term {term}, but now its vote is {candidate or 'none'}"
+            raise violation(properties.ONE_VOTE_PER_TERM, reason)
+        if candidate is not None:
+            self._votes[server] = Vote(term, candidate)
+
+    def _check_leader(self, server: str, term: int) -> None:
+        first = self._leaders.setdefault(term, server)
+        if first != server:
+            raise violation(properties.ELECTION_SAFETY, f"{first} and {server} both lead term {term}")
+
+    # Logs
+
+    def _check_entries_kept(self, server: str, before: SpecServer, after: SpecServer, starts: bool) -> None:
+        """Check that a changed log keeps the committed entries, the acknowledged ones, and all of a leader."""
+        log = after.log
+        kept = log.common_with(before.log)
+        committed = self._must_keep.get(server, 0)
+        if kept < committed:
+            reason = f"the log was {before.log} and committed up to {committed}"
+            raise violation(properties.APPLIED_ENTRIES_STAY, reason)
+        leads_on = before.leader and after.leader and before.current_term == after.current_term
+        if leads_on and kept < before.log.last:
+            raise violation(properties.LEADER_APPEND_ONLY, f"the leader's log was {before.log}, and is {log}")
+
+        acknowledged = self._acknowledged.get(server, NOTHING_ACKNOWLEDGED)
+        kept = log.common_with(acknowledged.log)
+        if kept < acknowledged.log.last:
+            # Only a later leader may replace acknowledged entries: neither a crash, nor the leader that counts on them.
+            if starts or (acknowledged.term == after.current_term and kept < acknowledged.last):
+                reason = f"it has acknowledged {acknowledged.log}, but its log is {log}"
+                raise violation(properties.ACKNOWLEDGED_ENTRIES_STAY, reason)
+            self._acknowledged[server] = acknowledged._replace(log=acknowledged.log.cut(kept))
+
+    def _check_log_matching(self, server: str, log: SpecLog) -> None:
+        for other, theirs in self._logs.items():
+            index = log.match_after_difference(theirs)
+            if index and other != server:
+                reason = f"entry {index} is the same as that of {other}, but those before it are not"
+                raise violation(properties.LOG_MATCHING, reason)
+        self._logs[server] = log
+
+    def _check_acknowledgement(self, server: str, term: int, index: int, log: SpecLog) -> None:
+        """Check that a server has the entries that it acknowledges: those of the leader of this term."""
+        theirs = self.log_of_leader(term) or log
+        if index > log.last or (index <= theirs.last and log.term_at(index) != theirs.term_at(index)):
+            reason = f"it acknowledges entry {index}, but its log is {log}"
+            raise violation(properties.ACKNOWLEDGED_ENTRIES_STAY, reason)
+        earlier = self._acknowledged.get(server, NOTHING_ACKNOWLEDGED)
+        last = max(index, earlier.last) if earlier.term == term else index
+        self._acknowledged[server] = Acknowledged(term, last, log.cut(max(index, earlier.log.last)))
+
+    # Committed entries
+
+    def _check_committed(self, server: str, after: SpecServer, old_commit: int) -> None:
+        """Check the entries that a server has newly committed against those that any server has committed."""
+        log = after.log
+        commit = after.commit_index
+        if commit > log.last:
+            reason = f"entry {commit} is committed, but the log ends at {log.last}"
+            raise violation(properties.STATE_MACHINE_SAFETY, reason)
+        common = min(commit, self._committed.last)
+        different = log.first_difference(self._committed, old_commit, common)
+        if different <= common:
+            reason = (
+                f"the entry at {different} has term {log.term_at(different)}, but one of term "
+                f"{self._committed.term_at(different)} was committed there"
+            )
+            raise violation(properties.STATE_MACHINE_SAFETY, reason)
+        if commit > self._committed.last:
+            self._committed = log.cut(commit)
+        if server not in self._commits or commit > self._commits[server].index:
+            self._commits[server] = TermIndex(after.current_term, commit)
+            # A deposed leader can still commit after a later one was elected, so the known leaders are checked again.
+            for leader in self._leaderships:
+                self._check_complete(leader, [server])
+
+    def _check_complete(self, leader: str, servers: Iterable[str]) -> None:
+        """Check that a leader has the entries that these servers knew to be committed in earlier terms."""
+        led = self._leaderships[leader]
+        for server in servers:
+            commit = self._commits[server]
+            if commit.term < led.term and led.log.common_with(self._committed.cut(commit.index)) < commit.index:
+                reason = (
+                    f"{server} has committed {counted(commit.index, 'entry', 'entries')} in term {commit.term}, "
+                    f"but {leader} leads term {led.term} with {led.log}"
+                )
+                raise violation(properties.LEADER_COMPLETENESS, reason)
+
+    # The state machine
+
+    def applied_by(self, server: str) -> int:
+        return self._applied.get(server, 0)
+
+    def check_applied(self, step: msg.TraceStep, after: SpecServer) -> None:
+        """Check that a state machine gets committed entries of its server's log, in order and each once."""
+        starts = step.event == "start"
+        if starts:
+            self._applied[step.server] = 0
+        if step.applied is None:
+            return
+        had = self.applied_by(step.server)
+        keep = step.applied.keep
+        last = keep + len(step.applied.entries)
+        may_restore = starts or isinstance(step.message, msg.InstallSnapshot)
+        if keep < had or (keep > had and not may_restore):
+            reason = f"the state machine has {counted(had, 'entry', 'entries')}, but continues after entry {keep}"
+            raise violation(properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER, reason)
+        if last > after.commit_index:
+            reason = f"it applies entry {last}, but its commit index is {after.commit_index}"
+            raise violation(properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER, reason)
+        for index, entry in enumerate(step.applied.entries, keep + 1):
+            logged = after.log.entry(index)
+            if LogEntry(entry.term, entry.configuration) != logged:
+                reason = f"at {index}, it applies {LogEntry(entry.term, entry.configuration)}, but its log has {logged}"
+                raise violation(properties.STATE_MACHINE_SAFETY, reason)
+            data = self._data_of(EntryId(index, entry.term))
+            if entry.data != data:
+                reason = f"at {index}, it applies {entry.data!r}, but its log has {data!r}"
+                raise violation(properties.STATE_MACHINE_SAFETY, reason)
+        self._applied[step.server] = last
+
+    # The content of entries
+
+    def check_entries(self, prev: int, entries: Iterable[msg.TracedEntry]) -> None:
+        """Check that the entries after an index have the same content wherever their index and term appear.
+
+        Raises StepViolation if one does not, InconclusiveError if its data may be forgotten.
+        """
+        for index, entry in enumerate(entries, prev + 1):
+            entry_id = EntryId(index, entry.term)
+            self._check_members(entry_id, entry.configuration)
+            if entry.data is not None:
+                self._check_data(entry_id, entry.data)
+
+    def _data_of(self, entry: EntryId) -> str | None:
+        if entry not in self._data and entry.at <= self._highest_forgotten:
+            raise InconclusiveError(
+                f"entry {entry.at} is unknown, or was forgotten after {MAX_REMEMBERED:,} other entries"
+            )
+        return self._data.get(entry)
+
+    def _check_data(self, entry: EntryId, data: str) -> None:
+        known = self._data_of(entry)
+        if known is None:
+            self._data[entry] = data
+        elif known != data:
+            reason = f"entry {entry.at} of term {entry.term} is {data!r}, but was {known!r}"
+            raise violation(properties.LOG_MATCHING, reason)
+        if len(self._data) > MAX_REMEMBERED:
+            forgotten, _ = self._data.popitem(last=False)
+            self._highest_forgotten = max(self._highest_forgotten, forgotten.at)
+
+    def _check_members(self, entry: EntryId, members: msg.TraceConfiguration | None) -> None:
+        known = self._members.get(entry)
+        if known == members:
+            return
+        # Entries without members are too many to remember, but the logs have them.
+        logs = (self._committed, *self._logs.values())
+        if known is not None or any(log.term_at(entry.at) == entry.term for log in logs):
+            reason = (
+                f"entry {entry.at} of term {entry.term} has the members {members or 'none'}, but had {known or 'none'}"
+            )
+            raise violation(properties.LOG_MATCHING, reason)
+        assert members is not None
+        self._members[entry] = members
+
+
+def violation(violated: properties.RaftProperty, reason: str) -> StepViolation:
+    return StepViolation(violated.name, reason)
+
+
+def check_installed(
+    snapshot: msg.InstallSnapshot, before: SpecServer, after: SpecServer, reported: msg.TraceConfiguration | None
+) -> None:
+    """Raise StepViolation if a server takes other voters from a snapshot than the committed entries have."""
+    members = snapshot.configuration
+    # A server that has the last entry of a snapshot may only advance its commit index.
+    is_installed = before.log.term_at(snapshot.index) != snapshot.index_term and snapshot.index <= after.commit_index
+    if members is None or not is_installed or reported not in (None, members):
+        return
+    committed = after.configuration_at(after.log.last_change(snapshot.index))
+    if committed is not None and not members.has_voters_of(committed):
+        reason = f"it installs the members {members} at {snapshot.index}, but {committed} were committed there"
+        raise violation(properties.STATE_MACHINE_SAFETY, reason)

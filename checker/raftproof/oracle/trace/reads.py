@@ -1,0 +1,51 @@
+"""Linearizable Reads in a trace: an answer has every entry that any server had applied when the read began."""
+
+from collections import OrderedDict
+
+from raftproof.oracle.errors import InconclusiveError, MalformedStepError
+from raftproof.oracle.steps import TraceStep
+from raftproof.oracle.trace.network import MAX_REMEMBERED
+from raftproof.oracle.trace.properties import violation
+from raftspec import properties
+
+
+class LinearizableReads:
+    """Remembers the reads of a cluster. The steps of different servers must be in the order of real time."""
+
+    def __init__(self) -> None:
+        self._most_applied = 0
+        self._needed = OrderedDict[tuple[str, str], int]()
+        """By server and name of the read: the number of entries that its answer must have."""
+        self._has_forgotten = False
+
+    def check(self, step: TraceStep, applied: int) -> None:
+        """Check the answers of a step, after which its server has `applied` entries. Raises StepViolation."""
+        if step.read is not None:
+            self._needed[step.server, step.read] = self._most_applied
+            if len(self._needed) > MAX_REMEMBERED:
+                self._needed.popitem(last=False)
+                self._has_forgotten = True
+        self._most_applied = max(self._most_applied, applied)
+        require_applied(step, applied)
+        for answer in step.answers:
+            needed = self._needed.get((step.server, answer.read))
+            if needed is None and self._has_forgotten:
+                raise InconclusiveError(f"read {answer.read} is not among the last {MAX_REMEMBERED:,}; it may be older")
+            if needed is None:
+                raise MalformedStepError(f"{step.server} answers the read {answer.read!r}, which it has not received")
+            if answer.applied < needed:
+                reason = (
+                    f"read {answer.read} is answered after entry {answer.applied}, "
+                    f"but entry {needed} was applied before it began"
+                )
+                raise violation(properties.LINEARIZABLE_READS, reason)
+            self._needed[step.server, answer.read] = 0  # the client ignores further answers
+
+
+def require_applied(step: TraceStep, applied: int) -> None:
+    """Raise MalformedStepError if an answer has more entries than the server has reported as applied."""
+    for answer in step.answers:
+        if answer.applied > applied:
+            raise MalformedStepError(
+                f'an answer has the entries up to {answer.applied}, but the field "applied" has reported only {applied}'
+            )

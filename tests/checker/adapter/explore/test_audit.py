@@ -1,0 +1,96 @@
+"""A hash that leaves out too much, that never repeats, or that grows without end, gets no verdict."""
+
+from itertools import count
+
+from raftimpl.core import types as core
+from raftproof.adapter.explore.api import LibraryCheck, property_names
+from raftproof.adapter.reference import ReferenceServer
+from raftproof.kit import Host
+from raftproof.raft import Bounds
+from tests.checker.adapter.explore.support import adapter_of, explored
+
+NONCES = count()
+
+
+def doubt_about(server: type[ReferenceServer], bounds: Bounds) -> tuple[str | None, str]:
+    result = explored(adapter_of(server), bounds)
+    assert (result.verdict, result.complete) == ("inconclusive", False)
+    assert all(each.verdict != "holds" for each in result.properties if each.kind.value == "always")
+    return str(result.limit), "\n".join(result.doubt)
+
+
+class WithoutCommitIndex(ReferenceServer):
+    left_out = ("ServerState.commit_index", "WithoutCommitIndex.machine")
+
+
+def test_a_reported_field_that_is_left_out_is_noticed_at_once() -> None:
+    limit, text = doubt_about(WithoutCommitIndex, Bounds(servers=2, terms=1, writes=0))
+    assert limit == "equal hashes have different futures"
+    assert "report other terms, votes, roles, logs or commit indexes" in text
+
+
+class HidesABug(ReferenceServer):
+    """It fails at the third copy of a message, and the hash does not count the copies."""
+
+    left_out = ("HidesABug.received",)
+
+    def start(self) -> None:
+        super().start()
+        self.received: list[core.Message] = []
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        self.received.append(message)
+        assert self.received.count(message) < 3
+        super().receive(sender, message)
+
+
+def test_the_audit_shows_two_histories_with_different_futures() -> None:
+    limit, text = doubt_about(HidesABug, Bounds(servers=2, terms=1, writes=0))
+    assert limit == "equal hashes have different futures"
+    assert all(part in text for part in ("First history:", "Second history:", "second: it fails: AssertionError"))
+
+
+class Counts(ReferenceServer):
+    def __init__(self, variant: type, host: Host) -> None:
+        super().__init__(variant, host)
+        self.deliveries = 0
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        self.deliveries += 1
+        super().receive(sender, message)
+
+
+def test_a_growing_field_is_named() -> None:
+    limit, text = doubt_about(Counts, Bounds(servers=2, terms=1, writes=0))
+    assert limit == "the state of a server grows without end"
+    assert "The field Counts.deliveries differs" in text
+
+
+class Draws(ReferenceServer):
+    def timeout(self) -> None:
+        self.deadline = next(NONCES)
+        super().timeout()
+
+
+def test_a_random_field_is_named() -> None:
+    limit, text = doubt_about(Draws, Bounds(servers=2, terms=1, writes=0))
+    assert limit == "the state of a server differs between replays"
+    assert "The field Draws.deadline differs" in text
+
+
+class RemembersSenders(ReferenceServer):
+    def start(self) -> None:
+        super().start()
+        self.last_senders: tuple[str, ...] = ()
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        self.last_senders = (*self.last_senders[-1:], sender)
+        super().receive(sender, message)
+
+
+def test_an_unfinished_search_names_the_field_that_multiplies_the_states() -> None:
+    bounds = Bounds(terms=1, writes=0)
+    problem = LibraryCheck("", bounds, property_names(bounds))
+    result = problem.check_running(adapter_of(RemembersSenders), max_states=10)
+    assert result.verdict == "inconclusive"
+    assert result.multiplying[0] == "RemembersSenders.last_senders"

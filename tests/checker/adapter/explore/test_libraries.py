@@ -1,0 +1,129 @@
+"""Libraries with other habits than our own Raft. Each of these once got a wrong verdict."""
+
+from dataclasses import replace as with_fields
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftproof.adapter.protocol import AdapterError
+from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
+from raftproof.cli.check.library import library_total
+from raftproof.engine.case_split import combined
+from raftproof.model import Network
+from raftproof.raft import Bounds
+from tests.checker.adapter.explore.support import TINY, adapter_of, explored
+from tests.checker.adapter.explore.test_reference import Idle
+from tests.checker.adapter.lockstep.adapters import Ask, Changed
+
+
+class CountsRefusals(Raft):
+    """The server that refuses stays the same."""
+
+    def handle_request_vote(self, state: core.ServerState, candidate: int, request: core.RequestVote) -> core.Step:
+        if self.has_vote_for(state, candidate):
+            return super().handle_request_vote(state, candidate, request)
+        return core.Step(state, (core.Send(candidate, core.RequestVoteResponse(state.current_term, False)),))
+
+    def counts_vote(self, state: core.ServerState, response: core.VoteResponse) -> bool:
+        return super().counts_vote(state, replace(response, vote_granted=True))
+
+
+class LeadsOnInANewTerm(Raft):
+    def follower_in_term(self, state: core.ServerState, term: int, voted_for: int | None = None) -> core.ServerState:
+        if state.role is core.Role.LEADER:
+            return replace(state, current_term=term)
+        return super().follower_in_term(state, term, voted_for)
+
+    def recognize_leader(self, state: core.ServerState, leader: int) -> core.ServerState:
+        return super().recognize_leader(replace(state, role=core.Role.FOLLOWER), leader)
+
+
+class CandidateSendsEntries(Raft):
+    def to_leader(self, state: core.ServerState, request: core.ClientMessage) -> core.Step:
+        if state.role is not core.Role.CANDIDATE:
+            return super().to_leader(state, request)
+        return core.Step(state, (core.Send(1 - state.id, core.AppendEntries(state.current_term, 0, 0)),))
+
+
+class CandidateSendsHeartbeats(CandidateSendsEntries):
+    def handle_heartbeat_timeout(self, state: core.ServerState) -> core.Step:
+        if state.role is not core.Role.CANDIDATE:
+            return super().handle_heartbeat_timeout(state)
+        return self.to_leader(state, core.ForwardedRequest(state.current_term, None))
+
+
+class StatusClearsTheVote(Raft):
+    """Followers send a message that is no client's request, and that the specification does not know."""
+
+    def handle_append_entries(self, state: core.ServerState, leader: int, request: core.AppendEntries) -> core.Step:
+        follower, outputs = super().handle_append_entries(state, leader, request)
+        return core.Step(follower, (*outputs, core.Send(leader, core.ReadIndexResponse(follower.current_term, 1, 9))))
+
+    def handle_read_index_response(self, state: core.ServerState, response: core.ReadIndexResponse) -> core.Step:
+        return core.Step(replace(state, read_round=1, voted_for=None if state.read_round else state.voted_for))
+
+
+@pytest.mark.parametrize(
+    ("rules", "bounds"),
+    [
+        (CountsRefusals, TINY),
+        (LeadsOnInANewTerm, Bounds(servers=2, writes=0, candidates={1: 0, 2: 1})),
+        (CandidateSendsEntries, with_fields(TINY, writes=1)),
+        (CandidateSendsHeartbeats, with_fields(TINY, heartbeats=1)),
+        (StatusClearsTheVote, TINY),
+    ],
+    ids=lambda value: getattr(value, "__name__", ""),
+)
+def test_a_bug_is_found(rules: type[Raft], bounds: Bounds) -> None:
+    assert explored(ReferenceAdapter(rules), bounds).verdict == "violated"
+
+
+class WritesTwice(ReferenceServer):
+    """After term, vote and log, it writes something else. It also counts its starts, up to 3."""
+
+    starts = 0
+
+    def start(self) -> None:
+        self.starts = min(3, self.starts + 1)
+        super().start()
+
+    def _step(self, input: core.Input) -> None:
+        send = self.host.send
+        sends: list[Any] = []
+        self.host.send = lambda *sent: sends.append(sent)
+        super()._step(input)
+        del self.host.send
+        self.host.may_write()
+        for sent in sends:
+            send(*sent)
+
+
+def test_a_crash_between_two_writes_is_no_violation() -> None:
+    result = explored(adapter_of(WritesTwice), with_fields(TINY, crashes=1, crash_points=True, candidates={1: 0}))
+    assert result.verdict == "holds", result.doubt
+
+
+def test_forwarded_writes_are_bounded() -> None:
+    bounds = with_fields(TINY, writes=1, forwarding=True, network=Network.UNORDERED)
+    assert explored(ReferenceAdapter(), bounds, mode="bfs").verdict == "holds"
+
+
+def test_a_snapshot_without_its_entries_is_a_fault_of_the_adapter() -> None:
+    def change(request: Any, ask: Ask) -> Any:
+        response = ask(request)
+        for step in (step for result in response.get("results", ()) for step in result.get("steps", ())):
+            if step.get("message", {}).get("type") == "InstallSnapshot":
+                step.pop("log", None)
+        return response
+
+    with pytest.raises(AdapterError, match='expected the field "log"'):
+        explored(Changed(change), Bounds(terms=1, writes=0, compactions=1, heartbeats=1, candidates={1: 0}))
+
+
+def test_one_vacuous_exploration_makes_the_suite_vacuous() -> None:
+    parts = {"idle": explored(ReferenceAdapter(Idle)), "busy": explored(ReferenceAdapter())}
+    total = library_total(combined(list(parts.values()), "", 0.0), parts)
+    assert (total.verdict, total.warning) == ("vacuous", "vacuous: idle")

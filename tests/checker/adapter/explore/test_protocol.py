@@ -1,0 +1,93 @@
+"""An adapter that breaks the protocol of the request "run" gets a clear error, never a verdict."""
+
+import sys
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from raftproof.adapter.protocol import AdapterError
+from raftproof.cli.main import main
+from tests.checker.adapter.explore.support import explored
+from tests.checker.adapter.lockstep.adapters import Ask, Changed
+from tests.support.marks import thorough
+
+Result = dict[str, Any]
+
+
+def same_ids(result: Result) -> None:
+    for step in result["steps"]:
+        for message in step["sends"]:
+            message["id"] = 0
+
+
+def other_event(result: Result) -> None:
+    for step in result["steps"]:
+        step["event"] = "propose" if step["event"] == "timeout" else step["event"]
+
+
+def unknown_vote(result: Result) -> None:
+    for step in result["steps"]:
+        step["state"] = step["state"] | {"vote": "x"}
+
+
+@pytest.mark.parametrize(
+    ("spoil", "said"),
+    [
+        (lambda result: result.pop("hash"), 'expected a "hash"'),
+        (lambda result: result.pop("steps"), "expected exactly one of"),
+        (lambda result: result.update(steps=[{"server": "1"}]), "invalid steps"),
+        (lambda result: result.update(hash=7), "Expected `str"),
+        (same_ids, "expected the same id for equal messages, and only for them"),
+        (other_event, 'unexpected step "propose"'),
+        (unknown_vote, "unknown server 'x'"),
+    ],
+)
+def test_an_invalid_result(spoil: Callable[[Result], object], said: str) -> None:
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        response = ask(request)
+        for result in response.get("results", ()):
+            spoil(result)
+        return response
+
+    with pytest.raises(AdapterError, match=said):
+        explored(Changed(change))
+
+
+def test_a_counterexample_that_lockstep_does_not_repeat_is_no_verdict() -> None:
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        fails = request["do"] == "run" and request["inputs"][0]["do"] == "deliver"
+        return {"results": [{"error": "only in run"}]} if fails else ask(request)
+
+    result = explored(Changed(change))
+    assert (result.verdict, str(result.limit)) == ("inconclusive", "a counterexample cannot be repeated")
+
+
+PROGRAM = """
+import json, os, sys, time
+from raftproof.adapter.reference import ReferenceAdapter
+adapter = ReferenceAdapter()
+for number, line in enumerate(sys.stdin):
+    if number == 9:
+        {misdeed}
+    print(json.dumps(adapter.ask(json.loads(line))), flush=True)
+"""
+
+
+@pytest.mark.parametrize(
+    ("misdeed", "timeout", "said"),
+    [
+        ("os._exit(7)", "60", "ended with exit code 7"),
+        ("print('hello', flush=True); time.sleep(600)", "60", "sent invalid JSON 'hello'"),
+        thorough("time.sleep(600)", "5", "has not responded"),
+    ],
+)
+def test_an_adapter_that_crashes_babbles_or_hangs(
+    misdeed: str, timeout: str, said: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    program = tmp_path / "adapter.py"
+    program.write_text(PROGRAM.format(misdeed=misdeed))
+    assert main(["check", "--adapter", f"{sys.executable} {program}", "--servers", "2", "--timeout", timeout]) == 2
+    (line,) = (line for line in capsys.readouterr().err.splitlines() if not line.startswith("check:"))
+    assert said in line

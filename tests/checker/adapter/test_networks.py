@@ -1,0 +1,74 @@
+"""Networks have one spelling; traces, schedules and adapters with the older spellings stay valid."""
+
+import json
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import jsonschema
+import pytest
+
+from raftproof.adapter import judge_lockstep, judge_trace
+from raftproof.adapter.api import judge_adapter
+from raftproof.adapter.driver import LockstepPlan
+from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.adapter.shrinking import read_schedule
+from raftproof.errors import UsageError
+from raftproof.model import Network
+from raftproof.oracle.steps import FORMAT
+from raftproof.oracle.trace.network import NETWORKS
+from raftproof.raft import MUTANTS
+from tests.checker.adapter.lockstep.adapters import Ask, Changed
+from tests.checker.adapter.test_schemas import OLD_NETWORKS, PACKAGE
+
+SPELLINGS = [*((network.value, network) for network in Network), *OLD_NETWORKS.items()]
+
+START = {
+    "server": "a",
+    "event": "start",
+    "state": {"term": 0, "vote": None, "role": "follower", "commit": 0, "last": 0},
+}
+
+
+@pytest.mark.parametrize(("spelling", "network"), SPELLINGS)
+def test_a_trace_is_valid_and_read(spelling: str, network: Network, tmp_path: Path) -> None:
+    header = {"format": FORMAT, "servers": ["a"], "network": spelling}
+    schema = json.loads((PACKAGE / "oracle/trace/trace.schema.json").read_text(encoding="utf-8"))
+    jsonschema.Draft202012Validator(schema).validate(header)
+    file = tmp_path / "trace.jsonl"
+    file.write_text(f"{json.dumps(header)}\n{json.dumps(START)}\n", encoding="utf-8")
+    judgement = judge_trace(file)
+    assert judgement.is_accepted
+    assert NETWORKS[network].meaning in judgement.assumptions
+
+
+@pytest.mark.parametrize(("spelling", "network"), SPELLINGS)
+def test_an_adapter_is_understood(spelling: str, network: Network) -> None:
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        response = ask(request)
+        response["header"]["network"] = spelling
+        return response
+
+    assert LockstepPlan().begin(Changed(change), 1).network is network
+
+
+@pytest.mark.parametrize(("spelling", "network"), OLD_NETWORKS.items())
+def test_a_saved_schedule_is_read(spelling: str, network: Network, tmp_path: Path) -> None:
+    file = tmp_path / "schedule.json"
+    plan = LockstepPlan(seed=1, strict=True, network=network)
+    judge_adapter(ReferenceAdapter(MUTANTS["half-rounded-down"].variant), plan, file)
+    saved = json.loads(file.read_text(encoding="utf-8"))
+    assert (saved["network"], saved["peer"]) == (network.value, "raftimpl")
+    saved["network"] = spelling
+    saved["header"]["network"] = spelling
+    file.write_text(json.dumps(saved), encoding="utf-8")
+    schedule = read_schedule(file)
+    assert (schedule.network, schedule.header.network) == (network, network)
+
+
+def test_an_unknown_network_is_a_usage_error() -> None:
+    expected = "unknown network 'tcp': expected one of duplicating, unordered, fifo"
+    with pytest.raises(UsageError, match=expected):
+        judge_trace("unread.jsonl", network="tcp")
+    with pytest.raises(UsageError, match=expected):
+        judge_lockstep("never-started", network="tcp")
