@@ -61,6 +61,7 @@ class ServerValidator(TraceValidator):
         self._properties.check_entries(0, log)
         self._received = received
         self._sent = []
+        self._false_guards.clear()
         for step in steps:
             # Whether another server has reached a term is not known here. No property depends on it.
             self._actions.reached.update((step.state.term - 1, step.state.term))
@@ -73,8 +74,6 @@ class ServerValidator(TraceValidator):
 
     def _send(self, message: msg.Message, sender: SpecServer) -> None:
         self._sent.append(content_of(message, sender))
-        if isinstance(message, msg.AppendEntries):
-            self._properties.check_entries(message.prev_index, message.entries)
 
     def _check_reads(self, step: msg.TraceStep) -> None:
         require_applied(step, self._properties.applied_by(step.server))

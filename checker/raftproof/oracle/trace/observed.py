@@ -6,12 +6,12 @@ A false condition is reported, and the action is taken all the same. So the rest
 from msgspec.structs import replace
 
 from raftproof.oracle.actions import ActionEvaluator, Append, OnDeviation, StepViolation
-from raftproof.oracle.errors import UnknownStateError
 from raftproof.oracle.inference import apply_reported, unexplained_values
 from raftproof.oracle.log import SpecLog
 from raftproof.oracle.sequence import ActionSequence
 from raftproof.oracle.server import AppliedConfiguration, SpecServer, TermIndex
 from raftproof.oracle.steps import TraceStep
+from raftproof.oracle.trace.safety import require_known
 
 
 class ObservedStep(ActionSequence):
@@ -100,10 +100,9 @@ class ObservedStep(ActionSequence):
         unexplained = [one for one in unexplained_values(self, state, log) if one.guard != "configuration"]
         for refusal in unexplained:
             self.deviate(refusal)
-        if state.last > log.last:
-            if not unexplained:
-                self.deviate(self.mismatch("log", self.now.log, log))
-            raise UnknownStateError(f"the log of {self.n} is unknown: it ends at {state.last}, not at {log.last}")
+        if state.last > log.last and not unexplained:
+            self.deviate(self.mismatch("log", self.now.log, log))
+        require_known(self._step, log)
         if unexplained:
             self._take_over(log.cut(state.last), leader_log)
         apply_reported(self, self._step, self.now.log)

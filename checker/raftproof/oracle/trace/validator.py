@@ -8,10 +8,10 @@ so the judgement goes on from the reported state. If it violates a safety proper
 """
 
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import replace as with_fields
 from functools import partial
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -22,24 +22,21 @@ from raftproof.lines import Lines
 from raftproof.model import Network
 from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import ActionEvaluator, Append, StepViolation
-from raftproof.oracle.errors import InconclusiveError, MalformedStepError
+from raftproof.oracle.errors import MalformedStepError
 from raftproof.oracle.inference import Content, check_sent, content_of, infer_actions, unexplained_counts
-from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.sequence import ActionSequence
-from raftproof.oracle.server import AppliedConfiguration, SpecServer
+from raftproof.oracle.server import SpecServer
 from raftproof.oracle.trace.details import TraceDetails
 from raftproof.oracle.trace.formats import format_of, require_no_history
-from raftproof.oracle.trace.guards import allowed_guards, guard_of
+from raftproof.oracle.trace.guards import Condition, allowed_guards, guard_of
 from raftproof.oracle.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.oracle.trace.observed import ObservedStep
-from raftproof.oracle.trace.properties import SafetyProperties, check_installed
-from raftproof.oracle.trace.reads import LinearizableReads
-from raftproof.wording import counted
+from raftproof.oracle.trace.safety import SafetyValidator, described, without_id
+
+__all__ = ["STEP", "SafetyValidator", "TraceValidator", "read_header", "without_id"]
 
 HEADER = msgspec.json.Decoder(msg.TraceHeader)
 STEP = msgspec.json.Decoder(msg.TraceStep)
-
-NO_MEMBERS = msg.TraceConfiguration()
 
 
 class ReportedMatches(NamedTuple):
@@ -49,14 +46,18 @@ class ReportedMatches(NamedTuple):
     by_server: dict[str, int]
 
 
-class TraceValidator:
-    """Judges the steps of a cluster one by one. The arguments are those of `judge_trace`.
+class FalseGuard(NamedTuple):
+    """A deviation in one step. Its text is made only on demand: most callers never read it."""
 
-    Attributes:
-        checked: The number of steps that were judged and not rejected.
-        differences: The false conditions so far, by name.
-        assumptions: The conditions under which an accepted trace is safe.
-    """
+    guard: Condition
+    violation: StepViolation
+    step: msg.TraceStep
+    before: SpecServer | None
+    number: int
+
+
+class TraceValidator(SafetyValidator):
+    """Also explains each step by the specification. The arguments are those of `judge_trace`."""
 
     unit = "steps"
     against = "the actions of the specification (raftspec.raft) and the safety properties of Raft (Figure 3)"
@@ -69,25 +70,18 @@ class TraceValidator:
         allow: Collection[str] = (),
         strict: bool = False,
     ) -> None:
-        members = msg.TraceConfiguration(frozenset(header.servers), learners=frozenset(header.learners))
+        super().__init__(header, network)
         network = network or header.network
-        self.checked = 0
-        self.deviations: dict[str, Deviation] = {}
         self._network = NETWORKS[network]()
         # A second network that never removes a message tells one that arrives too often or too late (harmless) from one
         # that was never sent (unsafe).
         self._all_sent = None if network is Network.DUPLICATING else DuplicatingNetwork()
-        self.assumptions = (self._network.meaning, "the changes of a step are durable before its messages are sent")
-        self._actions = ActionEvaluator(when_appended=header.configuration_from == "appended")
-        self._servers: dict[str, SpecServer] = {}
-        self._initial = SpecServer(configuration=members, configurations=(AppliedConfiguration(0, members),))
+        self._actions = ActionEvaluator(when_appended=self._when_appended)
         self._matches: dict[str, ReportedMatches] = {}
-        self._properties = SafetyProperties()
-        self._reads = LinearizableReads()
+        self._false_guards: list[FalseGuard] = []
         self._action_counts: Counter[str] = Counter()
         self._allowed = allowed_guards(allow)
         self._is_strict = strict
-        self._line = 0
         for server in (*header.servers, *header.learners):
             self._actions.add_server(server)
 
@@ -95,9 +89,9 @@ class TraceValidator:
     def details(self) -> TraceDetails:
         return TraceDetails(len(self._servers), dict(sorted(self._action_counts.items())))
 
-    def log_of(self, server: str) -> SpecLog:
-        """Return the log of a server after its last judged step."""
-        return self._servers[server].log if server in self._servers else SpecLog()
+    @property
+    def step_deviations(self) -> Sequence[Deviation]:
+        return [self._deviation(false_guard) for false_guard in self._false_guards]
 
     def members(self, server: str) -> frozenset[str]:
         """Return the members of the cluster, as a server knows them."""
@@ -119,57 +113,36 @@ class TraceValidator:
             raise lines.error(f"invalid step in format {msg.FORMAT}: {error}") from error
 
     def step(self, step: msg.TraceStep) -> Violation | None:
-        """Judge a step; return a rejection or None. Raises InconclusiveError. Do not call it after a rejection."""
-        try:
-            self._judge(step, self._servers.get(step.server))
-        except StepViolation as refusal:
-            return self._rejection(step, refusal)
-        self.checked += 1
-        return None
+        self._false_guards.clear()
+        return super().step(step)
 
-    def _rejection(self, step: msg.TraceStep, refusal: StepViolation) -> Violation:
-        before = self._servers.get(step.server)
-        where = f"step {self.checked + 1:,}" + (f" (line {self._line:,})" if self._line else "")
-        known = before.described() if before else {}
-        return Violation(where, str(step), refusal.action, refusal.reason, known, reported(step))
+    def _deviation(self, false_guard: FalseGuard) -> Deviation:
+        guard, violation, step, before, number = false_guard
+        first = described(violation, step, before, number, self._line)
+        return Deviation(first, guard.name, guard.is_needed, 1, guard.name in self._allowed)
 
-    def _note_difference(self, step: msg.TraceStep, refusal: StepViolation) -> None:
-        """Record a difference. Raises the refusal if it is not tolerated."""
-        condition = guard_of(refusal)
-        is_allowed = condition.name in self._allowed
-        if self._is_strict and not is_allowed:
-            raise refusal
-        known = self.deviations.get(condition.name)
-        if known is None:
-            known = Deviation(self._rejection(step, refusal), condition.name, condition.is_needed, 0, is_allowed)
-        self.deviations[condition.name] = with_fields(known, count=known.count + 1)
+    def _note_difference(self, step: msg.TraceStep, violation: StepViolation) -> None:
+        """Record a deviation. Raises the violation if it is not tolerated."""
+        guard = guard_of(violation)
+        false_guard = FalseGuard(guard, violation, step, self._servers.get(step.server), self.checked + 1)
+        self._false_guards.append(false_guard)
+        if self._is_strict and guard.name not in self._allowed:
+            raise violation
+        known = self.deviations.get(guard.name)
+        self.deviations[guard.name] = (
+            with_fields(known, count=known.count + 1) if known else self._deviation(false_guard)
+        )
 
-    def _judge(self, step: msg.TraceStep, before: SpecServer | None) -> None:
-        """Judge a step of a server; `before` is None for its first one. Raises StepViolation for a rejection."""
-        self._require_fields(step, before)
-        step = self._with_first_members(step)
-        sequence = self._explain(step, before)
-        known = before or self._initial
-        after = sequence.now
-        self._properties.check(step.server, known, after, step.sends, starts=step.event == "start")
-        if isinstance(step.message, msg.InstallSnapshot):
-            check_installed(step.message, known, after, step.state.configuration)
-        self._properties.check_applied(step, after)
-        self._check_reads(step)
-        for message in step.sends:
-            self._send(message, after)
-        self._servers[step.server] = after
-        self._action_counts.update(sequence.taken)
-
-    def _explain(self, step: msg.TraceStep, before: SpecServer | None) -> ObservedStep:
-        """Take the actions of a step, and note its differences from them. The sequence ends at the reported state."""
-        known = before or self._initial
+    def _server_after(self, step: msg.TraceStep, before: SpecServer) -> SpecServer:
+        """Take the actions of a step, and note its deviations from them. They end at the reported state."""
+        for server in (step.server, *(message.to for message in step.sends)):
+            self._actions.add_server(server)
         content = self._receive(step)
-        log = self._log_after(known.log, step, content)
-        sequence = ObservedStep(self._actions, step, known, log, partial(self._note_difference, step))
+        log = self._log_after(before.log, step, content)
+        sequence = ObservedStep(self._actions, step, before, log, partial(self._note_difference, step))
         if step.event != "start":
             infer_actions(sequence, step, content, log)
-        elif before is not None:
+        elif step.server in self._servers:
             sequence.start_again()
         sequence.compare(self._properties.log_of_leader(step.state.term))
         if isinstance(content, Append):
@@ -177,20 +150,8 @@ class TraceValidator:
         self._check_counts(sequence, step)
         for message in step.sends:
             check_sent(sequence, message)
-        return sequence
-
-    def _check_reads(self, step: msg.TraceStep) -> None:
-        self._reads.check(step, self._properties.applied_by(step.server))
-
-    def _with_first_members(self, step: msg.TraceStep) -> msg.TraceStep:
-        """Return the step with the initial members if a server that joins does not know any yet.
-
-        In the specification, every server begins with the initial members.
-        """
-        first = self._initial.configuration
-        if step.state.configuration != NO_MEMBERS or step.server in first.voters | first.learners:
-            return step
-        return replace(step, state=replace(step.state, configuration=first))
+        self._action_counts.update(sequence.taken)
+        return sequence.now
 
     def _send(self, message: msg.Message, sender: SpecServer) -> None:
         link = (message.sender, message.to)
@@ -198,8 +159,6 @@ class TraceValidator:
         self._network.send(link, without_id(message), content)
         if self._all_sent is not None:
             self._all_sent.send(link, without_id(message), content)
-        if isinstance(message, msg.AppendEntries):
-            self._properties.check_entries(message.prev_index, message.entries)
 
     def _receive(self, step: msg.TraceStep) -> Content:
         """Take the message of a step from the network, if it has one; return its content."""
@@ -218,49 +177,11 @@ class TraceValidator:
             content: Content = (self._all_sent or self._network).receive((message.sender, message.to), message)
         except StepViolation:
             self._note_difference(step, StepViolation("Network", "the sender has sent no such message", "never sent"))
-            return content_of(message, self._servers.get(message.sender, self._initial))
+            return self._content_if_sent_now(message)
         self._note_difference(
             step, StepViolation("Network", "the message has already arrived, or a later one has", "delivery")
         )
         return content
-
-    def _require_fields(self, step: msg.TraceStep, before: SpecServer | None) -> None:
-        """Raise MalformedStepError if a step contradicts itself, InconclusiveError if the trace begins too late."""
-        for server in (step.server, *(message.to for message in step.sends)):
-            self._actions.add_server(server)
-        if (step.event == "receive") != (step.message is not None):
-            raise MalformedStepError('a step must have a message if, and only if, its event is "receive"')
-        if (step.event == "read") != (step.read is not None):
-            raise MalformedStepError('a step must have the field "read" if, and only if, its event is "read"')
-        if step.message is not None and step.message.to != step.server:
-            raise MalformedStepError(f"{step.server} receives a message for {step.message.to}")
-        for message in step.sends:
-            if message.sender != step.server:
-                raise MalformedStepError(f"{step.server} sends a message from {message.sender}")
-        if step.state.match and step.state.role != "leader":
-            raise MalformedStepError(f"{step.server} reports match indexes but is not a leader")
-        if before is None and step.event != "start":
-            raise MalformedStepError('the first event of a server must be "start"')
-        if before is None and (step.state.term or step.state.last):
-            raise InconclusiveError(f"server {step.server} does not start with an empty log in term 0")
-
-    def _log_after(self, log: SpecLog, step: msg.TraceStep, content: Content) -> SpecLog:
-        """Return the reported log. A step that installs a snapshot need not contain its entries."""
-        change = step.log
-        if change is None:
-            if isinstance(step.message, msg.InstallSnapshot) and isinstance(content, Append):
-                sent = content.entries
-                has_new_entries = log.first_difference(sent) <= sent.last
-                if has_new_entries and step.state.commit >= sent.last:
-                    return sent
-            return log
-        if change.keep > log.last:
-            raise MalformedStepError(
-                f"a step keeps {counted(change.keep, 'entry', 'entries')} of a log that ends at {log.last}"
-            )
-        self._properties.check_entries(change.keep, change.entries)
-        entries = (LogEntry(entry.term, entry.configuration) for entry in change.entries)
-        return log.cut(change.keep).followed_by(entries)
 
     def _check_counts(self, sequence: ActionSequence, step: msg.TraceStep) -> None:
         """Check the match indexes of a leader and the votes of a candidate."""
@@ -317,18 +238,3 @@ def read_header(lines: Lines) -> msg.TraceHeader:
     if len({*header.servers, *header.learners}) < len(header.servers) + len(header.learners):
         raise lines.error("the header names a server twice")
     return header
-
-
-def without_id(message: msg.Message) -> msg.Message:
-    """Return a message without its id, which may differ between sending and receiving."""
-    return message if message.id is None else replace(message, id=None)
-
-
-def reported(step: msg.TraceStep) -> dict[str, Any]:
-    """Return the state and the messages in a step, for the report."""
-    known = step.state.described()
-    if step.log:
-        known["log"] = f"{step.log.keep} kept, then terms {[entry.term for entry in step.log.entries]}"
-    if step.sends:
-        known["sends"] = "; ".join(map(str, step.sends))
-    return known

@@ -39,10 +39,10 @@ from tests.checker.prove.safety.controls.mutants import MUTANTS
 from tests.conftest import ROOT
 from tests.spec.test_specification import CLAIMED, changed_guards
 
-GUARDS = [one for one in GUARDS.values() if one.action in ACTIONS and one.guard in ACTIONS[one.action].guard]
+OF_SPECIFICATION = [one for one in GUARDS.values() if one.action in ACTIONS and one.guard in ACTIONS[one.action].guard]
 
 
-@pytest.mark.parametrize("condition", GUARDS, ids=lambda condition: condition.name)
+@pytest.mark.parametrize("condition", OF_SPECIFICATION, ids=lambda condition: condition.name)
 def test_a_guard_is_needed_if_the_proof_fails_without_it(condition: Condition) -> None:
     action = RAFT.action(condition.action)
     controls = [mutant for mutant in MUTANTS if condition.guard in changed_guards(mutant.specification, action)]

@@ -1,0 +1,214 @@
+"""Check the safety properties in a trace, from the reported states alone.
+
+This is the fast half of the judge: it finds every safety violation that `TraceValidator` finds, at the same step, but
+no deviations from the specification.
+"""
+
+from collections.abc import Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from raftproof.judgement import Deviation, Violation
+from raftproof.model import Network
+from raftproof.oracle import steps as msg
+from raftproof.oracle.actions import Append, StepViolation
+from raftproof.oracle.errors import InconclusiveError, MalformedStepError, UnknownStateError
+from raftproof.oracle.inference import Content, content_of
+from raftproof.oracle.log import LogEntry, SpecLog
+from raftproof.oracle.server import AppliedConfiguration, SpecServer
+from raftproof.oracle.trace.network import NETWORKS, DuplicatingNetwork
+from raftproof.oracle.trace.properties import SafetyProperties, check_installed
+from raftproof.oracle.trace.reads import LinearizableReads
+from raftproof.wording import counted
+
+NO_MEMBERS = msg.TraceConfiguration()
+
+
+class SafetyValidator:
+    """Checks the safety properties after each step of a cluster. `network` replaces the one in the header.
+
+    Attributes:
+        checked: The number of steps that were judged and not rejected.
+        deviations: The false guards so far, by name. Only `TraceValidator` finds any.
+        assumptions: The premises under which an accepted trace is safe.
+    """
+
+    def __init__(self, header: msg.TraceHeader, network: Network | None = None) -> None:
+        members = msg.TraceConfiguration(frozenset(header.servers), learners=frozenset(header.learners))
+        self.checked = 0
+        self.deviations: dict[str, Deviation] = {}
+        self.assumptions = (
+            NETWORKS[network or header.network].meaning,
+            "the changes of a step are durable before its messages are sent",
+        )
+        self._when_appended = header.configuration_from == "appended"
+        self._servers: dict[str, SpecServer] = {}
+        self._initial = SpecServer(configuration=members, configurations=(AppliedConfiguration(0, members),))
+        self._properties = SafetyProperties()
+        self._reads = LinearizableReads()
+        self._snapshots = DuplicatingNetwork()
+        self._line = 0
+
+    @property
+    def step_deviations(self) -> Sequence[Deviation]:
+        """The deviations of the last step, in order: also the allowed ones, and those of a rejected step."""
+        return []
+
+    def log_of(self, server: str) -> SpecLog:
+        """Return the log of a server after its last judged step."""
+        return self._servers[server].log if server in self._servers else SpecLog()
+
+    def step(self, step: msg.TraceStep) -> Violation | None:
+        """Judge a step; return a violation or None. Do not call it after a violation.
+
+        Raises MalformedStepError and InconclusiveError.
+        """
+        before = self._servers.get(step.server)
+        try:
+            self._judge(step, before)
+        except StepViolation as violation:
+            return described(violation, step, before, self.checked + 1, self._line)
+        self.checked += 1
+        return None
+
+    def _judge(self, step: msg.TraceStep, before: SpecServer | None) -> None:
+        """Judge a step of a server; `before` is None for its first one. Raises StepViolation."""
+        require_fields(step, before)
+        known = before or self._initial
+        members = step.state.configuration
+        if members is not None and not members.voters:
+            step = self._with_first_members(step)
+        after = self._server_after(step, known)
+        properties = self._properties
+        properties.check(step.server, known, after, step.sends, starts=step.event == "start")
+        if type(step.message) is msg.InstallSnapshot:
+            check_installed(step.message, known, after, step.state.configuration)
+        properties.check_applied(step, after)
+        self._check_reads(step)
+        for message in step.sends:
+            self._send(message, after)
+            if type(message) is msg.AppendEntries and message.entries:
+                properties.check_entries(message.prev_index, message.entries)
+        self._servers[step.server] = after
+
+    def _server_after(self, step: msg.TraceStep, before: SpecServer) -> SpecServer:
+        """Return the reported state of a server."""
+        state = step.state
+        message = step.message
+        content = self._snapshot_content(message) if type(message) is msg.InstallSnapshot else None
+        log = self._log_after(before.log, step, content)
+        if state.last != log.last:
+            require_known(step, log)
+            log = log.cut(state.last)
+        members = before.configuration
+        if self._when_appended and log.changes != before.log.changes:
+            members = log.changes[-1].change if log.changes else before.first_configuration
+        role = state.role
+        return SpecServer(
+            state.term,
+            state.vote,
+            log,
+            role == "candidate",
+            role == "leader",
+            state.commit,
+            configuration=members,
+            configurations=before.configurations,
+        )
+
+    def _snapshot_content(self, message: msg.InstallSnapshot) -> Content:
+        try:
+            content: Content = self._snapshots.receive((message.sender, message.to), without_id(message))
+        except StepViolation:
+            return self._content_if_sent_now(message)
+        return content
+
+    def _content_if_sent_now(self, message: msg.Message) -> Content:
+        """Return the best guess for the content of a message that was never sent."""
+        return content_of(message, self._servers.get(message.sender, self._initial))
+
+    def _send(self, message: msg.Message, sender: SpecServer) -> None:
+        """Remember the entries of a snapshot. Other messages do not matter: a step shows their whole effect."""
+        if type(message) is msg.InstallSnapshot:
+            self._snapshots.send((message.sender, message.to), without_id(message), content_of(message, sender))
+
+    def _check_reads(self, step: msg.TraceStep) -> None:
+        if step.applied is not None or step.read is not None or step.answers:
+            self._reads.check(step, self._properties.applied_by(step.server))
+
+    def _with_first_members(self, step: msg.TraceStep) -> msg.TraceStep:
+        """Return the step with the initial members if a server that joins does not know any yet.
+
+        In the specification, every server begins with the initial members.
+        """
+        first = self._initial.configuration
+        if step.state.configuration != NO_MEMBERS or step.server in first.voters | first.learners:
+            return step
+        return replace(step, state=replace(step.state, configuration=first))
+
+    def _log_after(self, log: SpecLog, step: msg.TraceStep, content: Content) -> SpecLog:
+        """Return the reported log. A step that installs a snapshot need not contain its entries."""
+        change = step.log
+        if change is None:
+            if type(step.message) is msg.InstallSnapshot and isinstance(content, Append):
+                sent = content.entries
+                has_new_entries = log.first_difference(sent) <= sent.last
+                if has_new_entries and step.state.commit >= sent.last:
+                    return sent
+            return log
+        if change.keep > log.last:
+            raise MalformedStepError(
+                f"a step keeps {counted(change.keep, 'entry', 'entries')} of a log that ends at {log.last}"
+            )
+        self._properties.check_entries(change.keep, change.entries)
+        entries = (LogEntry(entry.term, entry.configuration) for entry in change.entries)
+        return log.cut(change.keep).followed_by(entries)
+
+
+def require_fields(step: msg.TraceStep, before: SpecServer | None) -> None:
+    """Raise MalformedStepError if a step contradicts itself, InconclusiveError if the trace begins too late."""
+    if (step.event == "receive") != (step.message is not None):
+        raise MalformedStepError('a step must have a message if, and only if, its event is "receive"')
+    if (step.event == "read") != (step.read is not None):
+        raise MalformedStepError('a step must have the field "read" if, and only if, its event is "read"')
+    if step.message is not None and step.message.to != step.server:
+        raise MalformedStepError(f"{step.server} receives a message for {step.message.to}")
+    for message in step.sends:
+        if message.sender != step.server:
+            raise MalformedStepError(f"{step.server} sends a message from {message.sender}")
+    if step.state.match and step.state.role != "leader":
+        raise MalformedStepError(f"{step.server} reports match indexes but is not a leader")
+    if before is None and step.event != "start":
+        raise MalformedStepError('the first event of a server must be "start"')
+    if before is None and (step.state.term or step.state.last):
+        raise InconclusiveError(f"server {step.server} does not start with an empty log in term 0")
+
+
+def require_known(step: msg.TraceStep, log: SpecLog) -> None:
+    """Raise UnknownStateError if a server reports more entries than the trace has shown."""
+    if step.state.last > log.last:
+        raise UnknownStateError(f"the log of {step.server} is unknown: it ends at {step.state.last}, not at {log.last}")
+
+
+def without_id(message: msg.Message) -> msg.Message:
+    """Return a message without its id, which may differ between sending and receiving."""
+    return message if message.id is None else replace(message, id=None)
+
+
+def described(
+    violation: StepViolation, step: msg.TraceStep, before: SpecServer | None, number: int, line: int
+) -> Violation:
+    """Return a violation with its step, for the report. `line` is 0 if the step is not from a file."""
+    where = f"step {number:,}" + (f" (line {line:,})" if line else "")
+    known = before.described() if before else {}
+    return Violation(where, str(step), violation.action, violation.reason, known, reported(step))
+
+
+def reported(step: msg.TraceStep) -> dict[str, Any]:
+    """Return the state and the messages in a step, for the report."""
+    known = step.state.described()
+    if step.log:
+        known["log"] = f"{step.log.keep} kept, then terms {[entry.term for entry in step.log.entries]}"
+    if step.sends:
+        known["sends"] = "; ".join(map(str, step.sends))
+    return known
