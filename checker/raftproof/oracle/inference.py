@@ -8,21 +8,24 @@ So a configuration change is applied as late as possible: when an action or the 
 no legal step, because the change can still be applied later.
 """
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any
 
 from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import Append, Fact, StepViolation
-from raftproof.oracle.log import LogEntry, SpecLog
+from raftproof.oracle.log import SpecLog
 from raftproof.oracle.sequence import ActionSequence
 from raftproof.oracle.server import SpecServer
-from raftproof.oracle.steps import TraceState, TraceStep
+from raftproof.oracle.steps import TraceState, TraceStep, term_and_change
 from raftspec import properties
 
 PRE_VOTES = (msg.PreVote, msg.PreVoteResponse)
-MAY_TELL_COMMIT = (msg.RequestVote, msg.RequestVoteResponse, *PRE_VOTES, msg.Other)
-FROM_LEADER = (msg.AppendEntries, msg.Heartbeat, msg.InstallSnapshot)
+
+# Every step passes through this module. It compares `type(message)`: `match` and `isinstance` are several times slower.
+MAY_TELL_COMMIT = frozenset([msg.RequestVote, msg.RequestVoteResponse, *PRE_VOTES, msg.Other])
+FROM_LEADER = frozenset([msg.AppendEntries, msg.Heartbeat, msg.InstallSnapshot])
+OF_ANY_TERM = frozenset([*PRE_VOTES, msg.Other])
 
 
 Content = Append | int | None
@@ -32,36 +35,29 @@ term of its sender."""
 
 def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, log: SpecLog) -> None:
     """Take the actions that a step consists of. `content` is that of the received message, `log` the reported log."""
-    change_term(sequence, step, log)
-    message = step.message
-    match message:
-        case msg.RequestVote():
-            receive_vote_request(sequence, step, message)
-        case msg.PreVote():
-            receive_pre_vote(sequence, step, message)
-        case msg.RequestVoteResponse(granted=True):
-            sequence.count_vote(message.sender, message.term)
-        case msg.AppendEntriesResponse(success=True):
-            sequence.count_acknowledgement(message.sender, message.term, message.index)
-    if message is not None and isinstance(content, Append) and content.term == sequence.now.current_term:
-        receive_append(sequence, step, message, content)
-    if isinstance(message, MAY_TELL_COMMIT) and step.state.commit == message.commit > sequence.now.commit_index:
-        told = Fact("told", (message.commit, message.commit_term, content))
-        sequence.take("LearnCommitted", told, i=message.commit, u=message.commit_term, t=content)
-    if (sequence.now.candidate or sequence.now.leader) and step.state.role in ("follower", "pre-candidate"):
-        step_down(sequence, step, log)
-    if step.state.role == "leader":
+    state = step.state
+    if state.term > sequence.now.current_term:
+        change_term(sequence, step, log)
+    if step.message is not None:
+        receive(sequence, step, step.message, content)
+    if state.role == "leader":
         act_as_leader(sequence, step, log)
-    apply_reported(sequence, step, log)
+    elif state.role != "candidate" and (sequence.now.candidate or sequence.now.leader):
+        step_down(sequence, step, log)
+    if sequence.now.log.changes:
+        apply_reported(sequence, step, log)
 
 
 def change_term(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
     """Take UpdateTerm for a newer term, or Timeout if the server has started an election."""
     state = step.state
     message = step.message
-    is_heard = message is not None and message.term == state.term and not isinstance(message, PRE_VOTES)
-    has_campaigned = state.role in ("candidate", "leader") or has_appended(sequence, step, log)
-    starts = state.vote == sequence.n and has_campaigned and not is_heard
+    is_heard = message is not None and message.term == state.term and type(message) not in PRE_VOTES
+    starts = (
+        state.vote == sequence.n
+        and not is_heard
+        and (state.role in ("candidate", "leader") or has_appended(sequence, step, log))
+    )
     while sequence.now.current_term < state.term:
         if starts and sequence.now.current_term + 1 == state.term:
             apply_for(ActionSequence.time_out, sequence, step, log)
@@ -73,17 +69,39 @@ def change_term(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None
 def has_appended(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> bool:
     """Return whether a step adds an entry of its term that no leader has sent. Then the server has led in between."""
     is_new = log.last > sequence.now.log.last and log.term_at(log.last) == step.state.term
-    return is_new and not isinstance(step.message, FROM_LEADER)
+    return is_new and type(step.message) not in FROM_LEADER
 
 
 # Received messages
 
 
+def receive(sequence: ActionSequence, step: TraceStep, message: Any, content: Content) -> None:
+    """Take the actions that handle a message."""
+    kind = type(message)
+    if type(content) is Append:
+        if content.term == sequence.now.current_term:
+            receive_append(sequence, step, message, content)
+    elif kind is msg.AppendEntriesResponse:
+        if message.success:
+            sequence.count_acknowledgement(message.sender, message.term, message.index)
+    elif kind is msg.RequestVote:
+        receive_vote_request(sequence, step, message)
+    elif kind is msg.PreVote:
+        receive_pre_vote(sequence, step, message)
+    elif kind is msg.RequestVoteResponse and message.granted:
+        sequence.count_vote(message.sender, message.term)
+    if kind in MAY_TELL_COMMIT and step.state.commit == message.commit > sequence.now.commit_index:
+        told = Fact("told", (message.commit, message.commit_term, content))
+        sequence.take("LearnCommitted", told, i=message.commit, u=message.commit_term, t=content)
+
+
 def receive_vote_request(sequence: ActionSequence, step: TraceStep, message: msg.RequestVote) -> None:
     """Take HandleRequestVote if the vote changes or is sent. A rejection needs no action."""
-    answers = [sent for sent in step.sends if isinstance(sent, msg.RequestVoteResponse) and sent.to == message.sender]
-    is_noted = step.state.vote == message.sender and sequence.now.voted_for != message.sender
-    if is_noted or any(answer.granted for answer in answers):
+    votes = step.state.vote == message.sender and sequence.now.voted_for != message.sender
+    for sent in step.sends:
+        if type(sent) is msg.RequestVoteResponse and sent.granted and sent.to == message.sender:
+            votes = True
+    if votes:
         sequence.vote(message.sender, message.term, message.last_index, message.last_term)
 
 
@@ -98,26 +116,38 @@ def receive_pre_vote(sequence: ActionSequence, step: TraceStep, message: msg.Pre
 
 def receive_append(sequence: ActionSequence, step: TraceStep, message: msg.Message, append: Append) -> None:
     """Take the actions of a follower that receives entries: append, acknowledge or reject them."""
-    if step.state.role != "candidate":
+    state = step.state
+    if state.role != "candidate" and sequence.now.candidate:
         sequence.follow_leader(append)
-    if sequence.now.candidate or sequence.now.leader:
+    now = sequence.now
+    if now.candidate or now.leader:
         return
-    answers = [sent for sent in step.sends if isinstance(sent, msg.AppendEntriesResponse) and sent.to == message.sender]
-    if isinstance(message, msg.InstallSnapshot):
-        append = append.without_known_entries(sequence.now.log)
+    if type(message) is msg.InstallSnapshot:
+        append = append.without_known_entries(now.log)
+    acknowledged, is_refused = responses_to(append, step)
     last = append.entries.last
-    is_changed = step.log is not None or step.state.commit != sequence.now.commit_index
-    is_refused = any(not answer.success and answer.term == append.term for answer in answers)
-    if is_refused or step.state.last < append.entries.start:
-        sequence.refuse_entries(append, step.state.last)
-    elif is_changed or any(answer.success and answer.index == last for answer in answers):
-        if not is_changed and last <= sequence.now.commit_index:
-            sequence.take("AcknowledgeCommitted", append=append, i=last)
-        else:
-            sequence.handle(append)
-    for answer in answers:
-        if answer.success and answer.index > sequence.acknowledged_in(append.term):
-            sequence.take("AcknowledgeCommitted", append=append, i=answer.index)
+    if is_refused or state.last < append.entries.start:
+        sequence.refuse_entries(append, state.last)
+    elif step.log is not None or state.commit != now.commit_index or (last in acknowledged and last > now.commit_index):
+        sequence.handle(append)
+    elif last in acknowledged:
+        sequence.take("AcknowledgeCommitted", append=append, i=last)
+    for index in acknowledged:
+        if index > sequence.acknowledged_in(append.term):
+            sequence.take("AcknowledgeCommitted", append=append, i=index)
+
+
+def responses_to(append: Append, step: TraceStep) -> tuple[list[int], bool]:
+    """Return the indexes that a step acknowledges to the leader, and whether it refuses entries."""
+    acknowledged = []
+    is_refused = False
+    for sent in step.sends:
+        if type(sent) is msg.AppendEntriesResponse and sent.to == append.leader:
+            if sent.success:
+                acknowledged.append(sent.index)
+            elif sent.term == append.term:
+                is_refused = True
+    return acknowledged, is_refused
 
 
 # Actions without a message
@@ -140,7 +170,10 @@ def act_as_leader(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> No
     if not sequence.now.leader:
         apply_for(ActionSequence.become_leader, sequence, step, log)
         sequence.become_leader()
-    if log.first_difference(sequence.now.log) <= sequence.now.log.last:
+    if log is sequence.now.log:
+        commit(sequence, step, log)
+        return
+    if log.common_with(sequence.now.log) < sequence.now.log.last:
         reason = f"the leader's log is {sequence.now.log}, but {log} is reported"
         sequence.deviate(StepViolation(properties.LEADER_APPEND_ONLY.name, reason, "log"))
         return
@@ -197,11 +230,15 @@ def own_entry_from(sequence: ActionSequence, index: int) -> int:
 # Configuration changes that count when they are applied
 
 
-def changes_to_apply(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> Iterator[int]:
+def changes_to_apply(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> Iterable[int]:
     """Yield the index of the next change, as long as the reported state allows that it is applied in this step.
 
     The caller applies each change before it asks for the next one.
     """
+    return applicable_changes(sequence, step, log) if sequence.next_change() else ()
+
+
+def applicable_changes(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> Iterator[int]:
     reported = step.state.configuration
     while True:
         change = sequence.next_change()
@@ -257,77 +294,83 @@ def unexplained_values(sequence: ActionSequence, state: TraceState, log: SpecLog
             yield sequence.mismatch(name, known, shown)
 
 
-def unexplained_counts(
-    sequence: ActionSequence, state: TraceState, matched: Mapping[str, int]
-) -> Iterator[StepViolation]:
-    """Yield a refusal for votes that were not given, and for match indexes that were not acknowledged or go back.
+def unexplained_counts(sequence: ActionSequence, state: TraceState, matched: Mapping[str, int]) -> list[StepViolation]:
+    """Return a violation for votes that were not given, and for match indexes that were not acknowledged or go back.
 
     Lower values are allowed: a server that knows less can only do less. `matched` has the last match indexes of this
     term.
     """
     now = sequence.now
+    violations = []
     if state.votes is not None and not state.votes <= now.votes_granted:
         reason = f"it counts a vote of {', '.join(sorted(state.votes - now.votes_granted))}"
-        yield StepViolation("HandleVote", reason, "votes")
-    known = {**dict(now.match_index), sequence.n: now.log.last}
-    for follower, index in (state.match or {}).items():
-        if index > known.get(follower, 0):
+        violations.append(StepViolation("HandleVote", reason, "votes"))
+    if not state.match:
+        return violations
+    known = dict(now.match_index)
+    known[sequence.n] = now.log.last
+    for follower, index in state.match.items():
+        if index and index > known.get(follower, 0):
             reason = f"match index {index} of {follower}, which has acknowledged {known.get(follower, 0)}"
-            yield StepViolation("HandleAcknowledgement", reason, "match index")
-        if index < matched.get(follower, 0):
+            violations.append(StepViolation("HandleAcknowledgement", reason, "match index"))
+        if follower in matched and index < matched[follower]:
             reason = f"the match index of {follower} goes back from {matched[follower]} to {index}"
-            yield StepViolation("HandleAcknowledgement", reason, "match index goes back")
+            violations.append(StepViolation("HandleAcknowledgement", reason, "match index goes back"))
+    return violations
 
 
 # Sent messages
 
 
-def content_of(message: msg.Message, sender: SpecServer) -> Content:
+def content_of(message: Any, sender: SpecServer) -> Content:
     """Return the content of a message; `sender` is the state of its sender."""
-    log = sender.log
-    leader = message.sender
-    term = message.term
-    match message:
-        case msg.AppendEntries():
-            entries = (LogEntry(entry.term, entry.configuration) for entry in message.entries)
-            sent = SpecLog(message.prev_index, message.prev_index).followed_by(entries)
-            return Append(term, leader, message.prev_term, sent, message.commit)
-        case msg.Heartbeat(commit=commit):
-            return Append(term, leader, log.term_at(commit), log.part(commit, commit), commit)
-        case msg.InstallSnapshot(index=index):
-            return Append(term, leader, 0, log.part(0, index), index)
-        case msg.Other(commit=0):
-            return None  # with a term, equal messages would count as different ones
-    return sender.current_term if isinstance(message, MAY_TELL_COMMIT) else None
+    kind = type(message)
+    if kind is msg.AppendEntries:
+        entries = SpecLog(message.prev_index, message.prev_index)
+        if message.entries:
+            entries = entries.followed_by(map(term_and_change, message.entries))
+        return Append(message.term, message.sender, message.prev_term, entries, message.commit)
+    if kind in MAY_TELL_COMMIT:
+        # With a term, equal messages of the kind Other would count as different ones.
+        return None if kind is msg.Other and not message.commit else sender.current_term
+    if kind is msg.Heartbeat:
+        commit = message.commit
+        return Append(message.term, message.sender, sender.log.term_at(commit), sender.log.part(commit, commit), commit)
+    if kind is msg.InstallSnapshot:
+        return Append(message.term, message.sender, 0, sender.log.part(0, message.index), message.index)
+    return None
 
 
-def check_sent(sequence: ActionSequence, message: msg.Message) -> None:
-    """Check that an action allows a sent message."""
-    leads_term = sequence.now.leader and message.term == sequence.now.current_term
-    if isinstance(message, FROM_LEADER) and not leads_term:
-        sequence = sequence.while_leading()
+def check_sent(sequence: ActionSequence, message: Any, content: Content = None) -> None:
+    """Check that an action allows a sent message. A caller that has its `content` saves time by passing it."""
+    kind = type(message)
     term = sequence.now.current_term
-    if not isinstance(message, (*PRE_VOTES, msg.Other)) and message.term != term:
+    if kind in FROM_LEADER and not (sequence.now.leader and message.term == term):
+        sequence = sequence.while_leading()
+        term = sequence.now.current_term
+    if message.term != term and kind not in OF_ANY_TERM:
         guard = "term of a refusal" if is_refusal(message) else "term of a message"
         sequence.deviate(
             StepViolation("UpdateTerm", f"it sends a message of term {message.term} in term {term}", guard)
         )
-    if isinstance(message, MAY_TELL_COMMIT) and (message.commit or message.commit_term):
-        sequence.take("TellCommitted", i=message.commit)
-        sequence.require_sent("TellCommitted", Fact("told", (message.commit, message.commit_term, term)))
-    content = content_of(message, sequence.now)
-    match message:
-        case msg.RequestVote() | msg.RequestVoteResponse() | msg.PreVote() | msg.PreVoteResponse():
-            check_vote_message(sequence, message)
-        case msg.AppendEntries() if isinstance(content, Append):
-            sequence.send(content)
-        case msg.Heartbeat():
-            sequence.send_heartbeat(message.to, term, message.commit)
-        case msg.InstallSnapshot():
-            check_snapshot(sequence, message)
-        case msg.AppendEntriesResponse(success=True, index=index) if index > sequence.acknowledged_in(term):
-            reason = f"it acknowledges index {index}, but its log matches up to {sequence.acknowledged_in(term)}"
+    if kind is msg.AppendEntries:
+        append = content or content_of(message, sequence.now)
+        assert isinstance(append, Append)
+        sequence.send(append)
+    elif kind is msg.AppendEntriesResponse:
+        matched = sequence.acknowledged_in(term)
+        if message.success and message.index > matched:
+            reason = f"it acknowledges index {message.index}, but its log matches up to {matched}"
             sequence.deviate(StepViolation("HandleAppendEntries", reason, "acknowledged index"))
+    elif kind in MAY_TELL_COMMIT:
+        if message.commit or message.commit_term:
+            sequence.take("TellCommitted", i=message.commit)
+            sequence.require_sent("TellCommitted", Fact("told", (message.commit, message.commit_term, term)))
+        check_vote_message(sequence, message)
+    elif kind is msg.Heartbeat:
+        sequence.send_heartbeat(message.to, term, message.commit)
+    elif kind is msg.InstallSnapshot:
+        check_snapshot(sequence, message)
 
 
 def is_refusal(message: msg.Message) -> bool:
@@ -341,19 +384,19 @@ def check_vote_message(sequence: ActionSequence, message: Any) -> None:
     """Check a request for a vote or pre-vote, or a response, which may be a repeated one."""
     n = sequence.n
     term = message.term
-    to = message.to
-    match message:
-        case msg.RequestVote():
-            sequence.take("RequestVote")
-            sequence.require_sent("RequestVote", Fact("request_vote", (n, term, message.last_index, message.last_term)))
-        case msg.RequestVoteResponse(granted=True) if sequence.now.voted_for != to or sequence.now.is_vote_kept:
-            sequence.require_sent("HandleRequestVote", Fact("vote", (n, term, to)))
-        case msg.PreVote():
-            sequence.take("RequestPreVote", t=term)
-            request = Fact("pre_vote_request", (n, term, message.last_index, message.last_term))
-            sequence.require_sent("RequestPreVote", request)
-        case msg.PreVoteResponse(granted=True):
-            sequence.require_sent("HandleRequestPreVote", Fact("pre_vote", (n, term, to)))
+    kind = type(message)
+    if kind is msg.RequestVote:
+        sequence.take("RequestVote")
+        sequence.require_sent("RequestVote", Fact("request_vote", (n, term, message.last_index, message.last_term)))
+    elif kind is msg.RequestVoteResponse:
+        if message.granted and (sequence.now.voted_for != message.to or sequence.now.is_vote_kept):
+            sequence.require_sent("HandleRequestVote", Fact("vote", (n, term, message.to)))
+    elif kind is msg.PreVote:
+        sequence.take("RequestPreVote", t=term)
+        request = Fact("pre_vote_request", (n, term, message.last_index, message.last_term))
+        sequence.require_sent("RequestPreVote", request)
+    elif kind is msg.PreVoteResponse and message.granted:
+        sequence.require_sent("HandleRequestPreVote", Fact("pre_vote", (n, term, message.to)))
 
 
 def check_snapshot(sequence: ActionSequence, message: msg.InstallSnapshot) -> None:

@@ -8,6 +8,8 @@ from collections.abc import Iterable, Iterator
 from operator import attrgetter
 from typing import Any, NamedTuple
 
+import msgspec
+
 from raftproof.wording import span
 
 
@@ -33,7 +35,7 @@ class LogEntry(NamedTuple):
         return f"one of term {self.term}{members}"
 
 
-class SpecLog(NamedTuple):
+class SpecLog(msgspec.Struct, frozen=True, gc=False):
     """An immutable log, or a part of one, stored as runs: a run is a stretch of entries with the same term.
 
     A log with the terms 2, 2, 2, 7, 7 has `firsts` (1, 4) and `terms` (2, 7).
@@ -61,6 +63,8 @@ class SpecLog(NamedTuple):
 
     def change_at(self, index: int) -> Any:
         """Return the configuration change of an entry, or None."""
+        if not self.changes:
+            return None
         position = bisect_left(self.changes, index, key=index_of)
         if position < len(self.changes) and self.changes[position].at == index:
             return self.changes[position].change
@@ -68,15 +72,21 @@ class SpecLog(NamedTuple):
 
     def last_change(self, index: int) -> int:
         """Return the index of the last configuration change up to an index, 0 without one."""
+        if not self.changes:
+            return 0
         position = bisect_right(self.changes, index, key=index_of)
         return self.changes[position - 1].at if position else 0
+
+    def changes_after(self, index: int) -> list[int]:
+        """Return the indexes of the configuration changes after an index."""
+        return [at for at, _ in self.changes if at > index]
 
     def cut(self, last: int) -> "SpecLog":
         """Return the entries up to `last`."""
         if last >= self.last:
             return self
         runs = bisect_right(self.firsts, last)
-        changes = self.changes[: bisect_right(self.changes, last, key=index_of)]
+        changes = self.changes and self.changes[: bisect_right(self.changes, last, key=index_of)]
         return SpecLog(self.start, last, self.firsts[:runs], self.terms[:runs], changes)
 
     def part(self, start: int, last: int) -> "SpecLog":
@@ -90,25 +100,21 @@ class SpecLog(NamedTuple):
         changes = whole.changes[bisect_right(whole.changes, start, key=index_of) :]
         return SpecLog(start, whole.last, (start + 1, *whole.firsts[first + 1 :]), whole.terms[first:], changes)
 
-    def followed_by(self, entries: Iterable[LogEntry]) -> "SpecLog":
+    def followed_by(self, entries: Iterable[tuple[int, Any]]) -> "SpecLog":
         """Return the log with more entries at its end."""
         last = self.last
-        term_before = self.terms[-1] if self.terms else None
-        firsts = []
-        terms = []
-        changes = []
+        # Without a new term, the tuples are shared: an append does not take longer with more terms.
+        firsts = self.firsts
+        terms = self.terms
+        changes = self.changes
         for term, change in entries:
             last += 1
-            if term != term_before:
-                firsts.append(last)
-                terms.append(term)
-                term_before = term
+            if not terms or term != terms[-1]:
+                firsts += (last,)
+                terms += (term,)
             if change is not None:
-                changes.append(LoggedChange(last, change))
-        # Without a new term, the tuples are shared: an append does not take longer with more terms.
-        return SpecLog(
-            self.start, last, self.firsts + tuple(firsts), self.terms + tuple(terms), self.changes + tuple(changes)
-        )
+                changes += (LoggedChange(last, change),)
+        return SpecLog(self.start, last, firsts, terms, changes)
 
     def __iter__(self) -> Iterator[LogEntry]:
         return (self.entry(index) for index in range(self.start + 1, self.last + 1))
@@ -123,6 +129,8 @@ class SpecLog(NamedTuple):
         """
         index = (other.start if start is None else start) + 1
         last = other.last if last is None else last
+        if index > last:
+            return index
         # Logs mostly differ only in their last run. Comparing tuples skips all earlier runs at once.
         runs = bisect_right(other.firsts, last)
         if runs and self.start == other.start and self.has_runs(other.firsts[:runs], other.terms[:runs]):
@@ -134,10 +142,14 @@ class SpecLog(NamedTuple):
 
     def common_with(self, other: "SpecLog") -> int:
         """Return the last index up to which this log has the entries of another."""
+        if self.is_prefix_or_extension(other):
+            return self.last if self.last < other.last else other.last
         return min(self.first_difference(other) - 1, self.last)
 
     def match_after_difference(self, other: "SpecLog") -> int:
         """Return an index after the first difference where the logs have the same term again, 0 if there is none."""
+        if self.is_prefix_or_extension(other):
+            return 0
         last = min(self.last, other.last)
         index = self.first_difference(other, 0, last)
         while index <= last:
@@ -145,6 +157,14 @@ class SpecLog(NamedTuple):
                 return index
             index = min(self.end_of_run(index), other.end_of_run(index)) + 1
         return 0
+
+    def is_prefix_or_extension(self, other: "SpecLog") -> bool:
+        """Return whether the terms of one of two complete logs are a prefix of the other's. Most logs are like that."""
+        if self.start or other.start:
+            return False
+        shorter, longer = (self, other) if self.last <= other.last else (other, self)
+        runs = bisect_right(longer.firsts, shorter.last)
+        return longer.firsts[:runs] == shorter.firsts and longer.terms[:runs] == shorter.terms
 
     def has_runs(self, firsts: tuple[int, ...], terms: tuple[int, ...]) -> bool:
         """Return whether the log begins with these runs."""

@@ -10,7 +10,15 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from raftproof.oracle.actions import ActionEvaluator, Append, Fact, OnDeviation, StepViolation, raise_violation
+from raftproof.oracle.actions import (
+    COMPILED,
+    ActionEvaluator,
+    Append,
+    Fact,
+    OnDeviation,
+    StepViolation,
+    raise_violation,
+)
 from raftproof.oracle.log import LogEntry
 from raftproof.oracle.server import AppliedConfiguration, SpecServer, TermIndex
 from raftproof.oracle.steps import TraceConfiguration
@@ -51,35 +59,43 @@ class ActionSequence:
     Attributes:
         n: The name of the server, as in the specification.
         now: Its state after the actions so far.
-        deviate: Receives each false guard; by default it raises it.
         led: Its last state as a leader, if it has stepped down in this step.
         sent_facts: The messages that the actions have sent.
         taken: The names of the actions, in order.
     """
+
+    __slots__ = ("_actions", "_on_deviation", "led", "n", "now", "sent_facts", "taken")
 
     def __init__(
         self, actions: ActionEvaluator, n: str, server: SpecServer, deviate: OnDeviation = raise_violation
     ) -> None:
         self.n = n
         self.now = server
-        self.deviate = deviate
+        self._on_deviation = deviate
         self.led: SpecServer | None = None
-        self.sent_facts: set[Fact] = set()
+        self.sent_facts: list[Fact] = []
         self.taken: list[str] = []
         self._actions = actions
 
+    def deviate(self, violation: StepViolation) -> None:
+        """Report a false guard; by default, raise it. If this returns, the action is taken all the same."""
+        self._on_deviation(violation)
+
     def take(self, name: str, received: Fact | None = None, append: Append | None = None, **arguments: Any) -> None:
-        """Take an action by its name: see `ActionEvaluator.take`."""
+        """Take an action by its name: see `CompiledAction`."""
         before = self.now
-        self.now, sent_facts = self._actions.take(name, self.n, before, received, append, arguments, self.deviate)
-        if before.leader and not self.now.leader and name != raft.RESTART.name:
+        now, facts = COMPILED[name](self._actions, self.n, before, received, append, arguments, self.deviate)
+        if now.log.changes is not before.log.changes:
+            now = self._actions.configured(now)
+        if before.leader and not now.leader and name != raft.RESTART.name:
             self.led = before
-        self.sent_facts.update(sent_facts)
-        for fact in sent_facts:
+        for fact in facts:
+            self.sent_facts.append(fact)
             if fact.name == "acknowledgement":
-                sender, term, index = fact.arguments
-                if sender == self.n:
-                    self.now = replace(self.now, acknowledged=max(self.now.acknowledged, TermIndex(term, index)))
+                acknowledged = TermIndex(fact.arguments[1], fact.arguments[2])
+                if acknowledged > now.acknowledged:
+                    now = replace(now, acknowledged=acknowledged)
+        self.now = now
         self.taken.append(name)
 
     def while_leading(self) -> "ActionSequence":
@@ -107,7 +123,7 @@ class ActionSequence:
     def require_sent(self, action: str, fact: Fact) -> None:
         """Check that an action of this step sends this message."""
         if fact not in self.sent_facts:
-            allowed = ", ".join(str(sent) for sent in self.sent_facts if sent.name == fact.name)
+            allowed = ", ".join(str(sent) for sent in dict.fromkeys(self.sent_facts) if sent.name == fact.name)
             reason = f"it sends {fact}, but its actions allow {allowed or 'none'}"
             self.deviate(StepViolation(action, reason, f"sent {fact.name}"))
 
@@ -132,9 +148,8 @@ class ActionSequence:
     # Log replication
 
     def append_entry(self, entry: LogEntry) -> None:
-        log = self.now.log.followed_by([entry])
-        placed = self._actions.placed(replace(self.now, log=log), log.last)
-        self.take("ClientRequest" if entry.change is None else "ChangeConfiguration", e=placed)
+        placed = self._actions.placed(self.now, entry)
+        self.take("ChangeConfiguration" if placed.changed_at > self.now.log.last else "ClientRequest", e=placed)
 
     def follow_leader(self, append: Append) -> None:
         """Follow the leader of the term, if the server is a candidate."""
@@ -152,7 +167,7 @@ class ActionSequence:
     def count_acknowledgement(self, follower: str, term: int, index: int) -> None:
         """Count an acknowledgement if it has new information. More knowledge only permits more."""
         now = self.now
-        if now.leader and term == now.current_term and index > dict(now.match_index).get(follower, 0):
+        if now.leader and term == now.current_term and index > now.match_of(follower):
             acknowledgement = Fact("acknowledgement", (follower, term, index))
             self.take("HandleAcknowledgement", acknowledgement, p=follower, i=index, u=term)
 
@@ -167,7 +182,7 @@ class ActionSequence:
 
     def next_change(self) -> int:
         """Return the index of the first change that counts once it is applied, 0 if there is none."""
-        if self._actions.when_appended:
+        if self._actions.when_appended or not self.now.log.changes:
             return 0
         return next((at for at, _ in self.now.log.changes if at > self.now.applied), 0)
 
@@ -201,7 +216,7 @@ class ActionSequence:
         The message has no prevLogTerm, so the receiver cannot check whether it has this entry.
         """
         log = self.now.log
-        match = dict(self.now.match_index).get(to, 0)
+        match = self.now.match_of(to)
         if commit > match:
             reason = f"a heartbeat has commit index {commit}, but {to} is known to match only up to {match}"
             self.deviate(StepViolation("AppendEntries", reason, "heartbeat"))

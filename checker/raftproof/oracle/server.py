@@ -8,7 +8,7 @@ from raftproof.oracle.log import SpecLog
 from raftproof.oracle.steps import TraceConfiguration, in_braces
 
 
-class TermIndex(msgspec.Struct, frozen=True, order=True):
+class TermIndex(msgspec.Struct, frozen=True, order=True, gc=False):
     """An index that belongs to a term. A later term is greater, regardless of its index."""
 
     term: int = 0
@@ -22,7 +22,7 @@ class AppliedConfiguration(msgspec.Struct, frozen=True):
     members: TraceConfiguration
 
 
-class SpecServer(msgspec.Struct, frozen=True):
+class SpecServer(msgspec.Struct, frozen=True, gc=False):
     """The state of a server. Immutable."""
 
     # Variables of the specification
@@ -52,6 +52,8 @@ class SpecServer(msgspec.Struct, frozen=True):
     """The latest term with a message of the leader, and the highest commit index in these messages."""
     is_vote_kept: bool = False
     """Whether `voted_for` is left over from an earlier term, so that no vote was given in this one."""
+    is_vote_implied: bool = False
+    """Whether it has led this term without recording a vote. The specification has a vote for itself then."""
 
     @property
     def role(self) -> str:
@@ -70,6 +72,12 @@ class SpecServer(msgspec.Struct, frozen=True):
                 return past.members
         change = self.log.change_at(index)
         return change if isinstance(change, TraceConfiguration) else None
+
+    def match_of(self, server: str) -> int:
+        for other, index in self.match_index:
+            if other == server:
+                return index
+        return 0
 
     def matching(self, index: int) -> frozenset[str]:
         """Return the servers whose logs are known to match at least up to an index."""

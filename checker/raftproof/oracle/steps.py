@@ -6,6 +6,7 @@ They have the names of the core's messages on purpose: both are the paper's, and
 message in a trace. They are separate classes so that a change of the core cannot change the format.
 """
 
+from operator import attrgetter
 from typing import Annotated, Any, Literal
 
 import msgspec
@@ -32,6 +33,10 @@ class TracedEntry(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     term: Annotated[int, msgspec.Meta(ge=1)]
     data: str | None = None
     configuration: "TraceConfiguration | None" = None
+
+
+term_and_change = attrgetter("term", "configuration")
+"""Returns the fields of a `TracedEntry` that a `SpecLog` stores."""
 
 
 class TraceConfiguration(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):

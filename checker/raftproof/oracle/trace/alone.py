@@ -10,7 +10,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from raftproof.oracle import steps as msg
-from raftproof.oracle.inference import Content, content_of
+from raftproof.oracle.inference import Content
 from raftproof.oracle.server import SpecServer, TermIndex
 from raftproof.oracle.trace.guards import GUARDS
 from raftproof.oracle.trace.properties import Promises, SafetyProperties
@@ -61,7 +61,6 @@ class ServerValidator(TraceValidator):
         self._properties.check_entries(0, log)
         self._received = received
         self._sent = []
-        self._false_guards.clear()
         for step in steps:
             # Whether another server has reached a term is not known here. No property depends on it.
             self._actions.reached.update((step.state.term - 1, step.state.term))
@@ -69,11 +68,11 @@ class ServerValidator(TraceValidator):
         after = MonitorState(self._servers[name], self._properties.promises_of(name))
         return ValidatedSteps(without_old_facts(after, steps[-1].state), tuple(self._sent))
 
-    def _receive(self, step: msg.TraceStep) -> Content:
-        return self._received if step.message else None
+    def _receive(self, message: msg.Message) -> Content:
+        return self._received
 
-    def _send(self, message: msg.Message, sender: SpecServer) -> None:
-        self._sent.append(content_of(message, sender))
+    def _send(self, message: msg.Message, content: Content) -> None:
+        self._sent.append(content)
 
     def _check_reads(self, step: msg.TraceStep) -> None:
         require_applied(step, self._properties.applied_by(step.server))
@@ -95,5 +94,5 @@ def without_old_facts(past: MonitorState, state: msg.TraceState) -> MonitorState
     if promises.vote is not None and promises.vote.term < term:
         promises = promises._replace(vote=None)
     if promises.acknowledged.term < term:
-        promises = promises._replace(acknowledged=promises.acknowledged._replace(term=0, last=0))
+        promises = promises._replace(acknowledged=replace(promises.acknowledged, term=0, last=0))
     return MonitorState(server, promises)

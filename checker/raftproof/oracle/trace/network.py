@@ -10,7 +10,9 @@ entries in a snapshot. The validator gets the content back when the message arri
 
 from collections import OrderedDict, defaultdict, deque
 from collections.abc import Hashable
-from typing import Any, NamedTuple
+from typing import Any
+
+import msgspec
 
 from raftproof.errors import unknown_name
 from raftproof.model import Network
@@ -24,7 +26,7 @@ Link = tuple[str, str]
 """The sender and the receiver of a message."""
 
 
-class QueuedMessage(NamedTuple):
+class QueuedMessage(msgspec.Struct, gc=False):
     """A message on a link of a FIFO network."""
 
     message: Hashable
@@ -51,9 +53,10 @@ class DuplicatingNetwork:
 
     def receive(self, link: Link, message: Hashable) -> Any:
         """Return the content of a received message. Raises StepViolation; InconclusiveError if it may be forgotten."""
-        if message not in self._sent:
-            raise self._not_sent()
-        return self._sent[message]
+        try:
+            return self._sent[message]
+        except KeyError:
+            raise self._not_sent() from None
 
     def latest(self, message: Hashable) -> Any:
         """Return the content of an equal message that is still in the network, None if it is a separate message."""
@@ -120,12 +123,12 @@ class FifoNetwork(UnorderedNetwork):
         Of several equal messages it takes the first, so that as many as possible can still arrive.
         """
         queue = self._links[link]
-        place = next((place for place, queued in enumerate(queue) if queued.message == message), None)
-        if place is None:
-            raise self._not_sent()
-        for _ in range(place):
-            queue.popleft()
-        return queue.popleft().content
+        for place, queued in enumerate(queue):
+            if queued.message == message:
+                for _ in range(place):
+                    queue.popleft()
+                return queue.popleft().content
+        raise self._not_sent()
 
 
 NETWORKS: dict[Network, type[DuplicatingNetwork]] = {

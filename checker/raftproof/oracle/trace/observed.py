@@ -21,13 +21,18 @@ class ObservedStep(ActionSequence):
     The methods below take these other actions, and report a condition of its own, which the proof does not need.
     """
 
+    __slots__ = ("_before", "_log", "_step")
+
     def __init__(
         self, actions: ActionEvaluator, step: TraceStep, before: SpecServer, log: SpecLog, deviate: OnDeviation
     ) -> None:
-        super().__init__(actions, step.server, before, lambda refusal: deviate(self._narrowed(refusal)))
+        ActionSequence.__init__(self, actions, step.server, before, deviate)
         self._step = step
         self._before = before
         self._log = log
+
+    def deviate(self, violation: StepViolation) -> None:
+        super().deviate(self._narrowed(violation))
 
     def start_again(self) -> None:
         """Restart at the first index with the reported members. Later changes are applied when a step needs them."""
@@ -67,27 +72,43 @@ class ObservedStep(ActionSequence):
     def handle(self, append: Append) -> None:
         """Append entries. A leader may send any commit index up to its own, after any entry of its log."""
         commit = self._step.state.commit
-        specified = min(append.commit, append.entries.last)
+        specified = append.commit if append.commit < append.entries.last else append.entries.last
         if self.now.commit_index <= commit < specified:
             reason = f"the message commits up to {specified}, but the commit index is {commit}"
             self.deviate(StepViolation("HandleAppendEntries", reason, "commits less"))
-            append = append._replace(commit=commit)
+            append = replace(append, commit=commit)
         super().handle(append)
+        if self.now.commit_index >= commit:
+            return
         log = self.now.log
         heard = max(self.now.leader_commit, TermIndex(append.term, append.commit)).index
-        if self.now.commit_index < commit <= min(heard, self.acknowledged_in(append.term), log.last):
+        if commit <= min(heard, self.acknowledged_in(append.term), log.last):
             reason = f"the message commits up to {specified}, but it commits {commit}, known from other messages"
             self.deviate(StepViolation("HandleAppendEntries", reason, "commits acknowledged"))
             super().handle(Append(append.term, append.leader, log.term_at(commit), log.part(commit, commit), commit))
 
     def note_commit(self, append: Append) -> None:
         """Remember the commit index in a message of the leader, even if the server cannot use it yet."""
-        if append.term == self.now.current_term:
-            self.now = replace(
-                self.now, leader_commit=max(self.now.leader_commit, TermIndex(append.term, append.commit))
-            )
+        heard = TermIndex(append.term, append.commit)
+        if append.term == self.now.current_term and heard > self.now.leader_commit:
+            self.now = replace(self.now, leader_commit=heard)
 
     # The reported state
+
+    def is_explained(self) -> bool:
+        """Return True if the actions lead to the reported state, so that `compare` has nothing to do."""
+        state = self._step.state
+        now = self.now
+        return (
+            now.current_term == state.term
+            and now.voted_for == state.vote
+            and now.leader == (state.role == "leader")
+            and now.candidate == (state.role == "candidate")
+            and now.commit_index == state.commit
+            and now.log.last == state.last
+            and (now.log is self._log or now.log == self._log)
+            and (state.configuration is None or state.configuration == now.configuration)
+        )
 
     def compare(self, leader_log: SpecLog | None) -> None:
         """Report each value that the actions do not explain, and continue from the reported state.

@@ -11,9 +11,13 @@ from collections import OrderedDict
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+import msgspec
+from msgspec.structs import replace
+
 from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.errors import InconclusiveError
+from raftproof.oracle.inference import FROM_LEADER
 from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.server import SpecServer, TermIndex
 from raftproof.oracle.trace.network import MAX_REMEMBERED
@@ -21,14 +25,14 @@ from raftproof.wording import counted
 from raftspec import properties
 
 
-class Vote(NamedTuple):
+class Vote(msgspec.Struct, frozen=True, gc=False):
     """A vote that a server has sent."""
 
     term: int
     candidate: str
 
 
-class Acknowledged(NamedTuple):
+class Acknowledged(msgspec.Struct, frozen=True, gc=False):
     """The entries that a server has acknowledged, and so must keep."""
 
     term: int
@@ -39,14 +43,14 @@ class Acknowledged(NamedTuple):
     """Its log up to the last entry that it has acknowledged in any term, without entries that a leader has replaced."""
 
 
-class Leadership(NamedTuple):
+class Leadership(msgspec.Struct, frozen=True, gc=False):
     """A term that a server has led, and its latest log as the leader of this term."""
 
     term: int
     log: SpecLog
 
 
-class EntryId(NamedTuple):
+class EntryId(msgspec.Struct, frozen=True, gc=False):
     """The index and the term of an entry. By Log Matching, they determine its content."""
 
     at: int
@@ -109,28 +113,33 @@ class SafetyProperties:
         before: SpecServer,
         after: SpecServer,
         sends: Sequence[msg.Message] = (),
-        *,
         starts: bool = False,
     ) -> None:
         """Check a step of a server. `starts`: it has crashed and starts again."""
+        acknowledges = False
         for message in sends:
-            if isinstance(message, msg.RequestVoteResponse) and message.granted:
-                self._check_vote(server, message.term, message.to)
-            if isinstance(message, msg.RequestVote) and after.voted_for and message.term == after.current_term:
-                self._check_vote(server, message.term, after.voted_for)
-            if isinstance(message, msg.AppendEntries | msg.Heartbeat | msg.InstallSnapshot):
+            kind = type(message)
+            if kind is msg.AppendEntriesResponse:
+                acknowledges = True
+            elif kind in FROM_LEADER:
                 self._check_leader(server, message.term)
+            elif kind is msg.RequestVote and after.voted_for and message.term == after.current_term:
+                self._check_vote(server, message.term, after.voted_for)
+            elif type(message) is msg.RequestVoteResponse and message.granted:
+                self._check_vote(server, message.term, message.to)
         self._check_state(server, before, after, starts)
-        for message in sends:
-            if isinstance(message, msg.AppendEntriesResponse) and message.success:
-                self._check_acknowledgement(server, message.term, message.index, after.log)
+        if acknowledges:
+            for message in sends:
+                if type(message) is msg.AppendEntriesResponse and message.success:
+                    self._check_acknowledgement(server, message.term, message.index, after.log)
 
     def _check_state(self, server: str, before: SpecServer, after: SpecServer, starts: bool) -> None:
         term = after.current_term
         commit = after.commit_index
         if term < before.current_term:
             raise violation(properties.TERMS_NEVER_GO_BACK, f"the term was {before.current_term}, but is {term}")
-        if server in self._votes and self._votes[server].term == term:
+        vote = self._votes.get(server)
+        if vote is not None and vote.term == term and vote.candidate != after.voted_for:
             self._check_vote(server, term, after.voted_for)
         if after.log is not before.log:
             self._check_entries_kept(server, before, after, starts)
@@ -138,11 +147,13 @@ class SafetyProperties:
         if commit < before.commit_index and not starts:
             raise violation(properties.COMMIT_INDEX_NEVER_GOES_BACK, f"it was {before.commit_index}, but is {commit}")
         if after.leader:
-            self._check_leader(server, term)
-            is_elected = self.log_of_leader(term) is None
-            self._leaderships[server] = Leadership(term, after.log)
-            if is_elected:
+            led = self._leaderships.get(server)
+            if led is None or led.term != term:
+                self._check_leader(server, term)
+                self._leaderships[server] = Leadership(term, after.log)
                 self._check_complete(server, self._commits)
+            elif led.log is not after.log:
+                self._leaderships[server] = Leadership(term, after.log)
         if commit > before.commit_index:
             self._check_committed(server, after, before.commit_index)
             self._must_keep[server] = max(commit, self._must_keep.get(server, 0))
@@ -161,10 +172,12 @@ class SafetyProperties:
     def _check_vote(self, server: str, term: int, candidate: str | None) -> None:
         """Check that a server votes once in a term, and never forgets its vote."""
         latest = self._votes.get(server)
+        if latest is not None and term == latest.term and candidate == latest.candidate:
+            return
         if latest is not None and term < latest.term:
             reason = f"it has voted in term {latest.term}, and now in term {term}"
             raise violation(properties.TERMS_NEVER_GO_BACK, reason)
-        if latest is not None and term == latest.term and candidate != latest.candidate:
+        if latest is not None and term == latest.term:
             reason = f"it has voted for {latest.candidate} in term {term}, but now its vote is {candidate or 'none'}"
             raise violation(properties.ONE_VOTE_PER_TERM, reason)
         if candidate is not None:
@@ -196,12 +209,11 @@ class SafetyProperties:
             if starts or (acknowledged.term == after.current_term and kept < acknowledged.last):
                 reason = f"it has acknowledged {acknowledged.log}, but its log is {log}"
                 raise violation(properties.ACKNOWLEDGED_ENTRIES_STAY, reason)
-            self._acknowledged[server] = acknowledged._replace(log=acknowledged.log.cut(kept))
+            self._acknowledged[server] = replace(acknowledged, log=acknowledged.log.cut(kept))
 
     def _check_log_matching(self, server: str, log: SpecLog) -> None:
         for other, theirs in self._logs.items():
-            index = log.match_after_difference(theirs)
-            if index and other != server:
+            if other != server and (index := log.match_after_difference(theirs)):
                 reason = f"entry {index} is the same as that of {other}, but those before it are not"
                 raise violation(properties.LOG_MATCHING, reason)
         self._logs[server] = log
@@ -213,6 +225,8 @@ class SafetyProperties:
             reason = f"it acknowledges entry {index}, but its log is {log}"
             raise violation(properties.ACKNOWLEDGED_ENTRIES_STAY, reason)
         earlier = self._acknowledged.get(server, NOTHING_ACKNOWLEDGED)
+        if earlier.term == term and index <= earlier.last and index <= earlier.log.last:
+            return
         last = max(index, earlier.last) if earlier.term == term else index
         self._acknowledged[server] = Acknowledged(term, last, log.cut(max(index, earlier.log.last)))
 
@@ -276,8 +290,8 @@ class SafetyProperties:
             reason = f"it applies entry {last}, but its commit index is {after.commit_index}"
             raise violation(properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER, reason)
         for index, entry in enumerate(step.applied.entries, keep + 1):
-            logged = after.log.entry(index)
-            if LogEntry(entry.term, entry.configuration) != logged:
+            if entry.term != after.log.term_at(index) or entry.configuration != after.log.change_at(index):
+                logged = after.log.entry(index)
                 reason = f"at {index}, it applies {LogEntry(entry.term, entry.configuration)}, but its log has {logged}"
                 raise violation(properties.STATE_MACHINE_SAFETY, reason)
             data = self._data_of(EntryId(index, entry.term))
@@ -295,8 +309,9 @@ class SafetyProperties:
         """
         for index, entry in enumerate(entries, prev + 1):
             entry_id = EntryId(index, entry.term)
-            self._check_members(entry_id, entry.configuration)
-            if entry.data is not None:
+            if self._members.get(entry_id) != entry.configuration:
+                self._check_members(entry_id, entry.configuration)
+            if entry.data is not None and self._data.get(entry_id) != entry.data:
                 self._check_data(entry_id, entry.data)
 
     def _data_of(self, entry: EntryId) -> str | None:
@@ -319,8 +334,6 @@ class SafetyProperties:
 
     def _check_members(self, entry: EntryId, members: msg.TraceConfiguration | None) -> None:
         known = self._members.get(entry)
-        if known == members:
-            return
         # Entries without members are too many to remember, but the logs have them.
         logs = (self._committed, *self._logs.values())
         if known is not None or any(log.term_at(entry.at) == entry.term for log in logs):

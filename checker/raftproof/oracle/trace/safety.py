@@ -15,7 +15,7 @@ from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import Append, StepViolation
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError, UnknownStateError
 from raftproof.oracle.inference import Content, content_of
-from raftproof.oracle.log import LogEntry, SpecLog
+from raftproof.oracle.log import SpecLog
 from raftproof.oracle.server import AppliedConfiguration, SpecServer
 from raftproof.oracle.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.oracle.trace.properties import SafetyProperties, check_installed
@@ -81,13 +81,14 @@ class SafetyValidator:
             step = self._with_first_members(step)
         after = self._server_after(step, known)
         properties = self._properties
-        properties.check(step.server, known, after, step.sends, starts=step.event == "start")
+        starts = step.event == "start"
+        properties.check(step.server, known, after, step.sends, starts)
         if type(step.message) is msg.InstallSnapshot:
             check_installed(step.message, known, after, step.state.configuration)
-        properties.check_applied(step, after)
-        self._check_reads(step)
+        if starts or step.applied is not None or step.read is not None or step.answers:
+            properties.check_applied(step, after)
+            self._check_reads(step)
         for message in step.sends:
-            self._send(message, after)
             if type(message) is msg.AppendEntries and message.entries:
                 properties.check_entries(message.prev_index, message.entries)
         self._servers[step.server] = after
@@ -97,15 +98,15 @@ class SafetyValidator:
         state = step.state
         message = step.message
         content = self._snapshot_content(message) if type(message) is msg.InstallSnapshot else None
-        log = self._log_after(before.log, step, content)
+        log = before.log if step.log is None and content is None else self._log_after(before.log, step, content)
         if state.last != log.last:
             require_known(step, log)
             log = log.cut(state.last)
         members = before.configuration
-        if self._when_appended and log.changes != before.log.changes:
+        if self._when_appended and log.changes is not before.log.changes:
             members = log.changes[-1].change if log.changes else before.first_configuration
         role = state.role
-        return SpecServer(
+        after = SpecServer(
             state.term,
             state.vote,
             log,
@@ -115,6 +116,11 @@ class SafetyValidator:
             configuration=members,
             configurations=before.configurations,
         )
+        # Of the sent messages, only snapshots matter later: for all others, the receiver's step shows the entries.
+        for sent in step.sends:
+            if type(sent) is msg.InstallSnapshot:
+                self._snapshots.send((sent.sender, sent.to), without_id(sent), content_of(sent, after))
+        return after
 
     def _snapshot_content(self, message: msg.InstallSnapshot) -> Content:
         try:
@@ -127,14 +133,8 @@ class SafetyValidator:
         """Return the best guess for the content of a message that was never sent."""
         return content_of(message, self._servers.get(message.sender, self._initial))
 
-    def _send(self, message: msg.Message, sender: SpecServer) -> None:
-        """Remember the entries of a snapshot. Other messages do not matter: a step shows their whole effect."""
-        if type(message) is msg.InstallSnapshot:
-            self._snapshots.send((message.sender, message.to), without_id(message), content_of(message, sender))
-
     def _check_reads(self, step: msg.TraceStep) -> None:
-        if step.applied is not None or step.read is not None or step.answers:
-            self._reads.check(step, self._properties.applied_by(step.server))
+        self._reads.check(step, self._properties.applied_by(step.server))
 
     def _with_first_members(self, step: msg.TraceStep) -> msg.TraceStep:
         """Return the step with the initial members if a server that joins does not know any yet.
@@ -161,8 +161,7 @@ class SafetyValidator:
                 f"a step keeps {counted(change.keep, 'entry', 'entries')} of a log that ends at {log.last}"
             )
         self._properties.check_entries(change.keep, change.entries)
-        entries = (LogEntry(entry.term, entry.configuration) for entry in change.entries)
-        return log.cut(change.keep).followed_by(entries)
+        return log.cut(change.keep).followed_by(map(msg.term_and_change, change.entries))
 
 
 def require_fields(step: msg.TraceStep, before: SpecServer | None) -> None:

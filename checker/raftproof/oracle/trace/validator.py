@@ -7,10 +7,9 @@ A step can be wrong in two ways. If no actions explain it, it *differs* from the
 so the judgement goes on from the reported state. If it violates a safety property, it is *rejected*.
 """
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import replace as with_fields
-from functools import partial
 from typing import NamedTuple
 
 import msgspec
@@ -38,8 +37,10 @@ __all__ = ["STEP", "SafetyValidator", "TraceValidator", "read_header", "without_
 HEADER = msgspec.json.Decoder(msg.TraceHeader)
 STEP = msgspec.json.Decoder(msg.TraceStep)
 
+NO_MATCHES: dict[str, int] = {}
 
-class ReportedMatches(NamedTuple):
+
+class ReportedMatches(msgspec.Struct):
     """The match indexes that a leader has last reported in a term. They must not go back in this term."""
 
     term: int
@@ -78,8 +79,9 @@ class TraceValidator(SafetyValidator):
         self._all_sent = None if network is Network.DUPLICATING else DuplicatingNetwork()
         self._actions = ActionEvaluator(when_appended=self._when_appended)
         self._matches: dict[str, ReportedMatches] = {}
+        self._step: msg.TraceStep
         self._false_guards: list[FalseGuard] = []
-        self._action_counts: Counter[str] = Counter()
+        self._action_counts = defaultdict[str, int](int)
         self._allowed = allowed_guards(allow)
         self._is_strict = strict
         for server in (*header.servers, *header.learners):
@@ -112,18 +114,15 @@ class TraceValidator(SafetyValidator):
         except (msgspec.DecodeError, MalformedStepError, RecursionError) as error:
             raise lines.error(f"invalid step in format {msg.FORMAT}: {error}") from error
 
-    def step(self, step: msg.TraceStep) -> Violation | None:
-        self._false_guards.clear()
-        return super().step(step)
-
     def _deviation(self, false_guard: FalseGuard) -> Deviation:
         guard, violation, step, before, number = false_guard
         first = described(violation, step, before, number, self._line)
         return Deviation(first, guard.name, guard.is_needed, 1, guard.name in self._allowed)
 
-    def _note_difference(self, step: msg.TraceStep, violation: StepViolation) -> None:
+    def _note_deviation(self, violation: StepViolation) -> None:
         """Record a deviation. Raises the violation if it is not tolerated."""
         guard = guard_of(violation)
+        step = self._step
         false_guard = FalseGuard(guard, violation, step, self._servers.get(step.server), self.checked + 1)
         self._false_guards.append(false_guard)
         if self._is_strict and guard.name not in self._allowed:
@@ -135,66 +134,79 @@ class TraceValidator(SafetyValidator):
 
     def _server_after(self, step: msg.TraceStep, before: SpecServer) -> SpecServer:
         """Take the actions of a step, and note its deviations from them. They end at the reported state."""
-        for server in (step.server, *(message.to for message in step.sends)):
-            self._actions.add_server(server)
-        content = self._receive(step)
-        log = self._log_after(before.log, step, content)
-        sequence = ObservedStep(self._actions, step, before, log, partial(self._note_difference, step))
+        self._step = step
+        self._false_guards.clear()
+        content = None if step.message is None else self._receive(step.message)
+        log = before.log if step.log is None and content is None else self._log_after(before.log, step, content)
+        sequence = ObservedStep(self._actions, step, before, log, self._note_deviation)
+        state = step.state
         if step.event != "start":
             infer_actions(sequence, step, content, log)
-        elif step.server in self._servers:
-            sequence.start_again()
-        sequence.compare(self._properties.log_of_leader(step.state.term))
-        if isinstance(content, Append):
+        else:
+            self._start(sequence, step.server)
+        if not sequence.is_explained():
+            sequence.compare(self._properties.log_of_leader(state.term))
+        if type(content) is Append:
             sequence.note_commit(content)
-        self._check_counts(sequence, step)
+        if state.match is not None or state.votes is not None:
+            self._check_counts(sequence, state)
         for message in step.sends:
-            check_sent(sequence, message)
-        self._action_counts.update(sequence.taken)
+            content = content_of(message, sequence.now)
+            check_sent(sequence, message, content)
+            self._send(message, content)
+        for action in sequence.taken:
+            self._action_counts[action] += 1
         return sequence.now
 
-    def _send(self, message: msg.Message, sender: SpecServer) -> None:
-        link = (message.sender, message.to)
-        content = content_of(message, sender)
-        self._network.send(link, without_id(message), content)
-        if self._all_sent is not None:
-            self._all_sent.send(link, without_id(message), content)
+    def _start(self, sequence: ObservedStep, server: str) -> None:
+        self._actions.add_server(server)
+        self._matches.pop(server, None)
+        if server in self._servers:
+            sequence.start_again()
 
-    def _receive(self, step: msg.TraceStep) -> Content:
-        """Take the message of a step from the network, if it has one; return its content."""
-        if step.message is None:
-            return None
-        message = without_id(step.message)
+    def _send(self, message: msg.Message, content: Content) -> None:
+        link = (message.sender, message.to)
+        message = without_id(message)
+        self._network.send(link, message, content)
+        if self._all_sent is not None:
+            self._all_sent.send(link, message, content)
+
+    def _receive(self, message: msg.Message) -> Content:
+        """Take a message from the network; return its content."""
+        message = without_id(message)
         try:
             content: Content = self._network.receive((message.sender, message.to), message)
         except StepViolation:
-            return self._receive_unexpected(step, message)
+            return self._receive_unexpected(message)
         return content
 
-    def _receive_unexpected(self, step: msg.TraceStep, message: msg.Message) -> Content:
+    def _receive_unexpected(self, message: msg.Message) -> Content:
         """Return the content of a message that the network cannot deliver."""
+        self._actions.add_server(message.sender)
         try:
             content: Content = (self._all_sent or self._network).receive((message.sender, message.to), message)
         except StepViolation:
-            self._note_difference(step, StepViolation("Network", "the sender has sent no such message", "never sent"))
+            self._note_deviation(StepViolation("Network", "the sender has sent no such message", "never sent"))
             return self._content_if_sent_now(message)
-        self._note_difference(
-            step, StepViolation("Network", "the message has already arrived, or a later one has", "delivery")
+        self._note_deviation(
+            StepViolation("Network", "the message has already arrived, or a later one has", "delivery")
         )
         return content
 
-    def _check_counts(self, sequence: ActionSequence, step: msg.TraceStep) -> None:
+    def _check_counts(self, sequence: ActionSequence, state: msg.TraceState) -> None:
         """Check the match indexes of a leader and the votes of a candidate."""
-        state = step.state
         now = sequence.now
-        if step.event == "start":
-            self._matches.pop(step.server, None)
-        earlier = self._earlier_matches(step.server, now)
-        for refusal in unexplained_counts(sequence, state, earlier):
-            self._note_difference(step, refusal)
-            sequence.now = with_reported_counts(now, state)
+        earlier = NO_MATCHES
         if state.match is not None:
-            self._matches[step.server] = ReportedMatches(now.current_term, earlier | state.match)
+            last = self._matches.get(sequence.n)
+            if last is None or last.term != now.current_term or last.by_server != state.match:
+                earlier = self._earlier_matches(sequence.n, now)
+                self._matches[sequence.n] = ReportedMatches(now.current_term, earlier | state.match)
+        for violation in unexplained_counts(sequence, state, earlier):
+            self._note_deviation(violation)
+            sequence.now = with_reported_counts(now, state)
+            for server in (*(state.votes or ()), *(state.match or ())):
+                self._actions.add_server(server)
 
     def _earlier_matches(self, name: str, server: SpecServer) -> dict[str, int]:
         """Return the match indexes that a server has reported in its current term."""
