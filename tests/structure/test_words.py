@@ -25,7 +25,6 @@ ONE_MEANING = {
 """The same thing in two layers that must not share a class."""
 
 TWO_MEANINGS = {
-    "Leadership": {"raftimpl/node/api.py", "raftproof/oracle/trace/properties.py"},
     "Limits": {"raftimpl/node/limits.py", "raftproof/adapter/suite/search.py"},
     "Member": {"raftimpl/node/records.py", "raftproof/kit/cluster.py"},
     "View": {"raftproof/adapter/explore/views.py", "raftproof/adapter/suite/predictions.py"},

@@ -4,7 +4,7 @@ The model checker uses this for every step of our implementation, the trace vali
 
 - `steps`: the record of a step, as it appears in a trace.
 - `log`, `server`: the known state of a server, in the specification's terms.
-- `actions`: evaluates one action of `raftspec.raft` on that state.
+- `compiler`, `actions`: the actions of `raftspec.raft` as functions on that state.
 - `sequence`: the actions of one step, taken one after another.
 - `inference`: guesses which actions a step consists of, and compares their result with the reported state.
 """

@@ -75,7 +75,7 @@ class StepViolation(Exception):  # noqa: N818 - a result of the judgement, not a
     Attributes:
         action: The name of the action or the property.
         reason: The false guard, with the values of this step.
-        guard: A key that is the same for all refusals of this kind; by default the reason.
+        guard: A key that is the same for all violations of this kind; by default the reason.
     """
 
     def __init__(self, action: str, reason: str, guard: str = "") -> None:

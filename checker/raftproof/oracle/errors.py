@@ -11,7 +11,7 @@ class InconclusiveError(Exception):
 
 
 class UnknownStateError(InconclusiveError):
-    """A server has differed from the specification, and its state is not known any more."""
+    """A server has deviated from the specification, and its state is not known any more."""
 
 
 class NoResponseError(InconclusiveError):

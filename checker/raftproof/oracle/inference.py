@@ -51,11 +51,9 @@ def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, l
 def change_term(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
     """Take UpdateTerm for a newer term, or Timeout if the server has started an election."""
     state = step.state
-    message = step.message
-    is_heard = message is not None and message.term == state.term and type(message) not in PRE_VOTES
     starts = (
         state.vote == sequence.n
-        and not is_heard
+        and not is_term_received(step)
         and (state.role in ("candidate", "leader") or has_appended(sequence, step, log))
     )
     while sequence.now.current_term < state.term:
@@ -63,7 +61,13 @@ def change_term(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None
             apply_for(ActionSequence.time_out, sequence, step, log)
             sequence.time_out()
         else:
-            sequence.take("UpdateTerm", t=state.term - 1 if starts else state.term)
+            sequence.update_term(state.term - 1 if starts else state.term)
+
+
+def is_term_received(step: TraceStep) -> bool:
+    """Return whether the term after a step is that of the received message."""
+    message = step.message
+    return message is not None and message.term == step.state.term and type(message) not in PRE_VOTES
 
 
 def has_appended(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> bool:
@@ -168,15 +172,18 @@ def step_down(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
 def act_as_leader(sequence: ActionSequence, step: TraceStep, log: SpecLog) -> None:
     """Take the actions of a leader: become leader, append entries, commit."""
     if not sequence.now.leader:
+        if not sequence.now.candidate:
+            sequence.lead_as_follower()
         apply_for(ActionSequence.become_leader, sequence, step, log)
         sequence.become_leader()
     if log is sequence.now.log:
         commit(sequence, step, log)
         return
-    if log.common_with(sequence.now.log) < sequence.now.log.last:
+    kept = log.common_with(sequence.now.log)
+    if kept < sequence.now.log.last:
         reason = f"the leader's log is {sequence.now.log}, but {log} is reported"
         sequence.deviate(StepViolation(properties.LEADER_APPEND_ONLY.name, reason, "log"))
-        return
+        sequence.truncate(kept)
     for index in range(sequence.now.log.last + 1, log.last + 1):
         entry = log.entry(index)
         if entry.change is not None:
@@ -278,7 +285,7 @@ def require_equal(sequence: ActionSequence, state: TraceState, log: SpecLog) -> 
 
 
 def unexplained_values(sequence: ActionSequence, state: TraceState, log: SpecLog) -> Iterator[StepViolation]:
-    """Yield a refusal for each reported value to which the actions do not lead."""
+    """Yield a violation for each reported value to which the actions do not lead."""
     now = sequence.now
     members = state.configuration
     role = "follower" if state.role == "pre-candidate" else state.role
@@ -387,7 +394,9 @@ def check_vote_message(sequence: ActionSequence, message: Any) -> None:
     kind = type(message)
     if kind is msg.RequestVote:
         sequence.take("RequestVote")
-        sequence.require_sent("RequestVote", Fact("request_vote", (n, term, message.last_index, message.last_term)))
+        # A wrong term is already reported.
+        request = Fact("request_vote", (n, sequence.now.current_term, message.last_index, message.last_term))
+        sequence.require_sent("RequestVote", request)
     elif kind is msg.RequestVoteResponse:
         if message.granted and (sequence.now.voted_for != message.to or sequence.now.is_vote_kept):
             sequence.require_sent("HandleRequestVote", Fact("vote", (n, term, message.to)))

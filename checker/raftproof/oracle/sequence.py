@@ -105,14 +105,17 @@ class ActionSequence:
     def allows(self, action: Callable[["ActionSequence"], None]) -> bool:
         """Return whether an action is possible now, without taking it."""
         try:
-            # Without `deviate`: a trial must stop at its first false guard, and must not be recorded as a deviation.
-            action(ActionSequence(self._actions, self.n, self.now))
+            action(ActionSequence(self._actions, self.n, self.now, self._end_trial))
         except StepViolation:
             return False
         return True
 
+    def _end_trial(self, violation: StepViolation) -> None:
+        """A trial stops at its first false guard, which is not recorded as a deviation."""
+        raise violation
+
     def mismatch(self, name: str, known: Any, reported: Any) -> StepViolation:
-        """Return the refusal of a reported value: of the last action that has changed it, or should have."""
+        """Return the violation of a reported value: of the last action that has changed it, or should have."""
         changing = [action for action in self.taken if name in CHANGED_BY.get(action, ())]
         action = changing[-1] if changing else RULE_OF[name]
         by = f"after {', '.join(self.taken)}" if self.taken else "without any action"
@@ -129,6 +132,9 @@ class ActionSequence:
 
     # Elections
 
+    def update_term(self, term: int) -> None:
+        self.take("UpdateTerm", t=term)
+
     def time_out(self) -> None:
         self.take("Timeout")
 
@@ -142,6 +148,9 @@ class ActionSequence:
         if self.now.candidate and term == self.now.current_term:
             self.take("HandleVote", Fact("vote", (voter, term, self.n)), v=voter, t=term)
 
+    def lead_as_follower(self) -> None:
+        """Take the actions by which a follower can become the leader at once. Our own implementation has none."""
+
     def become_leader(self) -> None:
         self.take("BecomeLeader", q=self.now.votes_granted)
 
@@ -150,6 +159,10 @@ class ActionSequence:
     def append_entry(self, entry: LogEntry) -> None:
         placed = self._actions.placed(self.now, entry)
         self.take("ChangeConfiguration" if placed.changed_at > self.now.log.last else "ClientRequest", e=placed)
+
+    def truncate(self, last: int) -> None:
+        """Delete entries without an action, to continue after a deviation."""
+        self.now = self._actions.configured(replace(self.now, log=self.now.log.cut(last)))
 
     def follow_leader(self, append: Append) -> None:
         """Follow the leader of the term, if the server is a candidate."""

@@ -54,6 +54,8 @@ class SpecServer(msgspec.Struct, frozen=True, gc=False):
     """Whether `voted_for` is left over from an earlier term, so that no vote was given in this one."""
     is_vote_implied: bool = False
     """Whether it has led this term without recording a vote. The specification has a vote for itself then."""
+    has_late_entry: bool = False
+    """Whether it is the last voter, and may have stored its last entry after the entry's term had ended."""
 
     @property
     def role(self) -> str:

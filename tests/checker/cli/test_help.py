@@ -79,7 +79,7 @@ def test_the_examples_use_options_that_exist(name: str, capsys: Capture) -> None
         ("check --mode referense", "unknown mode 'referense': did you mean 'reference'?"),
         ("check --network FIFO", "unknown network 'FIFO': did you mean 'fifo'?"),
         ("judge trace x --network unorderd", "unknown network 'unorderd': did you mean 'unordered'?"),
-        ("judge trace x --allow Timeouts", "unknown condition or action 'Timeouts': did you mean 'Timeout'?"),
+        ("judge trace x --allow Timeouts", "unknown guard or action 'Timeouts': did you mean 'Timeout'?"),
         ("judge history x --format jepson", "unknown format 'jepson': did you mean 'jepsen'?"),
         ("judge history x --model list_append", "unknown model 'list_append': did you mean 'list-append'?"),
         ("spec --format tla+", "unknown format 'tla+': did you mean 'tla'?"),

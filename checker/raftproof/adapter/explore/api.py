@@ -34,8 +34,8 @@ from raftproof.judgement import Violation
 from raftproof.model import Deliver, Network, PropertyKind, Step
 from raftproof.model.properties import RAISED
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError
-from raftproof.oracle.trace.alone import HARMLESS
 from raftproof.oracle.trace.guards import GUARDS
+from raftproof.oracle.trace.monitor import HARMLESS
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import CrashWithin
 from raftproof.raft.selection import property_name

@@ -21,7 +21,7 @@ from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.errors import MalformedStepError, UnknownStateError
 from raftproof.oracle.inference import PRE_VOTES, Content
-from raftproof.oracle.trace.alone import MonitorState, ServerValidator
+from raftproof.oracle.trace.monitor import MonitorState, ServerValidator
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import CrashWithin, ModelNode, changed, command, joint_changes_within, members_in
 from raftproof.raft.properties.views import is_leader

@@ -4,6 +4,6 @@
 raft library. Both ask three independent questions about a step:
 
 1. Can the received message arrive? See `network`.
-2. Do actions of the specification explain the step? See `raftproof.oracle`, `observed` and `conditions`.
-3. Do the safety properties still hold? See `properties`.
+2. Do actions of the specification explain the step? See `raftproof.oracle`, `observed` and `guards`.
+3. Do the safety properties still hold? See `properties`, and `safety` to ask only this.
 """

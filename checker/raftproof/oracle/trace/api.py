@@ -39,8 +39,8 @@ def judge_trace(
         format: "raftproof" for our own format, "etcd" for the traces of etcd's raft library.
         network: The faults that messages may have. By default, the network that the trace names, or "duplicating".
         progress: Called regularly with the number of judged events and the seconds.
-        allow: The conditions that may be false. The name of an action stands for its harmless conditions.
-        strict: Reject the first difference that is not allowed. The format etcd always does.
+        allow: The guards that may be false. The name of an action stands for its harmless guards.
+        strict: Reject the first deviation that is not allowed. The format etcd always does.
         observe: Called after each line, with the validator and the line.
 
     Returns:
@@ -75,7 +75,7 @@ def judge_trace(
         raise UsageError("the format etcd does not support --allow")
     network = network_named(network)
     started = time.monotonic()
-    rejection = None
+    violation = None
     why = ""
     with open_lines(str(file)) as lines:
         validator: Validator
@@ -85,16 +85,16 @@ def judge_trace(
             validator = TraceValidator(read_header(lines), network, allow=allow, strict=strict)
         try:
             for text in lines:
-                rejection = validator.line(lines, text)
+                violation = validator.line(lines, text)
                 if observe:
                     observe(validator, text)
-                if rejection is not None:
+                if violation is not None:
                     break
                 if progress and lines.number % PROGRESS_EVERY == 0:
                     progress(validator.checked, time.monotonic() - started)
         except InconclusiveError as inconclusive:
             why = f"{inconclusive} (line {lines.number})"
-    if not (rejection or why or validator.checked):
+    if not (violation or why or validator.checked):
         raise FormatError(lines.name, 0, f"the trace has no {validator.unit}")
     return Judgement(
         subject=lines.name,
@@ -102,7 +102,7 @@ def judge_trace(
         unit=validator.unit,
         against=validator.against,
         assumptions=validator.assumptions,
-        violation=rejection,
+        violation=violation,
         inconclusive_reason=why,
         details=validator.details,
         seconds=time.monotonic() - started,

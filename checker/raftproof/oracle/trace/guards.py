@@ -1,6 +1,6 @@
-"""The conditions from which a step can differ: their names for `--allow`, and whether the proof needs them.
+"""The guards from which a step can deviate: their names for `--allow`, and whether the proof needs them.
 
-A condition is needed unless there is evidence that it is not. The evidence is one of these:
+A guard is needed unless there is evidence that it is not. The evidence is one of these:
 
 - The proof succeeds for a specification without it. The name is then that of this control in
   tests/checker/prove/safety/controls.
@@ -17,17 +17,20 @@ from raftproof.oracle.sequence import CHANGED_BY, RULE_OF
 from raftspec import properties
 
 
-class Condition(NamedTuple):
-    """A condition of an action."""
+class Guard(NamedTuple):
+    """A guard of an action."""
 
     name: str
-    """The name for reports and `--allow`. It describes a step that differs from the condition."""
+    """The name for reports and `--allow`. It describes a step that deviates from the guard."""
     action: str
     guard: str
-    """The `guard` of its refusals."""
+    """The `guard` of its violations."""
     is_needed: bool
-    """Whether the proof needs it. A step that differs from a needed condition is unsafe."""
+    """Whether the proof needs it. A step that deviates from a needed guard is unsafe."""
 
+
+UNCHANGED = "Unchanged Variables"
+"""The rule for a value that changes in a step without the message that could change it."""
 
 HARMLESS = {
     "Timeout": {"campaign-as-learner": "it is a voter", "campaign-as-leader": "steps aside first"},
@@ -55,7 +58,7 @@ HARMLESS = {
     "Apply": {"report-other-learners": "learners"},
     "Network": {"repeat-or-reorder-messages": "delivery"},
 }
-"""For each action, the names and guards of the conditions that the proof does not need."""
+"""For each action, the name and the key of each guard that the proof does not need."""
 
 NEEDED = {
     "Timeout": {"campaign-two-changes-behind": "of the changes in its log, at most one does not count yet"},
@@ -66,6 +69,7 @@ NEEDED = {
         "no-up-to-date-check": "the candidate's log is at least as up to date as the server's",
         "vote-twice": "the server has not voted for another",
         "vote-unasked": "sent vote",
+        "wrong-vote-after-a-request": "vote",
     },
     "HandleVote": {"count-votes-nobody-gave": "votes"},
     "BecomeLeader": {
@@ -78,7 +82,6 @@ NEEDED = {
         "append-entries-from-anyone": "it leads",
         "send-more-than-the-log": "the entries are a part of its log",
         "claim-more-as-committed": "the index is at most its commit index",
-        "send-entries-in-another-term": "append_term",
         "send-another-previous-term": "append_prev_term",
         "send-other-entries": "append_entry",
         "heartbeat-beyond-match": "heartbeat",
@@ -87,6 +90,7 @@ NEEDED = {
     "HandleAppendEntries": {
         "no-previous-entry-check": "its log has the entry before the new ones",
         "acknowledge-unmatched-entries": "acknowledged index",
+        "wrong-log-after-entries": "log",
     },
     "RefuseAppendEntries": {
         "refuse-what-matches": "its log lacks the entry before the new ones",
@@ -118,36 +122,45 @@ NEEDED = {
         "change-before-the-last-is-committed": "the change before it is settled",
         "change-before-an-own-commit": "where changes count at once, an entry of the leader's term is committed",
     },
+    UNCHANGED: {"vote-changes-without-a-request": "vote", "log-changes-without-entries": "log"},
     "Network": {"receive-what-nobody-sent": "never sent"},
 }
-"""The same for the conditions that the proof needs."""
+"""The same for the guards that the proof needs."""
 
 
-def all_guards() -> Iterator[Condition]:
+FORMER_NAMES = {
+    "HandleRequestVote.vote": ("wrong-vote-after-a-request", "vote-changes-without-a-request"),
+    "HandleAppendEntries.log": ("wrong-log-after-entries", "log-changes-without-entries"),
+    "send-entries-in-another-term": (),
+}
+"""Names that `--allow` still accepts, and the guards that they waive."""
+
+
+def all_guards() -> Iterator[Guard]:
     for table, is_needed in ((HARMLESS, False), (NEEDED, True)):
         for action, guards in table.items():
-            yield from (Condition(name, action, guard, is_needed) for name, guard in guards.items())
-    # The effect of an action is a condition, too: Restart.log says that a restart keeps the log.
+            yield from (Guard(name, action, guard, is_needed) for name, guard in guards.items())
+    # The effect of an action is a guard, too: Restart.log says that a restart keeps the log.
     effects = [(action, value) for action, values in CHANGED_BY.items() for value in values]
     effects += [(action, value) for value, action in RULE_OF.items()]
     for action, value in effects:
-        name = "log" if value == "last index" else value.replace(" ", "-")
-        yield Condition(f"{action}.{name}", action, value, True)
+        name = f"{action}.{'log' if value == 'last index' else value.replace(' ', '-')}"
+        yield Guard(FORMER_NAMES[name][0] if name in FORMER_NAMES else name, action, value, True)
 
 
-GUARDS = {condition.name: condition for condition in all_guards()}
+GUARDS = {guard.name: guard for guard in all_guards()}
 
-BY_GUARD = {(condition.action, condition.guard): condition for condition in all_guards()}
+BY_GUARD = {(guard.action, guard.guard): guard for guard in all_guards()}
 
 
-def guard_of(refusal: StepViolation) -> Condition:
-    """Return the condition that is false. One without a name counts as needed, and cannot be allowed."""
-    unnamed = Condition(f"{refusal.action}: {refusal.guard}", refusal.action, refusal.guard, True)
-    return BY_GUARD.get((refusal.action, refusal.guard), unnamed)
+def guard_of(violation: StepViolation) -> Guard:
+    """Return the guard that is false. One without a name counts as needed, and cannot be allowed."""
+    unnamed = Guard(f"{violation.action}: {violation.guard}", violation.action, violation.guard, True)
+    return BY_GUARD.get((violation.action, violation.guard), unnamed)
 
 
 def allowed_guards(names: Collection[str]) -> frozenset[str]:
-    """Return the names of the conditions that `--allow` waives. An action stands for its harmless conditions.
+    """Return the names of the guards that `--allow` waives. An action stands for its harmless guards.
 
     Raises UsageError for an unknown name.
     """
@@ -157,9 +170,11 @@ def allowed_guards(names: Collection[str]) -> frozenset[str]:
     for name in names:
         if name in GUARDS:
             allowed.add(name)
+        elif name in FORMER_NAMES:
+            allowed.update(FORMER_NAMES[name])
         elif name in ACTIONS or name in HARMLESS:
             allowed.update(HARMLESS.get(name, ()))
         else:
             advice = "docs/reference/guards.md lists the names for --allow"
-            raise unknown_name("condition or action", name, [*GUARDS, *ACTIONS], advice)
+            raise unknown_name("guard or action", name, [*GUARDS, *ACTIONS], advice)
     return frozenset(allowed)

@@ -1,27 +1,53 @@
-"""A step of another implementation: its actions, and every condition from which it differs.
+"""A step of another implementation: its actions, and every guard from which it deviates.
 
-A false condition is reported, and the action is taken all the same. So the rest of the step is judged, too.
+A false guard is reported, and the action is taken all the same. So the rest of the step is judged, too.
 """
 
 from msgspec.structs import replace
 
 from raftproof.oracle.actions import ActionEvaluator, Append, OnDeviation, StepViolation
-from raftproof.oracle.inference import apply_reported, unexplained_values
-from raftproof.oracle.log import SpecLog
+from raftproof.oracle.inference import (
+    FROM_LEADER,
+    apply_for,
+    apply_reported,
+    infer_actions,
+    is_term_received,
+    unexplained_values,
+)
+from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.sequence import ActionSequence
 from raftproof.oracle.server import AppliedConfiguration, SpecServer, TermIndex
-from raftproof.oracle.steps import TraceStep
+from raftproof.oracle.steps import RequestVote, TraceStep
+from raftproof.oracle.trace.guards import UNCHANGED
+from raftproof.oracle.trace.members import is_sole_voter, may_be_no_voter, may_commit_alone, may_lead_unelected
 from raftproof.oracle.trace.safety import require_known
+
+QUORUM = "a quorum of its configuration agrees"
+
+WAIVED_FOR_A_SOLE_VOTER = {
+    "the entry is of the leader's own term",
+    "where changes count at once, an entry of the leader's term is committed",
+}
+
+CONSEQUENCES = {
+    "the leader has the entry": ("the entry is of the leader's own term", QUORUM),
+    "the entries are a part of its log": ("append_prev_term", "append_entry"),
+    "its log lacks the entry before the new ones": ("it deletes nothing, or from there on",),
+    "term of a message": ("append_term",),
+    "term": ("vote",),
+}
+"""For a false guard or a wrong value, the later checks of the same action that then have no meaning."""
 
 
 class ObservedStep(ActionSequence):
     """The actions of a reported step. `log` is the reported log.
 
-    Some steps differ from the action that they resemble, but other actions of the specification have the same effect.
-    The methods below take these other actions, and report a condition of its own, which the proof does not need.
+    Some steps deviate from the action that they resemble, but other actions of the specification have the same effect.
+    The methods below take these other actions, and report a guard of their own, which the proof does not need. Common
+    designs are not reported at all: docs/reference/guards.md argues why each is safe.
     """
 
-    __slots__ = ("_before", "_log", "_step")
+    __slots__ = ("_before", "_consequences", "_log", "_step")
 
     def __init__(
         self, actions: ActionEvaluator, step: TraceStep, before: SpecServer, log: SpecLog, deviate: OnDeviation
@@ -30,19 +56,113 @@ class ObservedStep(ActionSequence):
         self._step = step
         self._before = before
         self._log = log
+        self._consequences: tuple[tuple[int, str], ...] = ()
+        """The guards that are not to be reported, each with the position of its action."""
 
     def deviate(self, violation: StepViolation) -> None:
-        super().deviate(self._narrowed(violation))
+        position = len(self.taken)
+        if (position, violation.guard) in self._consequences or self._is_waived(violation):
+            return
+        self._consequences += tuple((position, guard) for guard in CONSEQUENCES.get(violation.guard, ()))
+        if not self._rests_on_reported_counts(violation):
+            super().deviate(self._narrowed(violation))
 
-    def start_again(self) -> None:
+    def _end_trial(self, violation: StepViolation) -> None:
+        if not self._is_waived(violation):
+            raise violation
+
+    def start(self, is_first: bool) -> None:
+        """Take the actions of a start. A server may go on to an election at once, and a sole voter may win it."""
+        state = self._step.state
+        has_next_term = state.term == self.now.current_term + 1
+        is_sole = is_sole_voter(self.n, self.now, self._actions.when_appended)
+        goes_on = has_next_term or (is_sole and state.role in ("candidate", "leader"))
+        if not is_first:
+            self._restart(goes_on)
+        if goes_on:
+            infer_actions(self, self._step, None, self._log)
+
+    def _restart(self, goes_on: bool) -> None:
         """Restart at the first index with the reported members. Later changes are applied when a step needs them."""
         state = self._step.state
-        first = self.now.configurations[0]
+        now = self.now
+        if now.commit_index < state.commit and self._may_commit_alone():
+            self.now = replace(now, commit_index=min(state.commit, now.log.last))
+        first = now.configurations[0]
         possible = [first]
         if not self._actions.when_appended:
-            possible += [AppliedConfiguration(index, members) for index, members in self.now.log.changes]
+            possible += [AppliedConfiguration(index, members) for index, members in now.log.changes]
         start = next((each for each in possible if each.members == state.configuration), first)
-        self.restart(state.commit, start.index, start.members)
+        commits_as_leader = goes_on and state.role == "leader"
+        commit = min(state.commit, self.now.commit_index) if commits_as_leader else state.commit
+        self.restart(commit, start.index, start.members)
+
+    # Designs that are no deviation
+
+    def _is_waived(self, violation: StepViolation) -> bool:
+        """Return whether a false guard is safe here. `now` is the state before its action."""
+        guard = violation.guard
+        if guard == "some server has started an election in it":
+            return self._has_begun_an_election()
+        if guard == "it is a voter":
+            return self._abstains()
+        if guard == "the change before it is settled":
+            return self._actions.when_appended and self._may_commit_alone()
+        return guard in WAIVED_FOR_A_SOLE_VOTER and self._may_commit_alone()
+
+    def _may_commit_alone(self) -> bool:
+        return may_commit_alone(self.n, self.now, self._actions.when_appended)
+
+    def _has_begun_an_election(self) -> bool:
+        """Return whether a step only goes to the next term: it crashed before it wrote its vote, or needs no vote."""
+        step = self._step
+        if step.state.term != self._before.current_term + 1 or step.state.vote not in (None, self._before.voted_for):
+            return False
+        is_silent = step.state.role == "follower" and step.message is None and not step.sends
+        return is_silent or is_sole_voter(self.n, self.now, self._actions.when_appended)
+
+    def _abstains(self) -> bool:
+        """Return whether a server that is no voter starts an election without a vote for itself."""
+        state = self._step.state
+        if state.role != "candidate" or state.vote is not None or is_term_received(self._step):
+            return False
+        return may_be_no_voter(self.n, self.now, self._actions.when_appended)
+
+    def update_term(self, term: int) -> None:
+        if not self._abstains():
+            super().update_term(term)
+            self._actions.reached.add(term)  # only the first server in a term can have skipped to it
+            return
+        if self.now.current_term < term - 1:
+            super().update_term(term - 1)
+        apply_for(ActionSequence.time_out, self, self._step, self._log)
+        self.time_out()
+        self.now = replace(self.now, voted_for=None, votes_granted=frozenset())
+
+    def lead_as_follower(self) -> None:
+        """Let a sole voter be a candidate in its present term, as if it had come there by Timeout."""
+        before = self.now
+        if not may_lead_unelected(self.n, before, self._actions.when_appended):
+            return
+        self.now = replace(before, current_term=before.current_term - 1)
+        apply_for(ActionSequence.time_out, self, self._step, self._log)
+        self.time_out()
+        if self._step.state.vote != self.n and before.voted_for != self.n:
+            self.now = replace(
+                self.now, voted_for=before.voted_for, is_vote_kept=before.is_vote_kept, is_vote_implied=True
+            )
+
+    def append_entry(self, entry: LogEntry) -> None:
+        super().append_entry(entry)
+        if self.now.has_late_entry:
+            self._note_last_entry(is_late=entry.term != self.now.current_term)
+
+    def _note_last_entry(self, is_late: bool) -> None:
+        """Remember whether the new last entry of the log was stored after its term. Only a sole voter needs to know."""
+        now = self.now
+        is_late = is_late and now.commit_index < now.log.last and is_sole_voter(self.n, now, when_appended=True)
+        if is_late != now.has_late_entry:
+            self.now = replace(now, has_late_entry=is_late)
 
     # Steps that other actions explain
 
@@ -54,6 +174,9 @@ class ObservedStep(ActionSequence):
 
     def vote(self, candidate: str, term: int, index: int, last_term: int) -> None:
         """Vote. To repeat a vote needs no action: the network may repeat it, too."""
+        if self.now.is_vote_implied:
+            reason = f"it has led term {self.now.current_term}, and votes for {candidate} in it"
+            self.deviate(StepViolation("HandleRequestVote", reason, "the server has not voted for another"))
         is_repeated = self.now.voted_for == candidate and not self.now.is_vote_kept
         if is_repeated and not self.allows(lambda trial: trial.vote(candidate, term, index, last_term)):
             reason = "it repeats its vote for a request that is too old, or whose log is behind"
@@ -67,7 +190,10 @@ class ObservedStep(ActionSequence):
             reason = "it refuses entries although it has the one before them"
             self.deviate(StepViolation("RefuseAppendEntries", reason, "deletes nothing"))
         else:
+            deletes = last < self.now.log.last
             super().refuse_entries(append, last)
+            if deletes:
+                self._note_last_entry(is_late=True)
 
     def handle(self, append: Append) -> None:
         """Append entries. A leader may send any commit index up to its own, after any entry of its log."""
@@ -77,10 +203,13 @@ class ObservedStep(ActionSequence):
             reason = f"the message commits up to {specified}, but the commit index is {commit}"
             self.deviate(StepViolation("HandleAppendEntries", reason, "commits less"))
             append = replace(append, commit=commit)
+        before = self.now.log
         super().handle(append)
+        log = self.now.log
+        if log is not before:
+            self._note_last_entry(is_late=log.term_at(log.last) != append.term)
         if self.now.commit_index >= commit:
             return
-        log = self.now.log
         heard = max(self.now.leader_commit, TermIndex(append.term, append.commit)).index
         if commit <= min(heard, self.acknowledged_in(append.term), log.last):
             reason = f"the message commits up to {specified}, but it commits {commit}, known from other messages"
@@ -119,8 +248,8 @@ class ObservedStep(ActionSequence):
         log = self._log
         self._keep_vote()
         unexplained = [one for one in unexplained_values(self, state, log) if one.guard != "configuration"]
-        for refusal in unexplained:
-            self.deviate(refusal)
+        for violation in unexplained:
+            self.deviate(violation)
         if state.last > log.last and not unexplained:
             self.deviate(self.mismatch("log", self.now.log, log))
         require_known(self._step, log)
@@ -130,9 +259,9 @@ class ObservedStep(ActionSequence):
         # The members are never taken over: quorums are always those of the log.
         members = self.now.configuration
         if state.configuration is not None and state.configuration != members:
-            refusal = self.mismatch("configuration", members, state.configuration)
+            violation = self.mismatch("configuration", members, state.configuration)
             is_harmless = members.has_voters_of(state.configuration)
-            self.deviate(StepViolation("Apply", refusal.reason, "learners") if is_harmless else refusal)
+            self.deviate(StepViolation("Apply", violation.reason, "learners") if is_harmless else violation)
 
     def _keep_vote(self) -> None:
         """Take over the vote of an earlier term. It is no vote in this term, so the server must not send it."""
@@ -142,22 +271,38 @@ class ObservedStep(ActionSequence):
             self.deviate(StepViolation("UpdateTerm", f"it keeps its vote for {vote} in a newer term", "keeps vote"))
             self.now = replace(self.now, voted_for=vote, is_vote_kept=True)
 
-    def _narrowed(self, refusal: StepViolation) -> StepViolation:
-        """Return a narrower condition for a known design of libraries, so that it can be allowed alone."""
+    def _rests_on_reported_counts(self, violation: StepViolation) -> bool:
+        """Return whether the reported votes or match indexes are the missing quorum. They are reported as wrong."""
         state = self._step.state
         now = self.now
-        match refusal.action, refusal.guard:
+        if violation.guard != QUORUM or state.role != "leader":
+            return False
+        if violation.action == "BecomeLeader":
+            return now.configuration.is_quorum(now.votes_granted | (state.votes or frozenset()))
+        claimed = {server for server, index in (state.match or {}).items() if index >= state.commit}
+        return now.configuration.is_quorum(now.matching(state.commit) | claimed | {self.n})
+
+    def _narrowed(self, violation: StepViolation) -> StepViolation:
+        """Return a narrower guard for a known design of libraries, so that it can be allowed alone."""
+        state = self._step.state
+        now = self.now
+        received = type(self._step.message)
+        match violation.action, violation.guard:
             case "Restart", "role" if self._before.leader and state.role == "leader" and state.term == now.current_term:
-                return StepViolation(refusal.action, refusal.reason, "leads on")
+                return StepViolation(violation.action, violation.reason, "leads on")
             case "Restart", "last index" if state.last > now.log.last and self._log.cut(now.log.last) == now.log:
-                return StepViolation(refusal.action, refusal.reason, "longer log")
+                return StepViolation(violation.action, violation.reason, "longer log")
+            case "HandleRequestVote", "vote" if received is not RequestVote:
+                return StepViolation(UNCHANGED, violation.reason, "vote")
+            case "HandleAppendEntries", "log" | "last index" if received not in FROM_LEADER:
+                return StepViolation(UNCHANGED, violation.reason, "log")
             case "AdvanceCommitIndex", "a quorum of its configuration agrees":
                 members = now.configuration_at(now.log.last_change(state.commit))
                 if members is not None and members.is_quorum(now.matching(state.commit) | {self.n}):
                     return StepViolation(
-                        refusal.action, f"{refusal.reason}; a quorum of {members} does", "members of entry"
+                        violation.action, f"{violation.reason}; a quorum of {members} does", "members of entry"
                     )
-        return refusal
+        return violation
 
     def _take_over(self, log: SpecLog, leader_log: SpecLog | None) -> None:
         """Continue from the reported state. Facts that it does not show are kept as far as they still apply."""
@@ -185,8 +330,10 @@ class ObservedStep(ActionSequence):
             acknowledged=max(now.acknowledged, TermIndex(state.term, acknowledged)),
             leader_commit=now.leader_commit,
             is_vote_kept=now.is_vote_kept and state.vote == now.voted_for,
+            is_vote_implied=now.is_vote_implied and is_same_term,
         )
         self.now = self._actions.configured(server)
+        self._note_last_entry(is_late=now.has_late_entry or log != now.log)
 
     def _match_after(self, log: SpecLog) -> tuple[tuple[str, int], ...]:
         """Return the match indexes that still hold: those of a leader that leads the same term as before."""

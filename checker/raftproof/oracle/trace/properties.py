@@ -1,6 +1,6 @@
 """The safety properties of Raft, checked from observed states and messages alone.
 
-They do not depend on the actions of the specification. So they also find harm after a step that no action explains.
+They do not depend on the actions of the specification. So they also find violations after a deviation.
 `raftspec.properties` has their names and meanings.
 
 A vote or an acknowledgement binds a server only once it is sent: until then no other server relies on it, and a crash
@@ -43,7 +43,7 @@ class Acknowledged(msgspec.Struct, frozen=True, gc=False):
     """Its log up to the last entry that it has acknowledged in any term, without entries that a leader has replaced."""
 
 
-class Leadership(msgspec.Struct, frozen=True, gc=False):
+class LedTerm(msgspec.Struct, frozen=True, gc=False):
     """A term that a server has led, and its latest log as the leader of this term."""
 
     term: int
@@ -60,8 +60,8 @@ class EntryId(msgspec.Struct, frozen=True, gc=False):
 NOTHING_ACKNOWLEDGED = Acknowledged(term=0, last=0, log=SpecLog())
 
 
-class Promises(NamedTuple):
-    """The facts about a server's past to which its later steps are held."""
+class SafetyMonitorState(NamedTuple):
+    """The facts about a server's earlier steps that the safety properties need for its later ones."""
 
     vote: Vote | None = None
     acknowledged: Acknowledged = NOTHING_ACKNOWLEDGED
@@ -77,7 +77,7 @@ class SafetyProperties:
         self._logs: dict[str, SpecLog] = {}
         self._votes: dict[str, Vote] = {}
         self._acknowledged: dict[str, Acknowledged] = {}
-        self._leaderships: dict[str, Leadership] = {}
+        self._led_terms: dict[str, LedTerm] = {}
         self._commits: dict[str, TermIndex] = {}
         """The highest commit index, and the term in which the server first had it."""
         self._must_keep: dict[str, int] = {}
@@ -95,17 +95,19 @@ class SafetyProperties:
         self._highest_forgotten = 0
         """The highest index whose data was dropped from `_data`."""
 
-    def promises_of(self, server: str) -> Promises:
+    def state_of(self, server: str) -> SafetyMonitorState:
         acknowledged = self._acknowledged.get(server, NOTHING_ACKNOWLEDGED)
-        return Promises(self._votes.get(server), acknowledged, self._must_keep.get(server, 0), self.applied_by(server))
+        return SafetyMonitorState(
+            self._votes.get(server), acknowledged, self._must_keep.get(server, 0), self.applied_by(server)
+        )
 
-    def hold_to(self, server: str, promises: Promises) -> None:
-        """Take over the promises of a server, whose earlier steps were judged elsewhere."""
-        if promises.vote is not None:
-            self._votes[server] = promises.vote
-        self._acknowledged[server] = promises.acknowledged
-        self._must_keep[server] = promises.must_keep
-        self._applied[server] = promises.applied
+    def restore(self, server: str, safety: SafetyMonitorState) -> None:
+        """Continue from the monitor state of a server, whose earlier steps were judged elsewhere."""
+        if safety.vote is not None:
+            self._votes[server] = safety.vote
+        self._acknowledged[server] = safety.acknowledged
+        self._must_keep[server] = safety.must_keep
+        self._applied[server] = safety.applied
 
     def check(
         self,
@@ -147,13 +149,13 @@ class SafetyProperties:
         if commit < before.commit_index and not starts:
             raise violation(properties.COMMIT_INDEX_NEVER_GOES_BACK, f"it was {before.commit_index}, but is {commit}")
         if after.leader:
-            led = self._leaderships.get(server)
+            led = self._led_terms.get(server)
             if led is None or led.term != term:
                 self._check_leader(server, term)
-                self._leaderships[server] = Leadership(term, after.log)
+                self._led_terms[server] = LedTerm(term, after.log)
                 self._check_complete(server, self._commits)
             elif led.log is not after.log:
-                self._leaderships[server] = Leadership(term, after.log)
+                self._led_terms[server] = LedTerm(term, after.log)
         if commit > before.commit_index:
             self._check_committed(server, after, before.commit_index)
             self._must_keep[server] = max(commit, self._must_keep.get(server, 0))
@@ -164,8 +166,8 @@ class SafetyProperties:
 
     def log_of_leader(self, term: int) -> SpecLog | None:
         """Return the log of the leader of a term, None if it is unknown or has led a later term."""
-        leadership = self._leaderships.get(self._leaders.get(term, ""))
-        return leadership.log if leadership is not None and leadership.term == term else None
+        led = self._led_terms.get(self._leaders.get(term, ""))
+        return led.log if led is not None and led.term == term else None
 
     # Elections
 
@@ -252,12 +254,12 @@ class SafetyProperties:
         if server not in self._commits or commit > self._commits[server].index:
             self._commits[server] = TermIndex(after.current_term, commit)
             # A deposed leader can still commit after a later one was elected, so the known leaders are checked again.
-            for leader in self._leaderships:
+            for leader in self._led_terms:
                 self._check_complete(leader, [server])
 
     def _check_complete(self, leader: str, servers: Iterable[str]) -> None:
         """Check that a leader has the entries that these servers knew to be committed in earlier terms."""
-        led = self._leaderships[leader]
+        led = self._led_terms[leader]
         for server in servers:
             commit = self._commits[server]
             if commit.term < led.term and led.log.common_with(self._committed.cut(commit.index)) < commit.index:

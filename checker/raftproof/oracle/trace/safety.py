@@ -74,7 +74,9 @@ class SafetyValidator:
 
     def _judge(self, step: msg.TraceStep, before: SpecServer | None) -> None:
         """Judge a step of a server; `before` is None for its first one. Raises StepViolation."""
-        require_fields(step, before)
+        require_fields(step)
+        if before is None:
+            self._require_empty_start(step)
         known = before or self._initial
         members = step.state.configuration
         if members is not None and not members.voters:
@@ -92,6 +94,16 @@ class SafetyValidator:
             if type(message) is msg.AppendEntries and message.entries:
                 properties.check_entries(message.prev_index, message.entries)
         self._servers[step.server] = after
+
+    def _require_empty_start(self, step: msg.TraceStep) -> None:
+        """Check the first step of a server. Raises InconclusiveError if the trace begins too late."""
+        if step.event != "start":
+            raise MalformedStepError('the first event of a server must be "start"')
+        state = step.state
+        elects_itself = self._initial.configuration.voters == {step.server} and state.role in ("candidate", "leader")
+        is_new = state.term <= 1 if elects_itself else state.term == state.last == 0
+        if not is_new:
+            raise InconclusiveError(f"server {step.server} does not start with an empty log in term 0")
 
     def _server_after(self, step: msg.TraceStep, before: SpecServer) -> SpecServer:
         """Return the reported state of a server."""
@@ -164,8 +176,8 @@ class SafetyValidator:
         return log.cut(change.keep).followed_by(map(msg.term_and_change, change.entries))
 
 
-def require_fields(step: msg.TraceStep, before: SpecServer | None) -> None:
-    """Raise MalformedStepError if a step contradicts itself, InconclusiveError if the trace begins too late."""
+def require_fields(step: msg.TraceStep) -> None:
+    """Raise MalformedStepError if a step contradicts itself."""
     if (step.event == "receive") != (step.message is not None):
         raise MalformedStepError('a step must have a message if, and only if, its event is "receive"')
     if (step.event == "read") != (step.read is not None):
@@ -177,10 +189,6 @@ def require_fields(step: msg.TraceStep, before: SpecServer | None) -> None:
             raise MalformedStepError(f"{step.server} sends a message from {message.sender}")
     if step.state.match and step.state.role != "leader":
         raise MalformedStepError(f"{step.server} reports match indexes but is not a leader")
-    if before is None and step.event != "start":
-        raise MalformedStepError('the first event of a server must be "start"')
-    if before is None and (step.state.term or step.state.last):
-        raise InconclusiveError(f"server {step.server} does not start with an empty log in term 0")
 
 
 def require_known(step: msg.TraceStep, log: SpecLog) -> None:

@@ -3,8 +3,9 @@
 Each step shows the whole state of one server after an event. So there is nothing to search for: the validator takes the
 actions of the specification that the step suggests, and compares their result with the reported state.
 
-A step can be wrong in two ways. If no actions explain it, it *differs* from the specification; many safe libraries do,
-so the judgement goes on from the reported state. If it violates a safety property, it is *rejected*.
+A step can be wrong in two ways. If no actions explain it, it *deviates* from the specification; many safe libraries do,
+so the judgement goes on from the reported state. If it violates a safety property, it is *rejected*:
+`SafetyValidator` checks only that.
 """
 
 from collections import defaultdict
@@ -27,7 +28,8 @@ from raftproof.oracle.sequence import ActionSequence
 from raftproof.oracle.server import SpecServer
 from raftproof.oracle.trace.details import TraceDetails
 from raftproof.oracle.trace.formats import format_of, require_no_history
-from raftproof.oracle.trace.guards import Condition, allowed_guards, guard_of
+from raftproof.oracle.trace.guards import Guard, allowed_guards, guard_of
+from raftproof.oracle.trace.members import last_change_of_voters
 from raftproof.oracle.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.oracle.trace.observed import ObservedStep
 from raftproof.oracle.trace.safety import SafetyValidator, described, without_id
@@ -50,7 +52,7 @@ class ReportedMatches(msgspec.Struct):
 class FalseGuard(NamedTuple):
     """A deviation in one step. Its text is made only on demand: most callers never read it."""
 
-    guard: Condition
+    guard: Guard
     violation: StepViolation
     step: msg.TraceStep
     before: SpecServer | None
@@ -77,7 +79,7 @@ class TraceValidator(SafetyValidator):
         # A second network that never removes a message tells one that arrives too often or too late (harmless) from one
         # that was never sent (unsafe).
         self._all_sent = None if network is Network.DUPLICATING else DuplicatingNetwork()
-        self._actions = ActionEvaluator(when_appended=self._when_appended)
+        self._actions = ActionEvaluator(when_appended=self._when_appended, changed_at=last_change_of_voters)
         self._matches: dict[str, ReportedMatches] = {}
         self._step: msg.TraceStep
         self._false_guards: list[FalseGuard] = []
@@ -122,6 +124,8 @@ class TraceValidator(SafetyValidator):
     def _note_deviation(self, violation: StepViolation) -> None:
         """Record a deviation. Raises the violation if it is not tolerated."""
         guard = guard_of(violation)
+        if any(earlier.guard == guard for earlier in self._false_guards):
+            return  # such as the same wrong field in the message to each follower
         step = self._step
         false_guard = FalseGuard(guard, violation, step, self._servers.get(step.server), self.checked + 1)
         self._false_guards.append(false_guard)
@@ -161,8 +165,7 @@ class TraceValidator(SafetyValidator):
     def _start(self, sequence: ObservedStep, server: str) -> None:
         self._actions.add_server(server)
         self._matches.pop(server, None)
-        if server in self._servers:
-            sequence.start_again()
+        sequence.start(is_first=server not in self._servers)
 
     def _send(self, message: msg.Message, content: Content) -> None:
         link = (message.sender, message.to)

@@ -10,7 +10,7 @@ from raftproof.adapter.explore.system import node_of
 from raftproof.model import Deliver, Property, Send
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.errors import UnknownStateError
-from raftproof.oracle.trace.alone import ServerValidator
+from raftproof.oracle.trace.monitor import ServerValidator
 from raftproof.raft.process import CrashWithin
 from raftproof.report.labels import PlainLabels
 from raftproof.report.narration.behaviour import ExecutedEvent, SentEnvelope

@@ -54,7 +54,7 @@ def test_the_suite_ends_at_a_violation(capsys: pytest.CaptureFixture[str]) -> No
             ["--adapter", ADAPTER, "--property", "Liveness Under Synchrony"],
             "unknown property 'Liveness Under Synchrony'",
         ),
-        (["--adapter", ADAPTER, "--allow", "nonsense"], "unknown condition or action"),
+        (["--adapter", ADAPTER, "--allow", "nonsense"], "unknown guard or action"),
         (["--adapter", "./no-such-adapter"], "not found"),
         (["--allow", "vote-twice"], "give --adapter"),
     ],

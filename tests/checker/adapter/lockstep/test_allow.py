@@ -89,7 +89,7 @@ def test_a_search_without_time_is_incomplete() -> None:
 
 
 def test_an_unknown_name_is_refused_before_the_adapter_starts() -> None:
-    with pytest.raises(UsageError, match="unknown condition or action 'Timeouts'"):
+    with pytest.raises(UsageError, match="unknown guard or action 'Timeouts'"):
         judge_lockstep("no-such-program", allow=["Timeouts"])
 
 

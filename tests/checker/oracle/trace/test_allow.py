@@ -1,4 +1,4 @@
-"""`--allow` waives one condition and nothing else; the first line says whether the proof needs it."""
+"""`--allow` waives one guard and nothing else; the first line says whether the proof needs it."""
 
 import json
 from pathlib import Path
@@ -8,7 +8,7 @@ import pytest
 from raftproof.cli.main import main
 from raftproof.errors import UsageError
 from raftproof.oracle.actions import ACTIONS
-from raftproof.oracle.trace.guards import GUARDS, HARMLESS, NEEDED, Condition
+from raftproof.oracle.trace.guards import GUARDS, HARMLESS, NEEDED, Guard
 from raftproof.pytest_plugin import Judge
 from raftspec.proof import RAFT
 from tests.checker.oracle.trace.stories import (
@@ -42,22 +42,22 @@ from tests.spec.test_specification import CLAIMED, changed_guards
 OF_SPECIFICATION = [one for one in GUARDS.values() if one.action in ACTIONS and one.guard in ACTIONS[one.action].guard]
 
 
-@pytest.mark.parametrize("condition", OF_SPECIFICATION, ids=lambda condition: condition.name)
-def test_a_guard_is_needed_if_the_proof_fails_without_it(condition: Condition) -> None:
-    action = RAFT.action(condition.action)
-    controls = [mutant for mutant in MUTANTS if condition.guard in changed_guards(mutant.specification, action)]
+@pytest.mark.parametrize("guard", OF_SPECIFICATION, ids=lambda guard: guard.name)
+def test_a_guard_is_needed_if_the_proof_fails_without_it(guard: Guard) -> None:
+    action = RAFT.action(guard.action)
+    controls = [mutant for mutant in MUTANTS if guard.guard in changed_guards(mutant.specification, action)]
     assert controls or action not in CLAIMED
-    assert condition.is_needed == any(mutant.breaks for mutant in controls)
+    assert guard.is_needed == any(mutant.breaks for mutant in controls)
 
 
-def test_a_condition_agrees_with_the_control_of_its_name() -> None:
+def test_a_guard_agrees_with_the_control_of_its_name() -> None:
     for mutant in MUTANTS:
         if mutant.name in GUARDS:
-            condition = GUARDS[mutant.name]
-            assert (condition.action, condition.is_needed) == (mutant.action, bool(mutant.breaks)), mutant.name
+            guard = GUARDS[mutant.name]
+            assert (guard.action, guard.is_needed) == (mutant.action, bool(mutant.breaks)), mutant.name
 
 
-def test_the_document_names_every_condition_once() -> None:
+def test_the_document_names_every_guard_once() -> None:
     text = (ROOT / "docs/reference/guards.md").read_text(encoding="utf-8")
     harmless, unsafe = text.split("## Harmless")[1].split("## Unsafe")
     for table, section in ((HARMLESS, harmless), (NEEDED, unsafe)):
@@ -95,7 +95,7 @@ STEPS: dict[str, tuple[list[Record], list[str]]] = {
         ["campaign-as-learner", "lead-without-a-quorum", "commit-without-a-quorum"]),
     "a learner campaigns with an entry from nowhere": (
         [*LEARNER, step("d", "timeout", state(1, "d", "candidate", 1, 1), log=log(0, FIRST))],
-        ["campaign-as-learner", "HandleAppendEntries.log", "AdvanceCommitIndex.commit-index"]),
+        ["campaign-as-learner", "log-changes-without-entries", "AdvanceCommitIndex.commit-index"]),
     "a leader campaigns": (
         [*COMMITTED, step("a", "timeout", state(2, "a", "candidate", 1, 1))], ["campaign-as-leader"]),
     "the only voter campaigns as leader, and sends in the new term": (
@@ -184,20 +184,42 @@ STEPS: dict[str, tuple[list[Record], list[str]]] = {
         [header(), *ELECTION, step("a", "other", state(1, "a", "leader", 0, 1, configuration={"voters": ["a"]})),
          step("a", "other", {**LEADS, "configuration": {"voters": ["a"]}})],
         ["Apply.configuration", "commit-without-a-quorum"]),
+    "a follower forgets its vote": (
+        [header(), *ELECTION, step("c", "timeout", state(1, "c", "candidate", 0, 0)),
+         step("c", "other", state(1, None, "follower", 0, 0))], ["vote-changes-without-a-request"]),
+    "a commit by an invented match index": (
+        [header(), *ELECTION, step("a", "other", {**LEADS, "match": {"b": 1}})],
+        ["count-acknowledgements-nobody-sent"]),
+    "a commit that even the invented match index does not allow": (
+        [header(servers=[*ABC, "d", "e"]), *ELECTION, step("a", "other", {**LEADS, "match": {"b": 1}})],
+        ["lead-without-a-quorum", "commit-without-a-quorum", "count-acknowledgements-nobody-sent"]),
+    "a victory by an invented vote": (
+        [header(), *ELECTION[:4], step("a", "other", state(1, "a", "leader", 0, 0, votes=["a", "b"]))],
+        ["count-votes-nobody-gave"]),
+    "entries of another term": (
+        [*COMMITTED, step("a", "heartbeat", LEADS, append("ab", 2, (1, 1), [], 1))], ["send-in-another-term"]),
+    "a request for votes of another term": (
+        [header(), *STARTED, step("a", "timeout", state(1, "a", "candidate", 0, 0), ask("ab", 2))],
+        ["send-in-another-term"]),
+    "entries after the end of the log": (
+        [*COMMITTED, step("a", "heartbeat", LEADS, append("ab", 1, (2, 1), [SECOND], 1))], ["send-more-than-the-log"]),
+    "a new leader replaces an entry": (
+        [*OLD_TERM[:-1], gets(vote("ba", 2), state(2, "a", "leader", 0, 1), log=log(0, entry(2)))],
+        ["leader-changes-its-log"]),
     "a message arrives twice": (
         [header(network="unordered"), *COMMITMENT, COMMITMENT[-1]], ["repeat-or-reorder-messages"]),
     "a message was never sent": (
         [header(network="fifo"), *ELECTION, gets(success("ca", 1, 1), LEADS)], ["receive-what-nobody-sent"]),
 }  # fmt: skip
-"""Traces that violate no property, and all conditions from which they differ."""
+"""Traces that violate no property, and all guards from which they deviate."""
 
 
 @pytest.mark.parametrize("what", STEPS)
-def test_each_false_condition_must_be_allowed(what: str, tmp_path: Path) -> None:
+def test_each_false_guard_must_be_allowed(what: str, tmp_path: Path) -> None:
     records, names = STEPS[what]
     judgement = judged(tmp_path, records, allow=names, strict=True)
     assert judgement.is_accepted, str(judgement)
-    assert [difference.guard for difference in judgement.deviations] == names
+    assert [deviation.guard for deviation in judgement.deviations] == names
     for name in names:
         others = GUARDS.keys() - {name}
         assert judged(tmp_path, records, allow=others).verdict == "deviates", name
@@ -205,7 +227,7 @@ def test_each_false_condition_must_be_allowed(what: str, tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("what", STEPS)
-def test_actions_stand_for_their_harmless_conditions(what: str, tmp_path: Path) -> None:
+def test_actions_stand_for_their_harmless_guards(what: str, tmp_path: Path) -> None:
     records, names = STEPS[what]
     unsafe = [name for name in names if GUARDS[name].is_needed]
     judgement = judged(tmp_path, records, allow=[*ACTIONS, "Network"])
@@ -214,24 +236,35 @@ def test_actions_stand_for_their_harmless_conditions(what: str, tmp_path: Path) 
     assert summary.startswith(f"unsafe: {', '.join(unsafe)}; no property" if unsafe else "no property")
 
 
-def test_an_allowed_difference_is_still_called_unsafe(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_allowed_deviation_is_still_called_unsafe(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     command = ["judge", "trace", str(written(tmp_path, BEHIND)), "--allow", "no-up-to-date-check"]
     assert main(command) == 0
     assert ": unsafe: no-up-to-date-check (allowed); no property violated" in capsys.readouterr().out.splitlines()[0]
     assert main([*command, "--json", "-"]) == 0
-    (difference,) = json.loads(capsys.readouterr().out)["deviations"]
-    assert difference.items() >= {"guard": "no-up-to-date-check", "is_unsafe": True, "is_allowed": True}.items()
+    (deviation,) = json.loads(capsys.readouterr().out)["deviations"]
+    assert deviation.items() >= {"guard": "no-up-to-date-check", "is_unsafe": True, "is_allowed": True}.items()
+
+
+def test_a_guard_counts_once_in_a_step(tmp_path: Path) -> None:
+    sends = [append(link, 1, (1, 1), [], 2) for link in ("ab", "ac")]
+    judgement = judged(tmp_path, [*COMMITTED, step("a", "heartbeat", LEADS, *sends)])
+    assert [(one.guard, one.count) for one in judgement.deviations] == [("claim-more-as-committed", 1)]
+
+
+def test_former_names_are_still_allowed(tmp_path: Path) -> None:
+    records, _ = STEPS["a follower forgets its vote"]
+    assert judged(tmp_path, records, allow=["HandleRequestVote.vote", "send-entries-in-another-term"]).is_accepted
 
 
 def test_names_are_checked_in_python_too(tmp_path: Path) -> None:
     with pytest.raises(
-        UsageError, match=r"unknown condition or action 'no-up-to-date': did you mean 'no-up-to-date-check'"
+        UsageError, match=r"unknown guard or action 'no-up-to-date': did you mean 'no-up-to-date-check'"
     ):
         judged(tmp_path, BEHIND, allow=["no-up-to-date"])
     assert judged(tmp_path, BEHIND, allow="no-up-to-date-check").is_accepted
 
 
-def test_the_fixture_fails_unless_the_condition_is_named(judge: Judge, tmp_path: Path) -> None:
+def test_the_fixture_fails_unless_the_guard_is_named(judge: Judge, tmp_path: Path) -> None:
     file = written(tmp_path, BEHIND)
     with pytest.raises(pytest.fail.Exception, match=r"DEVIATES: .*: unsafe: no-up-to-date-check"):
         judge.trace(file, allow=["HandleRequestVote"], allow_inconclusive=True)

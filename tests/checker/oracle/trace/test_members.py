@@ -125,7 +125,8 @@ PROMOTED = [*LEADS, of_a("propose", 1, "leader", 2, 2, BOTH, log=log(1, PROMOTE)
 
 UNSAFE = {
     "campaign-two-changes-behind": [
-        *REMOVED, of_a("start", 1, "follower", 1, 3, ALONE), of_a("timeout", 2, "candidate", 1, 3, ALONE)],
+        *PROMOTED, of_a("propose", 1, "leader", 2, 3, BOTH, log=log(2, REMOVE)),
+        of_a("start", 1, "follower", 1, 3, ALONE), of_a("timeout", 2, "candidate", 1, 3, ALONE)],
     "apply-more-on-restart": [*ADDED, of_a("start", 1, "follower", 1, 2, WITH_LEARNER)],
     "commit-without-a-quorum": [*PROMOTED, of_a("propose", 1, "leader", 3, 3, None, log=log(2, entry(1)))],
     "Apply.configuration": [*PROMOTED, of_a("other", 1, "leader", 2, 2, ALONE)],

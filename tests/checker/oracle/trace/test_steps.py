@@ -10,6 +10,7 @@ import pytest
 from raftproof.cli.main import main
 from raftproof.judgement import Judgement
 from raftproof.oracle.trace.api import judge_trace
+from raftproof.oracle.trace.guards import UNCHANGED
 from tests.checker.oracle.trace.stories import (
     ABC,
     BEAT,
@@ -82,7 +83,7 @@ CHANGES = [
     ("election", -3, "state.term", 2, "UpdateTerm", "Terms Never Go Back"),
     ("election", -3, "state.vote", "b", "UpdateTerm", "One Vote per Term"),
     ("election", -3, "state.votes", ["a", "b"], "HandleVote", "deviates"),
-    ("election", -3, "state.last", 1, "HandleAppendEntries", "inconclusive"),
+    ("election", -3, "state.last", 1, UNCHANGED, "inconclusive"),
     ("election", -3, "sends.0.last_index", 1, "RequestVote", "deviates"),
     ("election", -3, "sends.0.last_term", 1, "RequestVote", "deviates"),
     ("election", -3, "sends.0.term", 2, "UpdateTerm", "deviates"),
@@ -121,7 +122,7 @@ CHANGES = [
         "Acknowledged Entries Stay",
     ),
     ("truncation", -5, "state.vote", "b", "UpdateTerm", "One Vote per Term"),
-    ("truncation", -5, "state.last", 1, "HandleAppendEntries", "inconclusive"),
+    ("truncation", -5, "state.last", 1, UNCHANGED, "inconclusive"),
     ("truncation", -2, "log.entries", [], "HandleAppendEntries", "inconclusive"),
     # restart
     ("restart", -2, "state.vote", None, "Restart", "One Vote per Term"),
@@ -209,7 +210,7 @@ MORE = {
         [step("a", "other", state(1, "a", "leader", 1, 0), log=log(0))], "Leader Append-Only", "Applied Entries Stay"),
     "a follower that appends by itself": (
         [step("b", "propose", state(1, "a", "follower", 1, 2), log=log(1, entry(1)))],
-        "HandleAppendEntries", "deviates"),
+        UNCHANGED, "deviates"),
     "entries of no leader": (
         [step("b", "other", FOLLOWS, append("bc", 1, (0, 0), [FIRST], 1))], "AppendEntries", "Election Safety"),
     "a heartbeat of no leader": ([step("b", "other", FOLLOWS, message("Heartbeat", "bc", 1))],
@@ -237,7 +238,7 @@ MORE = {
         [step("b", "other", FOLLOWS, vote("bc", 2, "PreVoteResponse"))], "HandleRequestPreVote", "deviates"),
     "a leader's pre-vote": ([step("a", "other", LEADS, ask("ab", 2, 1, 1, "PreVote"))], "RequestPreVote", "deviates"),
     "a membership change of no leader": (
-        [step("b", "propose", state(1, "a", "follower", 1, 2), log=log(1, CHANGE))], "HandleAppendEntries", "deviates"),
+        [step("b", "propose", state(1, "a", "follower", 1, 2), log=log(1, CHANGE))], UNCHANGED, "deviates"),
     "a change of what is not committed": (
         [step("a", "propose", state(1, "a", "leader", 1, 2, configuration=FOUR), log=log(1, CHANGE))],
         "Apply", "deviates"),
@@ -381,7 +382,7 @@ def test_simulated_traces_are_accepted(seed: str, tmp_path: Path) -> None:
     ("mutant", "rule"),
     [
         thorough("vote-for-whoever-asks-first", "HandleRequestVote"),
-        ("step-down-clears-vote", "HandleRequestVote"),
+        ("step-down-clears-vote", UNCHANGED),
         thorough("count-old-votes", "BecomeLeader"),
         ("half-rounded-down", "BecomeLeader"),
         thorough("truncate-always", "HandleAppendEntries"),

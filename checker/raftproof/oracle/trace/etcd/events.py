@@ -114,7 +114,7 @@ class EtcdEvent(msgspec.Struct, frozen=True):
         voters, outgoing = self.conf
         return TraceConfiguration(frozenset(voters), frozenset(outgoing))
 
-    def difference(self, server: SpecServer) -> Mismatch | None:
+    def mismatch(self, server: SpecServer) -> Mismatch | None:
         """Return the first value of a server that differs from the reported one; the configuration comes last."""
         state = self.state
         members = server.configuration

@@ -198,13 +198,13 @@ class EtcdServer(msgspec.Struct):
         for alternative in self.alternatives:
             for stage in self.handling_stages(alternative, may_follow=event.name == BECOME_FOLLOWER):
                 for one in (stage, *as_pre_candidate(stage, event)):
-                    difference = event.difference(one.server)
-                    if difference is None or difference.name == "configuration":
+                    mismatch = event.mismatch(one.server)
+                    if mismatch is None or mismatch.name == "configuration":
                         found.append(one)
         if not found:
             raise self._mismatch(event)
         found = without_repetitions(found)
-        right = [one for one in found if event.difference(one.server) is None] if with_configuration else found
+        right = [one for one in found if event.mismatch(one.server) is None] if with_configuration else found
         if not right:
             known = found[0].server.configuration
             raise StepViolation("Apply", f"the configuration is {known}, but {event.members} is reported")
@@ -253,11 +253,11 @@ class EtcdServer(msgspec.Struct):
         return apply_to_each(self.alternatives if possible is None else possible, step)
 
     def _mismatch(self, event: EtcdEvent) -> StepViolation:
-        """Return why no alternative matches: the impossible action, or the difference."""
+        """Return why no alternative matches: the impossible action, or the mismatch."""
         first = self.alternatives[0]
         sequence = self.sequence(self.alternatives[0])
-        difference = event.difference(first.server)
-        assert difference is not None
+        mismatch = event.mismatch(first.server)
+        assert mismatch is not None
         try:
             if first.pending and first.pending.message.term > sequence.now.current_term:
                 sequence.take("UpdateTerm", t=first.pending.message.term)
@@ -265,11 +265,11 @@ class EtcdServer(msgspec.Struct):
                 if first.pending.append is not None:
                     sequence.follow_leader(first.pending.append)
                 first.pending.handle(sequence)
-        except StepViolation as refusal:
-            name, known, shown = difference
-            reason = f"{refusal.reason}; the {name} is {known}, but {shown} is reported"
-            return StepViolation(refusal.action, reason)
-        return sequence.mismatch(*(event.difference(sequence.now) or difference))
+        except StepViolation as violation:
+            name, known, shown = mismatch
+            reason = f"{violation.reason}; the {name} is {known}, but {shown} is reported"
+            return StepViolation(violation.action, reason)
+        return sequence.mismatch(*(event.mismatch(sequence.now) or mismatch))
 
 
 def distinct(values: Iterable[T]) -> tuple[T, ...]:
@@ -303,21 +303,21 @@ def without_repetitions(found: list[Alternative]) -> list[Alternative]:
 
 def require_match(sequence: ActionSequence, event: EtcdEvent, alternative: Alternative) -> Alternative:
     """Return the alternative after the actions. Raises StepViolation unless it matches the event."""
-    difference = event.difference(sequence.now)
-    if difference is not None:
-        raise sequence.mismatch(*difference)
+    mismatch = event.mismatch(sequence.now)
+    if mismatch is not None:
+        raise sequence.mismatch(*mismatch)
     return alternative._replace(server=sequence.now)
 
 
 def apply_to_each(possible: Iterable[T], step: Callable[[T], Alternative]) -> list[Alternative]:
     """Return the results of a step for all alternatives that allow it. Raises the last StepViolation if none does."""
     found: list[Alternative] = []
-    refusal = StepViolation("no action", "no alternative is left")
+    violation = StepViolation("no action", "no alternative is left")
     for one in possible:
         try:
             found.append(step(one))
         except StepViolation as error:
-            refusal = error
+            violation = error
     if not found:
-        raise refusal
+        raise violation
     return found

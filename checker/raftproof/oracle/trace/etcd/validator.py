@@ -6,7 +6,7 @@ are kept until an event excludes them: see `raftproof.oracle.trace.etcd.node`.
 
 Each kind of event has a handler, which returns the alternatives of the server after the event, or raises StepViolation
 if none is left. Unlike our own format, an event does not show the whole state, so validation cannot continue from it:
-the first difference from the specification is a rejection.
+the first deviation from the specification is a violation.
 """
 
 from collections import Counter
@@ -99,7 +99,7 @@ class EtcdTraceValidator:
         self._has_first_election = False
         self._kinds: Counter[str] = Counter()
         self.checked = 0
-        self.deviations: dict[str, Deviation] = {}  # always empty: a difference is a rejection
+        self.deviations: dict[str, Deviation] = {}  # always empty: a deviation is a violation
 
     def log_of(self, server: str) -> SpecLog:
         """Return the log of a server; the first one, if the trace allows several."""
@@ -113,10 +113,10 @@ class EtcdTraceValidator:
         before = node.alternatives[0].server if node else None
         try:
             self._judge(event, node)
-        except StepViolation as refusal:
+        except StepViolation as violation:
             where = f"event {self.checked + 1:,} (line {lines.number:,})"
             known = before.described() if before else {}
-            return Violation(where, str(event), refusal.action, refusal.reason, known, event.described())
+            return Violation(where, str(event), violation.action, violation.reason, known, event.described())
         self.checked += 1
         self._kinds[event.name] += 1
         return None

@@ -1,4 +1,4 @@
-"""Judge a step of one server alone, for an exploration, in which a server's state has many pasts and futures.
+"""Judge the steps of a single server, for an exploration, in which a state has many predecessors and successors.
 
 An action of the specification reads only its server and the received message. So do the properties about a single
 server, such as One Vote per Term. Those about several servers are left to the caller.
@@ -13,29 +13,29 @@ from raftproof.oracle import steps as msg
 from raftproof.oracle.inference import Content
 from raftproof.oracle.server import SpecServer, TermIndex
 from raftproof.oracle.trace.guards import GUARDS
-from raftproof.oracle.trace.properties import Promises, SafetyProperties
+from raftproof.oracle.trace.properties import SafetyMonitorState, SafetyProperties
 from raftproof.oracle.trace.reads import require_applied
 from raftproof.oracle.trace.validator import TraceValidator
 
-HARMLESS = frozenset(name for name, condition in GUARDS.items() if not condition.is_needed)
+HARMLESS = frozenset(name for name, guard in GUARDS.items() if not guard.is_needed)
 
 
 class MonitorState(NamedTuple):
     """All that the judge remembers of a server. `server` is None before its first start."""
 
     server: SpecServer | None = None
-    promises: Promises = Promises()
+    safety: SafetyMonitorState = SafetyMonitorState()
 
 
 class ValidatedSteps(NamedTuple):
-    """The past after some steps, and the content of each message that they have sent."""
+    """The monitor state after some steps, and the content of each message that they have sent."""
 
-    past: MonitorState
+    state: MonitorState
     contents: tuple[Content, ...]
 
 
 class ServerValidator(TraceValidator):
-    """Judges the steps of single servers, in any order. It refuses the unsafe differences that are not in `allow`."""
+    """Judges the steps of single servers, in any order. Unsafe deviations are violations, unless they are allowed."""
 
     def __init__(self, header: msg.TraceHeader, spares: Sequence[str], allow: Collection[str]) -> None:
         super().__init__(header, allow=HARMLESS | set(allow), strict=True)
@@ -45,19 +45,19 @@ class ServerValidator(TraceValidator):
         self._sent: list[Content] = []
 
     def judge(
-        self, past: MonitorState, log: Sequence[msg.TracedEntry], steps: Sequence[msg.TraceStep], received: Content
+        self, state: MonitorState, log: Sequence[msg.TracedEntry], steps: Sequence[msg.TraceStep], received: Content
     ) -> ValidatedSteps:
         """Judge consecutive steps of a server. `log` is its log before them, `received` the content of their message.
 
         Raises StepViolation, MalformedStepError and InconclusiveError.
         """
         if not steps:
-            return ValidatedSteps(past, ())
+            return ValidatedSteps(state, ())
         name = steps[0].server
-        self._servers = {name: past.server} if past.server else {}
+        self._servers = {name: state.server} if state.server else {}
         self._matches.clear()
         self._properties = SafetyProperties()
-        self._properties.hold_to(name, past.promises)
+        self._properties.restore(name, state.safety)
         self._properties.check_entries(0, log)
         self._received = received
         self._sent = []
@@ -65,7 +65,7 @@ class ServerValidator(TraceValidator):
             # Whether another server has reached a term is not known here. No property depends on it.
             self._actions.reached.update((step.state.term - 1, step.state.term))
             self._judge(step, self._servers.get(name))
-        after = MonitorState(self._servers[name], self._properties.promises_of(name))
+        after = MonitorState(self._servers[name], self._properties.state_of(name))
         return ValidatedSteps(without_old_facts(after, steps[-1].state), tuple(self._sent))
 
     def _receive(self, message: msg.Message) -> Content:
@@ -78,12 +78,12 @@ class ServerValidator(TraceValidator):
         require_applied(step, self._properties.applied_by(step.server))
 
 
-def without_old_facts(past: MonitorState, state: msg.TraceState) -> MonitorState:
+def without_old_facts(state: MonitorState, reported: msg.TraceState) -> MonitorState:
     """Drop the facts of earlier terms and roles, which allow nothing any more. They would multiply the states."""
-    server, promises = past
+    server, safety = state
     assert server is not None
     term = server.current_term
-    counts_votes = server.candidate or state.votes is not None
+    counts_votes = server.candidate or reported.votes is not None
     server = replace(
         server,
         votes_granted=server.votes_granted if counts_votes else frozenset(),
@@ -91,8 +91,8 @@ def without_old_facts(past: MonitorState, state: msg.TraceState) -> MonitorState
         acknowledged=server.acknowledged if server.acknowledged.term == term else TermIndex(),
         leader_commit=server.leader_commit if server.leader_commit.term == term else TermIndex(),
     )
-    if promises.vote is not None and promises.vote.term < term:
-        promises = promises._replace(vote=None)
-    if promises.acknowledged.term < term:
-        promises = promises._replace(acknowledged=replace(promises.acknowledged, term=0, last=0))
-    return MonitorState(server, promises)
+    if safety.vote is not None and safety.vote.term < term:
+        safety = safety._replace(vote=None)
+    if safety.acknowledged.term < term:
+        safety = safety._replace(acknowledged=replace(safety.acknowledged, term=0, last=0))
+    return MonitorState(server, safety)

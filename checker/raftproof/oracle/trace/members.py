@@ -1,0 +1,62 @@
+"""Facts about the members under which a step is safe although a guard of the specification is false.
+
+docs/reference/guards.md has the arguments, under "Designs that are no deviation".
+"""
+
+from raftproof.oracle.server import SpecServer
+from raftproof.oracle.steps import TraceConfiguration
+
+
+def last_change_of_voters(server: SpecServer, index: int) -> int:
+    """Return the index of the last entry, up to an index, that changes the voters; 0 without one.
+
+    The specification asks a configuration only for its voters and quorums. So a change of the learners alone is an
+    ordinary entry for it, and the proof covers it as a ClientRequest.
+    """
+    changes = server.log.changes
+    for position in reversed(range(len(changes))):
+        at, members = changes[position]
+        if at <= index:
+            before = changes[position - 1].change if position else server.first_configuration
+            if not members.has_voters_of(before):
+                return at
+    return 0
+
+
+def configurations_from(server: SpecServer, index: int) -> list[TraceConfiguration]:
+    """Return the configuration at an index of a server's log, and all later ones."""
+    log = server.log
+    first = log.change_at(log.last_change(index)) or server.first_configuration
+    return [first, *(members for at, members in log.changes if at > index)]
+
+
+def may_be_no_voter(name: str, server: SpecServer, when_appended: bool) -> bool:
+    """Return whether a server is no voter in a configuration that may be in force."""
+    index = server.log.last if when_appended else server.applied
+    return not all(members.is_voter(name) for members in configurations_from(server, index))
+
+
+def is_sole_voter(name: str, server: SpecServer, when_appended: bool) -> bool:
+    """Return whether a server is the only voter, so that nobody can be elected without its vote.
+
+    Where changes count once they are applied, others may still use the configuration before an uncommitted change, or
+    the one before that. So the committed configuration counts there, and all later ones.
+    """
+    index = server.log.last if when_appended else server.commit_index
+    return all(members.voters | members.outgoing == {name} for members in configurations_from(server, index))
+
+
+def may_commit_alone(name: str, server: SpecServer, when_appended: bool) -> bool:
+    """Return whether every later leader will have the whole log of a server.
+
+    This is Raft's commit rule: a quorum, here the sole voter, has stored the last entry in the entry's own term.
+    """
+    return not server.has_late_entry and is_sole_voter(name, server, when_appended)
+
+
+def may_lead_unelected(name: str, server: SpecServer, when_appended: bool) -> bool:
+    """Return whether a server is the sole voter, and no other server has led its term or can win it."""
+    term = server.current_term
+    has_heard_leader = term > 0 and term in (server.leader_commit.term, server.acknowledged.term)
+    is_vote_free = server.voted_for in (None, name) or server.is_vote_kept
+    return is_vote_free and not has_heard_leader and is_sole_voter(name, server, when_appended)
