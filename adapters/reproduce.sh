@@ -25,7 +25,7 @@ cd "$(dirname "$1")/.."
         set -- cargo run --locked --quiet --
     elif [ -f pom.xml ]; then
         mvn --quiet --batch-mode dependency:copy-dependencies -DoutputDirectory="$work"
-        javac -cp "$work/*" -d "$work" -sourcepath ../common/java:../templates/java/kit ./*.java
+        javac -cp "$work/*" -d "$work" -sourcepath ../kits/java ./*.java
         set -- java -cp "$work:$work/*" Adapter
     elif [ -f package.json ]; then
         cp package.json package-lock.json "$work"

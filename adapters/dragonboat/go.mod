@@ -23,4 +23,4 @@ require (
 
 require raftproof/kit v0.0.0
 
-replace raftproof/kit => ../templates/go/kit
+replace raftproof/kit => ../kits/go

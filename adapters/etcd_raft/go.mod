@@ -12,4 +12,4 @@ require (
 
 require raftproof/kit v0.0.0
 
-replace raftproof/kit => ../templates/go/kit
+replace raftproof/kit => ../kits/go

@@ -1,7 +1,7 @@
 // A lockstep adapter for gaggle: see docs/findings/gaggle.md. The library's indexes begin at 0.
 "use strict";
 
-const { serialized, serve } = require("../common/js/lockstep");
+const { serialized, serve } = require("../kits/js/kit");
 const Channel = require("gaggle/channels/channel-interface");
 const Gaggle = require("gaggle/lib/gaggle");
 

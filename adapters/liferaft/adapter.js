@@ -1,7 +1,7 @@
 // A lockstep adapter for liferaft: see docs/findings/liferaft.md.
 "use strict";
 
-const { serialized, serve } = require("../common/js/lockstep");
+const { serialized, serve } = require("../kits/js/kit");
 const Raft = require("liferaft");
 const Log = require("liferaft/log");
 const memdown = require("memdown");

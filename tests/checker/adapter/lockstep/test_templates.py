@@ -47,8 +47,7 @@ def test_a_kit_can_be_explored(language: str) -> None:
 def built_without(directory: Path, template: str, condition: str, *command: str) -> str:
     """Build a copy of a template for Go whose Raft lacks a condition; return the program."""
     toolchains.adapter(f"templates/{template}")  # skips the test without Go
-    for name in {"go", template}:
-        shutil.copytree(ADAPTERS / "templates" / name, directory / name)
+    shutil.copytree(ADAPTERS / "templates" / template, directory / template)
     source = directory / template / "raft.go"
     assert source.read_text().count(condition) == 1
     source.write_text(source.read_text().replace(condition, ""))
