@@ -1,4 +1,4 @@
-"""Inject a fault into any lockstep adapter: `python adapters/faulty.py FAULT COMMAND ...`.
+"""Inject a fault into any adapter: `python adapters/faulty.py FAULT COMMAND ...`.
 
 This program runs the adapter and falsifies its responses, so that a correct library appears to have a bug. A judge that
 accepts a library means little unless it also notices these faults. `python -m adapters NAME --fault FAULT` uses it.
@@ -135,7 +135,7 @@ def falsified(answers: Iterator[str], fault: str) -> Iterator[str]:
 
 def main() -> int:
     """Answer the requests on stdin."""
-    parser = argparse.ArgumentParser(description="Run a lockstep adapter, and falsify its responses.")
+    parser = argparse.ArgumentParser(description="Run an adapter, and falsify its responses.")
     parser.add_argument("fault", choices=FAULTS)
     parser.add_argument("command", nargs=argparse.REMAINDER, help="the adapter that is falsified")
     chosen = parser.parse_args()

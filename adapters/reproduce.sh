@@ -1,6 +1,6 @@
 #!/bin/sh
 # Run a file of NAME/reproductions on the real library, and print each request with the library's response.
-# This needs only the toolchain of the library: neither raftproof nor its judge.
+# This needs only the toolchain of the library and this repository. raftproof need not be installed.
 set -eu
 
 if [ $# -ne 1 ] || [ ! -f "$1" ]; then
@@ -32,8 +32,10 @@ cd "$(dirname "$1")/.."
         (cd "$work" && npm install --no-save --ignore-scripts --no-audit --no-fund)
         set -- env NODE_PATH="$work/node_modules" node adapter.js
     else
-        python3 -m pip install --quiet --no-deps --target "$work" --requirement requirements.txt
-        set -- env PYTHONPATH="$work" python3 adapter.py
+        # The kit needs Python 3.11 and msgspec.
+        python3 -m pip install --quiet --no-deps --target "$work" --requirement requirements.txt \
+            "$(grep '^msgspec==' ../../constraints.txt)"
+        set -- env PYTHONPATH="$work:../../checker" python3 adapter.py
     fi
 } >&2
 

@@ -22,7 +22,9 @@ from pathlib import Path
 
 from raftproof.errors import RaftproofError
 
-BUILD = Path(__file__).parent.parent / "build" / "programs"
+ROOT = Path(__file__).parent.parent
+
+BUILD = ROOT / "build" / "programs"
 
 BUILD_TIMEOUT_S = 3600
 
@@ -100,13 +102,13 @@ def node_command(script: Path) -> tuple[str, ...]:
 
 @cache
 def python_command(script: Path, requirements: str = "requirements.txt") -> tuple[str, ...]:
-    """Return the command that runs a script with the packages of a requirements file beside it."""
+    """Return the command that runs a script with the kit, and the packages of a requirements file beside it."""
     pins = script.with_name(requirements)
     pip = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps"]
     with locked(script.parent):
         packages = packages_directory(pins)
         download_once(packages, [*pip, "--target", ".", "--requirement", str(pins)])
-    return "env", f"PYTHONPATH={packages}", sys.executable, str(script)
+    return "env", f"PYTHONPATH={packages}:{ROOT / 'checker'}", sys.executable, str(script)
 
 
 def require_tools(directory: Path, *tools: str) -> None:

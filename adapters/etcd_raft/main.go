@@ -1,5 +1,5 @@
 // Command etcd_raft drives etcd's raft library without timers, disks and sockets: it records traces of a simulated
-// cluster, or does what raftproof asks of it (lockstep). Build it with -tags with_tla: only then does the library trace.
+// cluster, or is an adapter for raftproof. Build it with -tags with_tla: only then does the library trace.
 package main
 
 import (
@@ -20,13 +20,13 @@ const features = "elections,loss,duplication,reordering,crashes,membership,joint
 
 func main() {
 	if len(os.Args) < 2 {
-		fail("usage: etcd_raft record|lockstep [flags]")
+		fail("usage: etcd_raft record|adapter [flags]")
 	}
 	switch os.Args[1] {
 	case "record":
 		record(os.Args[2:])
-	case "lockstep":
-		lockstep(os.Args[2:])
+	case "adapter":
+		serve(os.Args[2:])
 	default:
 		fail("unknown mode " + os.Args[1])
 	}
@@ -55,8 +55,8 @@ func record(arguments []string) {
 	newSimulation(*seed, *servers, setOf(*with), fault, out).run(*steps)
 }
 
-func lockstep(arguments []string) {
-	flags := flag.NewFlagSet("lockstep", flag.ExitOnError)
+func serve(arguments []string) {
+	flags := flag.NewFlagSet("adapter", flag.ExitOnError)
 	preVote := flags.Bool("pre-vote", false, "ask for votes before an election")
 	checkQuorum := flags.Bool("check-quorum", false, "leaders step down without a quorum, and followers keep to their leader")
 	stepDown := flags.Bool("step-down-on-removal", false, "a leader that is removed becomes a follower")

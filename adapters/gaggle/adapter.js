@@ -1,7 +1,7 @@
-// A lockstep adapter for gaggle: see docs/findings/gaggle.md. The library's indexes begin at 0.
+// An adapter for gaggle: see docs/findings/gaggle.md. The library's indexes begin at 0.
 "use strict";
 
-const { serialized, serve } = require("../kits/js/kit");
+const { Server, serialized, serve } = require("../kits/js/kit");
 const Channel = require("gaggle/channels/channel-interface");
 const Gaggle = require("gaggle/lib/gaggle");
 
@@ -26,31 +26,39 @@ function tracedFields(data) {
   }
 }
 
-class Server {
-  constructor(id, names, cluster) {
-    const channel = (this.channel = new Channel({ id }));
+class GaggleServer extends Server {
+  start() {
+    const { name, firstMembers } = this.host;
+    const channel = (this.channel = new Channel({ id: name }));
     channel._connect = () => channel._connected();
-    channel._broadcast = (packet) => names.forEach((to) => channel._send(to, packet));
+    channel._broadcast = (packet) => firstMembers.forEach((to) => channel._send(to, packet));
     channel._send = (to, original) => {
       const packet = serialized(original);
-      const deliver = () => cluster.servers.get(to).channel._recieved(id, packet);
       // A server votes for itself and acknowledges its own entries by messages. They arrive within the step.
-      if (to === id) Promise.resolve().then(deliver);
-      else cluster.send({ ...tracedFields(packet.data), from: id, to, term: packet.data.term }, deliver);
+      if (to === name) Promise.resolve().then(() => this.receive(name, packet));
+      else this.host.send(to, packet);
     };
-    this.raft = new Gaggle({ id, channel, clusterSize: names.length });
+    this.raft = new Gaggle({ id: name, channel, clusterSize: firstMembers.length });
+  }
+
+  get isLeader() {
+    return this.state().role === "leader";
   }
 
   timeout() {
-    this.raft._electionTimeout.expire();
+    if (!this.isLeader) this.raft._electionTimeout.expire();
   }
 
   heartbeat() {
-    this.raft._leaderHeartbeatInterval.expire();
+    if (this.isLeader) this.raft._leaderHeartbeatInterval.expire();
   }
 
   propose(value) {
-    this.raft.append(value);
+    if (this.isLeader) this.raft.append(value);
+  }
+
+  receive(sender, packet) {
+    this.channel._recieved(sender, packet);
   }
 
   state() {
@@ -70,11 +78,15 @@ class Server {
   log() {
     return this.raft.getLog().map(tracedEntry);
   }
+
+  describe({ data }) {
+    return { ...tracedFields(data), term: data.term };
+  }
 }
 
 serve({
-  peer: `gaggle ${require("gaggle/package.json").version}`,
+  name: `gaggle ${require("gaggle/package.json").version}`,
   network: "fifo",
   unsupported: { crash: "the library has no persistence", change: "the size of the cluster is fixed" },
-  Server,
+  newServer: (host) => new GaggleServer(host),
 });

@@ -1,7 +1,7 @@
-// A lockstep adapter for liferaft: see docs/findings/liferaft.md.
+// An adapter for liferaft: see docs/findings/liferaft.md.
 "use strict";
 
-const { serialized, serve } = require("../kits/js/kit");
+const { Server, serialized, serve } = require("../kits/js/kit");
 const Raft = require("liferaft");
 const Log = require("liferaft/log");
 const memdown = require("memdown");
@@ -31,35 +31,40 @@ function tracedFields({ type, data, last }) {
   }
 }
 
-function send(cluster, to, original, receive) {
-  // The reply to a stale message is a promise that the library does not await. Its JSON is {}, which has no effect.
-  if (!original?.type) return;
-  const packet = serialized(original);
-  cluster.send({ ...tracedFields(packet), from: packet.address, to, term: packet.term }, () => receive(packet));
-}
-
-class Server {
-  constructor(name, names, cluster) {
-    this.raft = new Raft(name, { Log, adapter: () => memdown() });
-    for (const to of names) {
-      this.raft.join(to, (request, callback) => {
-        const reply = (response) => send(cluster, name, response, (packet) => callback(undefined, packet));
-        send(cluster, to, request, (packet) => cluster.servers.get(to).raft.emit("data", packet, reply));
-      });
+/** A message has the packet of the library, and the callback of the call that it begins or answers. */
+class LiferaftServer extends Server {
+  start() {
+    this.raft = new Raft(this.host.name, { Log, adapter: () => memdown() });
+    for (const to of this.host.firstMembers) {
+      this.raft.join(to, (request, callback) => this.send(to, request, { callback, isReply: false }));
     }
+  }
+
+  send(to, packet, call) {
+    // The reply to a stale message is a promise that the library does not await. Its JSON is {}, which has no effect.
+    if (packet?.type) this.host.send(to, { packet: serialized(packet), ...call });
+  }
+
+  get isLeader() {
+    return this.raft.state === Raft.LEADER;
   }
 
   timeout() {
     const { election, heartbeat } = this.raft.timers.timers;
-    (election ?? heartbeat).timer.expire();
+    if (!this.isLeader) (election ?? heartbeat).timer.expire();
   }
 
   heartbeat() {
-    this.raft.timers.timers.heartbeat.timer.expire();
+    if (this.isLeader) this.raft.timers.timers.heartbeat.timer.expire();
   }
 
   propose(value) {
-    this.raft.command(value);
+    if (this.isLeader) this.raft.command(value);
+  }
+
+  receive(sender, { packet, callback, isReply }) {
+    if (isReply) callback(undefined, packet);
+    else this.raft.emit("data", packet, (response) => this.send(sender, response, { callback, isReply: true }));
   }
 
   state() {
@@ -72,11 +77,15 @@ class Server {
     if (entries.some((entry, position) => entry.index !== position + 1)) throw new Error("the log has a gap");
     return entries.map(tracedEntry);
   }
+
+  describe({ packet }) {
+    return { ...tracedFields(packet), term: packet.term };
+  }
 }
 
 serve({
-  peer: `liferaft ${require("liferaft/package.json").version}`,
+  name: `liferaft ${require("liferaft/package.json").version}`,
   network: "fifo",
   unsupported: { crash: "the library does not store term and vote", change: "join and leave are not replicated" },
-  Server,
+  newServer: (host) => new LiferaftServer(host),
 });

@@ -1,4 +1,4 @@
-"""A lockstep adapter for PySyncObj: see README.md.
+"""An adapter for PySyncObj: see README.md.
 
 The servers run without sockets, threads and real time. Each has its own clock, which only `timeout` and `heartbeat`
 advance, and a transport that hands its messages to the adapter.
@@ -11,7 +11,7 @@ How the library maps to a trace (docs/reference/traces.md):
   the library checked the term.
 - The library counts votes, but does not remember the voters, so the state has no `votes`.
 - `apply_command` (a forwarded proposal) and its response have the type `Other`.
-- The library works in ticks of its loop. After each input, the adapter ticks until nothing changes, without advancing
+- The library works in ticks of its loop. After each input, the kit ticks until nothing changes, without advancing
   the clock. Each further tick is a step with the event "other".
 - Without `--journal`, nothing is on disk, and crashes are not supported. With it, a crash keeps all data that was
   written to files: the library never fsyncs. Messages to a crashed server are lost, as with TCP; its own still arrive.
@@ -19,21 +19,21 @@ How the library maps to a trace (docs/reference/traces.md):
 """
 
 import argparse
-import json
 import pickle
 import random
-import sys
-from collections.abc import Mapping, Sequence
-from functools import cache
+from collections.abc import Mapping
+from functools import cache, cached_property, partial
 from operator import attrgetter
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, NamedTuple
+from typing import Any, ClassVar, NamedTuple
 
 from pysyncobj import SyncObj, SyncObjConf, replicated, syncobj
 from pysyncobj.node import Node
 from pysyncobj.transport import Transport
 from pysyncobj.version import VERSION
+
+from raftproof.kit import Cluster, Host, Json, Server, serve
 
 NEVER = 10**9
 """Seconds, or entries, that are never reached."""
@@ -41,34 +41,19 @@ NEVER = 10**9
 EPSILON_S = 0.001
 """Added to a deadline, so that it has passed."""
 
-MAX_TICKS = 10
-"""While its clock stands still, the library is idle after two ticks."""
-
 FIRST = 1
 """The library's index of the place before the first entry."""
 
 ROLES = {0: "follower", 1: "candidate", 2: "leader"}
 
 
-class Clock:
-    """Replaces the library's clock. `now` is the time of the running server, in seconds."""
-
-    now = 0.0
-
-    def __call__(self) -> float:
-        return self.now
-
-
-CLOCK = Clock()
-
-
-class Sent(NamedTuple):
+class Packet(NamedTuple):
     """A sent message."""
 
-    shown: dict[str, Any]
-    """The message in the trace."""
-    message: dict[str, Any]
+    content: Json
     """The message of the library."""
+    term: int
+    """The term of the sender."""
     receiver_starts: int
     """How often the receiver had started. A restart closes the connection, and the message is lost."""
 
@@ -78,9 +63,9 @@ class Outbox(Transport):
 
     def __init__(self) -> None:
         super().__init__(None, None, None)
-        self.sent: list[tuple[int, dict[str, Any]]] = []
+        self.sent: list[tuple[int, Json]] = []
 
-    def send(self, node: Node, message: dict[str, Any]) -> bool:
+    def send(self, node: Node, message: Json) -> bool:
         self.sent.append((node.id, message))
         return True
 
@@ -93,118 +78,162 @@ class Store(SyncObj):
         pass
 
 
-class Server:
-    """A server of the library.
+class PySyncObjServer(Server):
+    """A server without a journal.
 
-    Its id is a number, not its name: the library iterates over sets of servers, and the order of a set of strings
-    differs between processes.
+    Its id in the library is a number, not its name: the library iterates over sets of servers, and the order of a set
+    of strings differs between processes.
     """
 
-    def __init__(self, number: int, names: Sequence[str], journal: Path | None) -> None:
-        self._number = number
-        self._names = names
-        self._journal = journal
-        self.name = names[number]
-        self.starts = 0
-        self.is_up = False
-        self.shown: dict[str, Any] = {}
-        self.log: list[dict[str, Any]] = []
+    header: ClassVar[Mapping[str, str]] = {"network": "fifo"}
+    can = ()  # not "run": steps depend on absolute times, so the state never repeats
+    unsupported: ClassVar[Mapping[str, str]] = {"crash": "without a journal a server has nothing on its disk"}
+
+    def __init__(self, host: Host, cluster: dict[str, "PySyncObjServer"], discards_late_answers: bool) -> None:
+        """Join `cluster`, which has all servers by name: their connections break when one of them crashes."""
+        super().__init__(host)
+        cluster[host.name] = self
+        self._cluster = cluster
+        self._discards_late_answers = discards_late_answers
+        self._nodes = {name: Node(number) for number, name in enumerate(host.first_members)}
+        self._random = random.Random(f"{host.seed} {host.name}")
         self._clock = 0.0
+        self._starts = 0
+        self._is_up = False
+
+    def journal_file(self) -> str | None:
+        return None
+
+    # Inputs
 
     def start(self) -> None:
-        """Start from the journal, if there is one."""
-        CLOCK.now = self._clock
-        self._nodes = {number: Node(number) for number in range(len(self._names))}
+        self._activate()
         self._transport = Outbox()
         configuration = SyncObjConf(
             autoTick=False,
             logCompactionMinEntries=NEVER,
             logCompactionMinTime=NEVER,
-            journalFile=str(self._journal) if self._journal else None,
+            journalFile=self.journal_file(),
         )
-        others = [node for number, node in self._nodes.items() if number != self._number]
-        self._server = Store(self._nodes[self._number], others, configuration, transport=self._transport)
-        self.starts += 1
-        self.is_up = True
+        others = [node for name, node in self._nodes.items() if name != self.host.name]
+        self._server = Store(self._nodes[self.host.name], others, configuration, transport=self._transport)
+        for peer in self._running_servers():
+            peer._transport._onNodeConnected(self._nodes[self.host.name])
+            self._transport._onNodeConnected(self._nodes[peer.host.name])
+        self._starts += 1
+        self._is_up = True
 
     def crash(self) -> None:
-        """Close the files, as the end of a process does."""
+        """Close the files and the connections, as the end of a process does."""
+        self._is_up = False
         self._private("raftLog")._destroy()
-        self.is_up = False
+        for peer in self._running_servers():
+            peer._transport._onNodeDisconnected(self._nodes[self.host.name])
 
-    def connect(self, other: "Server") -> None:
-        self._transport._onNodeConnected(self._nodes[other._number])
-
-    def disconnect(self, other: "Server") -> None:
-        self._transport._onNodeDisconnected(self._nodes[other._number])
-
-    def receive(self, sender: int, message: dict[str, Any]) -> None:
-        CLOCK.now = self._clock
-        self._transport._onMessageReceived(self._nodes[sender], message)
-
-    def propose(self, value: str) -> None:
-        """Queue a command for the next tick."""
-        self._server.write(value)
-
-    def let_election_timeout_pass(self) -> None:
+    def timeout(self) -> None:
         """Advance the clock past the election deadline, and for a leader past its quorum check."""
-        if self.role == "leader":
+        if self._role() == "leader":
             self._clock += self._server.conf.leaderFallbackTimeout + EPSILON_S
         self._clock = max(self._clock, self._private("raftElectionDeadline")) + EPSILON_S
+        self.tick()
 
-    def let_heartbeat_interval_pass(self) -> None:
-        self._clock += self._server.conf.appendEntriesPeriod + EPSILON_S
+    def heartbeat(self) -> None:
+        if self._role() == "leader":
+            self._clock += self._server.conf.appendEntriesPeriod + EPSILON_S
+            self.tick()
 
-    def tick(self) -> None:
-        CLOCK.now = self._clock
+    def propose(self, value: str) -> None:
+        self._server.write(value)
+        self.tick()
+
+    def receive(self, sender: str, message: Packet) -> None:
+        is_late_answer = message.content["type"] == "next_node_idx" and message.term < self._term()
+        if message.receiver_starts != self._starts or (is_late_answer and self._discards_late_answers):
+            return
+        self._activate()
+        self._transport._onMessageReceived(self._nodes[sender], message.content)
+        self._send()
+
+    def tick(self) -> bool:
+        before = (self.state(), self.log())
+        self._activate()
         self._server.doTick()
+        has_sent = bool(self._transport.sent)
+        self._send()
+        return has_sent or (self.state(), self.log()) != before
 
-    def take_sent(self) -> list[tuple[int, dict[str, Any]]]:
-        """Return the messages since the last call, each with the number of its receiver."""
-        sent = self._transport.sent
-        self._transport.sent = []
-        return sent
+    def _activate(self) -> None:
+        """Give the library the clock and the random numbers of this server."""
+        syncobj.monotonicTime = lambda: self._clock
+        syncobj.random = self._random
 
-    @property
-    def role(self) -> str:
-        return ROLES[self._private("raftState")]
+    def _send(self) -> None:
+        for number, content in self._transport.sent:
+            to = self.host.first_members[number]
+            self.host.send(to, Packet(content, self._term(), self._cluster[to]._starts))
+        self._transport.sent.clear()
 
-    def state(self) -> dict[str, Any]:
-        """Return the state for the trace."""
+    def _running_servers(self) -> list["PySyncObjServer"]:
+        return [self._cluster[name] for name in self.host.first_members if self._cluster[name]._is_up]
+
+    # Observations
+
+    def state(self) -> Json:
+        names = self.host.first_members
         vote = self._private("votedForNodeId")
         state = {
-            "term": self._private("raftCurrentTerm"),
-            "vote": None if vote is None else self._names[vote],
-            "role": self.role,
+            "term": self._term(),
+            "vote": None if vote is None else names[vote],
+            "role": self._role(),
             "commit": self._private("raftCommitIndex") - FIRST,
             "last": self._private("raftLog")[-1][1] - FIRST,
         }
-        if self.role == "leader":
+        if self._role() == "leader":
             # The library's match indexes begin at 0, below FIRST.
             match = self._private("raftMatchIndex")
-            state["match"] = {
-                self._names[node.id]: max(0, match[node] - FIRST) for node in sorted(match, key=attrgetter("id"))
-            }
+            nodes = sorted(match, key=attrgetter("id"))
+            state["match"] = {names[node.id]: max(0, match[node] - FIRST) for node in nodes}
         return state
 
-    def entries(self) -> list[dict[str, Any]]:
-        """Return the log for the trace."""
+    def log(self) -> list[Json]:
         return [traced_entry(entry) for entry in self._private("raftLog")[FIRST:]]
+
+    def describe(self, message: Packet) -> Json:
+        return traced_message(message.content, message.term)
+
+    def _term(self) -> int:
+        return self._private("raftCurrentTerm")
+
+    def _role(self) -> str:
+        return ROLES[self._private("raftState")]
 
     def _private(self, name: str) -> Any:
         """Return a private variable: the public API shows neither the log nor the vote."""
         return getattr(self._server, f"_SyncObj__{name}")
 
 
+class JournalServer(PySyncObjServer):
+    """A server that keeps its log in files, so that it can crash."""
+
+    unsupported: ClassVar[Mapping[str, str]] = {}
+
+    @cached_property
+    def _directory(self) -> TemporaryDirectory[str]:
+        return TemporaryDirectory(prefix="pysyncobj-")
+
+    def journal_file(self) -> str:
+        return str(Path(self._directory.name) / "journal")
+
+
 @cache
-def traced_entry(entry: tuple[bytes, int, int]) -> dict[str, Any]:
+def traced_entry(entry: tuple[bytes, int, int]) -> Json:
     """Return a log entry of the library as a trace has it."""
     command, _, term = entry
     content = bytes(command[1:])  # the first byte is the kind
     return {"term": term, "data": repr(pickle.loads(content)) if content else "no-op"}
 
 
-def traced_message(message: dict[str, Any], term: int) -> dict[str, Any]:
+def traced_message(message: Json, term: int) -> Json:
     """Return a message of the library as a trace has it. `term` is the sender's, for those that carry none."""
     kind = message["type"]
     if kind == "request_vote":
@@ -235,140 +264,17 @@ def traced_message(message: dict[str, Any], term: int) -> dict[str, Any]:
     return {"type": "Other", "term": message.get("term", term), "what": kind}
 
 
-class Cluster:
-    """Executes the requests of the lockstep protocol."""
-
-    def __init__(self, has_journal: bool, discards_late_answers: bool) -> None:
-        self._has_journal = has_journal
-        self._discards = discards_late_answers
-        self._files: TemporaryDirectory[str] | None = None
-        self._names: tuple[str, ...] = ()
-        self._servers: dict[str, Server] = {}
-        self._sent: list[Sent] = []
-
-    def ask(self, request: Mapping[str, Any]) -> dict[str, Any]:
-        """Execute a request; return the response."""
-        if request["do"] in ("crash", "restart") and not self._has_journal:
-            return {"unsupported": "without a journal a server has nothing on its disk"}
-        try:
-            if request["do"] == "begin":
-                return self._begin(request["servers"], request["seed"])
-            return {"steps": self._do(request)}
-        except Exception as error:  # any exception is a failure of the library
-            return {"error": f"{type(error).__name__}: {error}"}
-
-    def close(self) -> None:
-        """End all servers, and remove their files."""
-        for server in self._servers.values():
-            if server.is_up:
-                server.crash()
-        self._servers = {}
-        if self._files:
-            self._files.cleanup()
-
-    def _begin(self, names: Sequence[str], seed: int) -> dict[str, Any]:
-        self.close()
-        syncobj.random = random.Random(seed)  # for the election timeouts
-        self._names = tuple(names)
-        self._sent = []
-        if self._has_journal:
-            self._files = TemporaryDirectory(prefix="pysyncobj-")
-        for number, name in enumerate(names):
-            journal = Path(self._files.name) / str(number) if self._files else None
-            self._servers[name] = Server(number, self._names, journal)
-        steps = [step for server in self._servers.values() for step in self._start(server)]
-        name = f"PySyncObj {VERSION}, {'with a' if self._has_journal else 'without'} journal"
-        name += ", late answers discarded" if self._discards else ""
-        header = {"format": "raftproof/trace/1", "servers": list(names), "network": "fifo", "source": name}
-        return {"peer": name, "header": header, "steps": steps}
-
-    def _do(self, request: Mapping[str, Any]) -> list[dict[str, Any]]:
-        if request["do"] == "deliver":
-            return self._deliver(self._sent[request["message"]])
-        server = self._servers[request["server"]]
-        match request["do"]:
-            case "timeout":
-                server.let_election_timeout_pass()
-            case "heartbeat" if server.role == "leader":
-                server.let_heartbeat_interval_pass()
-            case "heartbeat":
-                return []
-            case "propose":
-                server.propose(request["value"])
-            case "crash":
-                return self._crash(server)
-            case "restart":
-                return self._start(server)
-        return self._ticks(server, request["do"])
-
-    def _start(self, server: Server) -> list[dict[str, Any]]:
-        server.start()
-        for other in self._servers.values():
-            if other is not server and other.is_up:
-                other.connect(server)
-                server.connect(other)
-        return [self._step(server, "start"), *self._ticks(server, "other")]
-
-    def _crash(self, server: Server) -> list[dict[str, Any]]:
-        server.crash()
-        for other in self._servers.values():
-            if other.is_up:
-                other.disconnect(server)
-        return []
-
-    def _deliver(self, sent: Sent) -> list[dict[str, Any]]:
-        to = self._servers[sent.shown["to"]]
-        if not to.is_up or to.starts != sent.receiver_starts:
-            return []
-        if self._discards and sent.message["type"] == "next_node_idx" and sent.shown["term"] < to.shown["term"]:
-            return []
-        to.receive(self._names.index(sent.shown["from"]), sent.message)
-        return [{**self._step(to, "receive"), "message": sent.shown}, *self._ticks(to, "other")]
-
-    def _ticks(self, server: Server, event: str) -> list[dict[str, Any]]:
-        """Tick a server until nothing changes. The first step has the event `event`."""
-        steps: list[dict[str, Any]] = []
-        for _ in range(MAX_TICKS):
-            before = server.shown
-            server.tick()
-            step = self._step(server, "other" if steps else event)
-            if step["state"] == before and not step["sends"] and "log" not in step:
-                return steps
-            steps.append(step)
-        raise RuntimeError(f"server {server.name} is not idle after {MAX_TICKS} ticks")
-
-    def _step(self, server: Server, event: str) -> dict[str, Any]:
-        """Return the changes and messages of a server since its last step."""
-        server.shown = server.state()
-        step = {"server": server.name, "event": event, "state": server.shown}
-        log = server.entries()
-        before = server.log
-        if log != before:
-            pairs = enumerate(zip(log, before, strict=False))
-            keep = next((place for place, (new, old) in pairs if new != old), min(len(log), len(before)))
-            step["log"] = {"keep": keep, "entries": log[keep:]}
-        server.log = log
-        step["sends"] = [self._send(server, self._names[to], message) for to, message in server.take_sent()]
-        return step
-
-    def _send(self, server: Server, to: str, message: dict[str, Any]) -> dict[str, Any]:
-        """Keep a message for a later `deliver`; return it for the trace."""
-        shown = {"id": len(self._sent), "from": server.name, "to": to, **traced_message(message, server.shown["term"])}
-        self._sent.append(Sent(shown, message, self._servers[to].starts))
-        return shown
-
-
 def main() -> None:
     """Answer the requests on stdin."""
-    parser = argparse.ArgumentParser(description="PySyncObj as an adapter for lockstep.")
+    parser = argparse.ArgumentParser(description="An adapter for PySyncObj.")
     parser.add_argument("--journal", action="store_true", help="keep the log in files, so that servers can crash")
     parser.add_argument("--discard-late-answers", action="store_true", help="drop acknowledgements of older terms")
     chosen = parser.parse_args()
-    syncobj.monotonicTime = CLOCK
-    cluster = Cluster(chosen.journal, chosen.discard_late_answers)
-    for line in sys.stdin:
-        print(json.dumps(cluster.ask(json.loads(line))), flush=True)
-    cluster.close()
+    name = f"PySyncObj {VERSION}, {'with a' if chosen.journal else 'without'} journal"
+    if chosen.discard_late_answers:
+        name += ", late answers discarded"
+    server = JournalServer if chosen.journal else PySyncObjServer
+    serve(Cluster(name, partial(server, cluster={}, discards_late_answers=chosen.discard_late_answers)))
 
 
 if __name__ == "__main__":

@@ -1,16 +1,16 @@
-"""A lockstep adapter for raftos: see README.md."""
+"""An adapter for raftos: see README.md."""
 
 import asyncio
 import json
-import sys
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from importlib.metadata import version
 from tempfile import TemporaryDirectory
-from typing import Any
+from typing import Any, ClassVar
 
 import raftos
 
-Json = dict[str, Any]
+from raftproof.kit import Cluster, Host, Json, Server, serve
+
 Address = tuple[str, int]
 
 PORT = 8000
@@ -72,93 +72,78 @@ def role_of(server: raftos.State) -> str:
     return type(server.state).__name__.lower()
 
 
-def traced_state(server: raftos.State) -> Json:
-    vote = server.storage.voted_for
-    log = server.log
-    state = {"term": server.storage.term, "vote": vote and vote.split(":")[0], "role": role_of(server)}
-    if state["role"] == "leader":
-        state["match"] = {address.split(":")[0]: index for address, index in sorted(log.match_index.items())}
-    return state | {"commit": log.commit_index, "last": log.last_log_index}
+class RaftosServer(Server):
+    """A server with its own event loop and files. Its host name is its name in the trace."""
 
+    header: ClassVar[Mapping[str, str]] = {"network": "duplicating"}
+    can = ()  # not "run": no hash can see the files, or where a task waits
 
-def common_prefix_length(log: list[Json], other: list[Json]) -> int:
-    length = 0
-    while length < min(len(log), len(other)) and log[length] == other[length]:
-        length += 1
-    return length
+    def __init__(self, host: Host) -> None:
+        super().__init__(host)
+        self._directory = TemporaryDirectory(prefix="raftos-")
 
-
-class Cluster:
-    """Servers whose host names are their names in the trace."""
-
-    def __init__(self, names: list[str]) -> None:
-        self._directory = TemporaryDirectory()
+    def start(self) -> None:
         self._loop = ManualLoop()
-        self._nodes: dict[str, raftos.server.Node] = {}
-        self._logs: dict[str, list[Json]] = {name: [] for name in names}
-        self._sent: list[tuple[Json, bytes]] = []
-        self._tasks: set[asyncio.Task] = set()  # keeps waiting tasks from the garbage collector
         raftos.configure({"log_path": self._directory.name})
+        addresses = [f"{name}:{PORT}" for name in self.host.first_members]
+        self._loop.run_until_complete(raftos.register(f"{self.host.name}:{PORT}", cluster=addresses))
+        self._node = raftos.server.Node.nodes.pop()
+        self._raft = self._node.state
+        self._raft.loop = self._loop  # the library keeps the loop in the class, which all servers share
+        self._finish_step()
 
-    def close(self) -> None:
+    def crash(self) -> None:
         for task in self._tasks:
             task.cancel()
         self._loop.run_until_idle()
         self._loop.close()
-        self._directory.cleanup()
 
-    def start(self, name: str) -> Json:
-        addresses = [f"{host}:{PORT}" for host in self._logs]
-        self._loop.run_until_complete(raftos.register(f"{name}:{PORT}", cluster=addresses))
-        self._nodes[name] = raftos.server.Node.nodes.pop()
-        return self._step(name, "start")
+    def timeout(self) -> None:
+        if role_of(self._raft) == "candidate":
+            self._expire(self._raft.state.election_timer)  # this timeout only makes it a follower
+        if role_of(self._raft) == "follower":
+            self._expire(self._raft.state.election_timer)
 
-    def execute(self, request: Json) -> list[Json]:
-        if request["do"] == "deliver":
-            message, datagram = self._sent[request["message"]]
-            protocol = self._nodes[message["to"]].transport.protocol
-            self._loop.call_soon(protocol.datagram_received, datagram, (message["from"], PORT))
-            return [self._step(message["to"], "receive") | {"message": message}]
-        name = request["server"]
-        server = self._nodes[name].state
-        match request["do"], role_of(server):
-            case "restart", _:
-                return [self.start(name)]
-            case "timeout", "follower":
-                self._expire(server.state.election_timer)
-            case "timeout", "candidate":
-                self._expire(server.state.election_timer)  # this timeout only makes it a follower
-                self._expire(server.state.election_timer)
-            case "heartbeat", "leader":
-                self._expire(server.state.heartbeat_timer)
-            case "propose", "leader":
-                self._loop.create_task(server.state.execute_command({"key": request["value"]}))
-            case _:
-                return []
-        return [self._step(name, request["do"])]
+    def heartbeat(self) -> None:
+        if role_of(self._raft) == "leader":
+            self._expire(self._raft.state.heartbeat_timer)
+
+    def propose(self, value: str) -> None:
+        if role_of(self._raft) == "leader":
+            self._loop.create_task(self._raft.state.execute_command({"key": value}))
+            self._finish_step()
+
+    def receive(self, sender: str, message: bytes) -> None:
+        self._loop.call_soon(self._node.transport.protocol.datagram_received, message, (sender, PORT))
+        self._finish_step()
+
+    def state(self) -> Json:
+        vote = self._raft.storage.voted_for
+        log = self._raft.log
+        state = {"term": self._raft.storage.term, "vote": vote and vote.split(":")[0], "role": role_of(self._raft)}
+        if state["role"] == "leader":
+            state["match"] = {address.split(":")[0]: index for address, index in sorted(log.match_index.items())}
+        return state | {"commit": log.commit_index, "last": log.last_log_index}
+
+    def log(self) -> list[Json]:
+        return [traced_entry(entry) for entry in self._raft.log.cache]
+
+    def describe(self, message: bytes) -> Json:
+        data = json.loads(message)
+        return traced_fields(data) | {"term": data["term"]}
 
     def _expire(self, timer: raftos.timer.Timer) -> None:
         self._loop.call_soon(timer._run)
-        self._loop.run_until_idle()
+        self._finish_step()
 
-    def _step(self, name: str, event: str) -> Json:
+    def _finish_step(self) -> None:
         self._loop.run_until_idle()
-        self._tasks = asyncio.all_tasks(self._loop)
-        node = self._nodes[name]
-        step = {"server": name, "event": event, "state": traced_state(node.state), "sends": []}
-        log = [traced_entry(entry) for entry in node.state.log.cache]
-        if log != self._logs[name]:
-            keep = common_prefix_length(log, self._logs[name])
-            step["log"] = {"keep": keep, "entries": log[keep:]}
-            self._logs[name] = log
+        self._tasks = asyncio.all_tasks(self._loop)  # keeps waiting tasks from the garbage collector
+        outbox = self._node.transport.outbox
         # The library iterates over a set of addresses, whose order differs between processes.
-        for to, datagram in sorted(node.transport.outbox, key=lambda sent: sent[0]):
-            data = json.loads(datagram)
-            message = traced_fields(data) | {"from": name, "to": to, "term": data["term"], "id": len(self._sent)}
-            self._sent.append((message, datagram))
-            step["sends"].append(message)
-        node.transport.outbox.clear()
-        return step
+        for to, datagram in sorted(outbox, key=lambda sent: sent[0]):
+            self.host.send(to, datagram)
+        outbox.clear()
 
 
 def restore_old_asyncio() -> None:
@@ -170,22 +155,7 @@ def restore_old_asyncio() -> None:
 def main() -> None:
     restore_old_asyncio()
     raftos.configure({"serializer": raftos.serializers.JSONSerializer, "cryptor": raftos.cryptors.DummyCryptor})
-    cluster = Cluster([])
-    for request in map(json.loads, sys.stdin):
-        if "spares" in request:
-            response = {"unsupported": "the library has no membership changes"}
-        elif request["do"] == "begin":
-            cluster.close()
-            cluster = Cluster(request["servers"])
-            response = {
-                "peer": f"raftos {version('raftos')}",
-                "header": {"format": "raftproof/trace/1", "servers": request["servers"], "network": "duplicating"},
-                "steps": [cluster.start(name) for name in request["servers"]],
-            }
-        else:
-            response = {"steps": cluster.execute(request)}
-        print(json.dumps(response), flush=True)
-    cluster.close()
+    serve(Cluster(f"raftos {version('raftos')}", RaftosServer))
 
 
 if __name__ == "__main__":

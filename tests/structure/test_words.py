@@ -27,7 +27,6 @@ ONE_MEANING = {
 TWO_MEANINGS = {
     "Leadership": {"raftimpl/node/api.py", "raftproof/oracle/trace/properties.py"},
     "Limits": {"raftimpl/node/limits.py", "raftproof/adapter/suite/search.py"},
-    "Member": {"raftimpl/node/records.py", "raftproof/kit/cluster.py"},
     "View": {"raftproof/adapter/explore/views.py", "raftproof/adapter/suite/predictions.py"},
 }
 """Clashes that remain until the classes of `adapter` are renamed. Do not add any."""

@@ -33,11 +33,19 @@ type cluster[M any] struct {
 	begun    request
 	names    names
 	members  []*member[M]
-	sent     *messages[M] // in lockstep
+	sent     *messages[M] // in the cluster
 	distinct *messages[M] // in "run"
 }
 
-func (c *cluster[M]) respond(r request) response {
+// reportPanic turns a panic of the library into a response. It must be deferred.
+func reportPanic(result *response) {
+	if failure := recover(); failure != nil {
+		*result = response{Error: fmt.Sprint(failure)}
+	}
+}
+
+func (c *cluster[M]) respond(r request) (result response) {
+	defer reportPanic(&result)
 	switch r.Do {
 	case "begin":
 		return c.begin(r)
@@ -60,7 +68,7 @@ func (c *cluster[M]) begin(r request) response {
 		return response{Unsupported: "no membership changes"}
 	}
 	for _, old := range c.members {
-		old.stop()
+		old.discard()
 	}
 	c.begun, c.names, c.members = r, slices.Concat(r.Servers, r.Spares), nil
 	c.sent, c.distinct = &messages[M]{}, &messages[M]{dumper: newDumper(nil, nil), ids: map[string]int{}}
@@ -85,7 +93,7 @@ func (c *cluster[M]) newMember(name string, sent *messages[M]) *member[M] {
 // run leads a new server through a history and some inputs. It returns the results of the inputs, up to a failure.
 func (c *cluster[M]) run(r request) (results []response) {
 	m := c.newMember(r.Server, c.distinct)
-	defer m.stop()
+	defer m.discard()
 	for _, earlier := range r.History {
 		m.take(earlier)
 		if m.isUnseen() { // the same inputs to the library as in unseenStep
@@ -157,11 +165,7 @@ var events = map[string]string{
 var optional = []string{"change", "read", "compact", "transfer", "check_quorum"}
 
 func (m *member[M]) respond(r request) (result response) {
-	defer func() {
-		if failure := recover(); failure != nil {
-			result = response{Error: fmt.Sprint(failure)}
-		}
-	}()
+	defer reportPanic(&result)
 	if _, isKnown := events[r.Do]; !isKnown || (slices.Contains(optional, r.Do) && !slices.Contains(m.can, r.Do)) {
 		return response{Unsupported: "this adapter does not know " + r.Do}
 	}
@@ -205,6 +209,12 @@ func (m *member[M]) stop() {
 		m.server.Crash()
 	}
 	m.isUp = false
+}
+
+// discard stops a server that is no longer needed. If it has failed before, it may panic again.
+func (m *member[M]) discard() {
+	defer reportPanic(new(response))
+	m.stop()
 }
 
 // look takes the present state of the server as known.

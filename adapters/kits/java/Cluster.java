@@ -8,8 +8,8 @@ import java.util.*;
 import java.util.function.BiFunction;
 
 /**
- * The kit has all of an adapter but the calls of the library: the protocol of docs/guides/lockstep.md, and the hash of
- * a server's state for `raftproof check --adapter`. Extend {@link Server}, and call {@link #serve}.
+ * The kit has all of an adapter but the calls of the library: the protocol of docs/guides/adapter.md, and the hash of
+ * a server's state for explorations. Extend {@link Server}, and call {@link #serve}.
  */
 final class Cluster {
     /**
@@ -37,7 +37,7 @@ final class Cluster {
     List<String> founders;
     /** The request "begin", with the options for the library. Its batch is 0 if the adapter may choose. */
     Request begun;
-    /** The servers in lockstep. A server in "run" is not among them. */
+    /** The servers of the cluster. A server in "run" is not among them. */
     final Map<String, Server> servers = new LinkedHashMap<>();
     final Library library;
 
@@ -88,7 +88,19 @@ final class Cluster {
         return sent.shown().with("id", messages.size() - 1);
     }
 
-    private Json respond(Request request) throws Exception {
+    static Json error(Throwable failure) {
+        return Json.of("error", failure + " at " + Arrays.stream(failure.getStackTrace()).findFirst().orElse(null));
+    }
+
+    private Json respond(Request request) {
+        try {
+            return dispatch(request);
+        } catch (Throwable failure) {
+            return error(failure);
+        }
+    }
+
+    private Json dispatch(Request request) throws Exception {
         return switch (request.action()) {
             case "begin" -> begin(request);
             case "run" -> Json.of("results", run(request));
@@ -129,12 +141,12 @@ final class Cluster {
             result.put("hash", Base64.getEncoder().encodeToString(hash));
             if (request.dump()) result.put("dump", JsonParser.parseString(dump));
         }
-        server.stop();
+        server.discard();
         return results;
     }
 
     private void clear() throws Exception {
-        for (var server : servers.values()) server.stop();
+        for (var server : servers.values()) server.discard();
         servers.clear();
         messages.clear();
         distinctMessages.clear();

@@ -113,7 +113,7 @@ abstract class Server {
         try {
             return Json.of("steps", stepsOf(() -> take(request)));
         } catch (Throwable failure) {
-            return Json.of("error", failure + " at " + Arrays.stream(failure.getStackTrace()).findFirst().orElse(null));
+            return Cluster.error(failure);
         }
     }
 
@@ -137,6 +137,15 @@ abstract class Server {
     final void stop() throws Exception {
         if (isUp) crash();
         isUp = false;
+    }
+
+    /** Stops a server that is no longer needed. If it has failed before, it may fail again. */
+    final void discard() {
+        try {
+            stop();
+        } catch (Throwable failure) {
+            failure.printStackTrace();
+        }
     }
 
     private void boot() throws Exception {

@@ -30,8 +30,8 @@ abstract class TestedServer extends Server {
         if (!request.action().equals("view")) return super.respond(request);
         try {
             return Json.of("steps", stepsOf(() -> step("other", () -> view(request.servers()))));
-        } catch (Exception failure) {
-            return Json.of("error", failure.toString());
+        } catch (Throwable failure) {
+            return Cluster.error(failure);
         }
     }
 

@@ -1,4 +1,6 @@
-// The lockstep protocol (docs/guides/lockstep.md) for libraries in JavaScript that cannot restart a server.
+// The kit has all of an adapter but the calls of the library: the protocol of docs/guides/adapter.md. Extend `Server`,
+// and call `serve`. It has none of the optional capabilities, so it does not hash states.
+//
 // Load this module before the library: it replaces the timers.
 "use strict";
 
@@ -11,82 +13,168 @@ globalThis.clearTimeout = globalThis.clearInterval = (timer) => {
   if (timer) timer.expire = () => {};
 };
 
+/** The event of the step for each request. */
+const EVENTS = { restart: "start", deliver: "receive", timeout: "timeout", heartbeat: "heartbeat", propose: "propose" };
+
+/** These steps are reported only if they have a visible effect. */
+const QUIET_EVENTS = ["timeout", "heartbeat", "propose"];
+
+/** The surroundings of a server. */
+class Host {
+  sent = [];
+
+  constructor(name, firstMembers) {
+    /** "1", "2" and so on. */
+    this.name = name;
+    /** The names of the first voters. */
+    this.firstMembers = firstMembers;
+  }
+
+  /** Send a message. Nothing may change it later: it can be delivered many times. */
+  send(to, message) {
+    this.sent.push({ to, message });
+  }
+}
+
+/**
+ * A server of a library, with its disk. The object outlives crashes. An exception or an unhandled rejection means that
+ * the library has failed. The formats of states, entries and messages are those of docs/reference/traces.md.
+ *
+ * A subclass has these methods. After each input, the kit waits until the library has no more work.
+ *
+ * - `start()`: create the library's server from the disk alone.
+ * - `crash()`: drop all but the disk. Leave it out if "crash" is unsupported.
+ * - `timeout()`, `heartbeat()`: let the timer expire.
+ * - `propose(value)`: request a write. The library may refuse it.
+ * - `receive(sender, message)`: deliver a message.
+ * - `state()`: return term, vote, role and commit.
+ * - `log()`: return all entries from index 1 on, or a promise of them.
+ * - `describe(message)`: return the type, the term and the other fields of a message.
+ */
+class Server {
+  constructor(host) {
+    this.host = host;
+  }
+}
+
+/** Return a value as it arrives over a network. */
+const serialized = (value) => JSON.parse(JSON.stringify(value));
+
 /** Wait until the library has no more work. It does no I/O, so only immediates can be pending. */
 async function idle() {
   do await new Promise(setImmediate);
   while (process.getActiveResourcesInfo().includes("Immediate"));
 }
 
-/** Return a value as it arrives over a network. */
-const serialized = (value) => JSON.parse(JSON.stringify(value));
+function changeOf(before, after) {
+  if (isDeepStrictEqual(before, after)) return undefined;
+  let keep = 0;
+  while (keep < after.length && isDeepStrictEqual(before[keep], after[keep])) keep++;
+  return { keep, entries: after.slice(keep) };
+}
+
+/** A server, and what raftproof knows of it. */
+class Member {
+  #server;
+  #messages;
+  #state;
+  #log = [];
+
+  constructor(server, messages) {
+    this.#server = server;
+    this.#messages = messages;
+  }
+
+  /** Execute a request; return its steps. */
+  async steps(request) {
+    const { host } = this.#server;
+    const received = this.#messages[request.message];
+    host.sent = [];
+    if (request.do === "deliver") this.#server.receive(received.described.from, received.message);
+    else if (request.do === "restart") this.#server.start();
+    else this.#server[request.do](request.value);
+    await idle();
+    if (request.do === "crash") return [];
+
+    const log = await this.#server.log();
+    const step = {
+      server: host.name,
+      event: EVENTS[request.do],
+      message: received?.described,
+      state: { ...this.#server.state(), last: log.length },
+      log: changeOf(this.#log, log),
+      sends: host.sent.map((sent) => this.#register(sent)),
+    };
+    const hasEffect = step.log || step.sends.length > 0 || !isDeepStrictEqual(step.state, this.#state);
+    this.#state = step.state;
+    this.#log = log;
+    return hasEffect || !QUIET_EVENTS.includes(step.event) ? [step] : [];
+  }
+
+  #register({ to, message }) {
+    const described = { ...this.#server.describe(message), from: this.#server.host.name, to, id: this.#messages.length };
+    this.#messages.push({ message, described });
+    return described;
+  }
+}
 
 class Cluster {
-  servers = new Map();
-  #logs = new Map();
-  #sent = [];
+  #library;
+  #members;
+  #messages;
 
-  /** Put a message into the network. `deliver` hands it to its receiver. */
-  send(message, deliver) {
-    this.#sent.push({ message: { ...message, id: this.#sent.length }, deliver });
+  constructor(library) {
+    this.#library = library;
   }
 
-  async start(names, Server) {
+  async respond(request) {
+    if (request.do === "begin") return this.#begin(request);
+    const reason = this.#library.unsupported?.[request.do];
+    if (reason) return { unsupported: reason };
+    if (!(request.do in EVENTS) && request.do !== "crash") {
+      return { unsupported: `this adapter does not know ${request.do}` };
+    }
+    const name = request.do === "deliver" ? this.#messages[request.message].described.to : request.server;
+    return { steps: await this.#members.get(name).steps(request) };
+  }
+
+  async #begin({ servers, spares }) {
+    if (spares?.length) return { unsupported: "no membership changes" };
+    const { name, network = "duplicating", newServer } = this.#library;
+    this.#messages = [];
+    this.#members = new Map();
     const steps = [];
-    for (const name of names) {
-      steps.push(await this.#step(name, "start", () => this.servers.set(name, new Server(name, names, this))));
+    for (const server of servers) {
+      const member = new Member(newServer(new Host(server, servers)), this.#messages);
+      this.#members.set(server, member);
+      steps.push(...(await member.steps({ do: "restart" })));
     }
-    return steps;
-  }
-
-  async execute(request) {
-    if (request.do === "deliver") {
-      const { message, deliver } = this.#sent[request.message];
-      return [{ ...(await this.#step(message.to, "receive", deliver)), message }];
-    }
-    const server = this.servers.get(request.server);
-    const needsLeader = request.do !== "timeout";
-    if (needsLeader !== (server.state().role === "leader")) return [];
-    return [await this.#step(request.server, request.do, () => server[request.do](request.value))];
-  }
-
-  async #step(name, event, action) {
-    const firstId = this.#sent.length;
-    action();
-    await idle();
-    const server = this.servers.get(name);
-    const [known, log] = [this.#logs.get(name) ?? [], await server.log()];
-    this.#logs.set(name, log);
-    let keep = 0;
-    while (keep < log.length && isDeepStrictEqual(known[keep], log[keep])) keep++;
-    return {
-      server: name,
-      event,
-      state: { ...server.state(), last: log.length },
-      log: keep < Math.max(known.length, log.length) ? { keep, entries: log.slice(keep) } : undefined,
-      sends: this.#sent.slice(firstId).map((sent) => sent.message),
-    };
+    return { peer: name, header: { format: "raftproof/trace/1", servers, network }, can: [], steps };
   }
 }
 
-/** Answer the requests on stdin. A `Server` has the methods timeout, heartbeat, propose, state and log. */
-async function serve({ peer, network, unsupported, Server }) {
-  let cluster, failure;
+/**
+ * Respond to the requests on stdin, until it ends. The library's own output goes to stderr.
+ *
+ * @param library.name the library and its version, for reports
+ * @param library.network "duplicating", "unordered" or "fifo"
+ * @param library.unsupported requests for which the library has no feature, such as "crash", each with the reason
+ * @param library.newServer takes a `Host`, and returns a server with an empty disk
+ */
+async function serve(library) {
+  const cluster = new Cluster(library);
+  let failure;
   const fail = (error) => (failure ??= { error: String(error) });
   process.on("unhandledRejection", fail);
-
-  async function respond(request) {
-    if (request.do in unsupported) return { unsupported: unsupported[request.do] };
-    if (request.do !== "begin") return { steps: await cluster.execute(request) };
-    if (request.spares) return { unsupported: unsupported.change };
-    [cluster, failure] = [new Cluster(), undefined];
-    const header = { format: "raftproof/trace/1", servers: request.servers, network };
-    return { peer, header, steps: await cluster.start(request.servers, Server) };
-  }
+  process.on("uncaughtException", fail);
+  console.log = console.info = console.debug = console.error;
 
   for await (const line of readline.createInterface({ input: process.stdin })) {
-    const response = await respond(JSON.parse(line)).catch(fail);
-    console.log(JSON.stringify(failure ?? response));
+    failure = undefined;
+    const response = await cluster.respond(JSON.parse(line)).catch(fail);
+    if (failure) await idle(); // the remaining work must not fail during a later request
+    process.stdout.write(`${JSON.stringify(failure ?? response)}\n`);
   }
 }
 
-module.exports = { serialized, serve };
+module.exports = { Server, serialized, serve };

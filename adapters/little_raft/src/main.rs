@@ -3,18 +3,28 @@
 //! The state of a replica is private. So the library's file replica.rs is included, unchanged, in a module that can
 //! read it. Only public functions change the state.
 
-use lockstep::{Input, Outgoing, Server, State, trace};
+use kit::{Body, Entry, Host, Id, Library, ObservedVote, Server, Setup, State};
 use little_raft::state_machine::{Snapshot, StateMachine, StateMachineTransition, TransitionState};
 use little_raft::{cluster, message, state_machine};
-use serde_json::Value;
 use std::sync::{Arc, Mutex};
 use std::{cell::Cell, mem::take, time::Duration};
+
+fn main() {
+    let library = Library {
+        unsupported: vec![("crash", "the library persists nothing")],
+        network: "fifo",
+        ..Library::new("little_raft 0.2.0", &["run"])
+    };
+    kit::serve(library, LittleRaft::new);
+}
 
 mod replica {
     include!(env!("LITTLE_RAFT_REPLICA"));
 
-    pub(super) fn state(replica: &super::Replica) -> lockstep::State {
-        lockstep::State {
+    /// Return the state without the vote.
+    pub(super) fn state(replica: &super::Replica) -> kit::State {
+        let matched = replica.match_index.iter().map(|(&peer, &index)| (peer as u64, index as u64));
+        kit::State {
             term: replica.current_term as u64,
             role: match replica.state {
                 State::Follower => "follower",
@@ -22,10 +32,32 @@ mod replica {
                 State::Leader => "leader",
             },
             commit: replica.commit_index as u64,
-            compacted: replica.index_offset.saturating_sub(1) as u64,
-            entries: super::traced_entries(&replica.log),
-            matches: replica.match_index.iter().map(|(&peer, &index)| (peer as u64, index as u64)).collect(),
-            configuration: None,
+            last: log(replica).len() as u64,
+            matched: (replica.state == State::Leader).then(|| matched.collect()),
+            ..kit::State::default()
+        }
+    }
+
+    pub(super) fn log(replica: &super::Replica) -> Vec<kit::Entry> {
+        super::traced_entries(&replica.log)
+    }
+
+    /// Shows the state for the hash. The other fields are constant, are timers that always or never expire, or have
+    /// queues that are empty between steps.
+    impl std::fmt::Debug for super::Replica {
+        fn fmt(&self, out: &mut std::fmt::Formatter) -> std::fmt::Result {
+            out.debug_struct("Replica")
+                .field("id", &self.id)
+                .field("current_term", &self.current_term)
+                .field("current_votes", &self.current_votes)
+                .field("state", &self.state)
+                .field("voted_for", &self.voted_for)
+                .field("log", &self.log)
+                .field("commit_index", &self.commit_index)
+                .field("last_applied", &self.last_applied)
+                .field("next_index", &self.next_index)
+                .field("match_index", &self.match_index)
+                .finish()
         }
     }
 }
@@ -58,16 +90,16 @@ impl StateMachineTransition for Command {
     fn get_id(&self) {}
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Network {
     inbox: Vec<Message>,
-    outbox: Vec<Outgoing<Message>>,
+    outbox: Vec<(Id, Message)>,
     is_running: Cell<bool>,
 }
 
 impl cluster::Cluster<Command, ()> for Network {
     fn send_message(&mut self, to: usize, message: Message) {
-        self.outbox.push(Outgoing { to: to as u64, traced: traced(&message), message });
+        self.outbox.push((to as Id, message));
     }
     fn receive_messages(&mut self) -> Vec<Message> {
         take(&mut self.inbox)
@@ -79,7 +111,7 @@ impl cluster::Cluster<Command, ()> for Network {
     fn register_leader(&mut self, _: Option<usize>) {}
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Machine {
     pending: Vec<Command>,
 }
@@ -99,23 +131,27 @@ impl StateMachine<Command, ()> for Machine {
     fn set_snapshot(&mut self, _: Snapshot<()>) {}
 }
 
+/// The event that ends the wait of a replica.
+enum Wakeup {
+    ElectionTimeout,
+    Message,
+    Command,
+}
+
+#[derive(Debug)]
 struct LittleRaft {
     replica: Replica,
     network: Arc<Mutex<Network>>,
     machine: Arc<Mutex<Machine>>,
+    vote: ObservedVote,
 }
 
-impl Server for LittleRaft {
-    type Message = Message;
-    const NAME: &str = "little_raft 0.2.0";
-    const NETWORK: &str = "fifo";
-    const UNSUPPORTED: &[&str] = &["crash", "restart", "change"];
-
-    fn new(id: u64, voters: &[u64]) -> Self {
+impl LittleRaft {
+    fn new(setup: &Setup) -> Self {
         let (network, machine) = Default::default();
         let replica = Replica::new(
-            id as usize,
-            voters.iter().filter(|&&peer| peer != id).map(|&peer| peer as usize).collect(),
+            setup.id as usize,
+            setup.first_members.iter().filter(|&&peer| peer != setup.id).map(|&peer| peer as usize).collect(),
             Arc::clone(&network),
             Arc::clone(&machine),
             0, // no snapshots
@@ -123,55 +159,101 @@ impl Server for LittleRaft {
             Duration::ZERO,
             (Duration::ZERO, Duration::ZERO), // an iteration without a message starts an election
         );
-        Self { replica, network, machine }
+        Self { replica, network, machine, vote: ObservedVote::default() }
     }
 
-    fn step(&mut self, input: Input<Message>) -> Vec<Outgoing<Message>> {
+    fn is_leader(&self) -> bool {
+        self.state().role == "leader"
+    }
+
+    /// Run one iteration of the replica's loop, and send its messages.
+    fn iterate(&mut self, host: &mut Host<Self>, wakeup: Wakeup) {
         let (on_message, messages) = crossbeam_channel::unbounded();
         let (on_command, commands) = crossbeam_channel::unbounded();
-        match (input, self.state().role == "leader") {
-            (Input::Timeout, false) => {}
-            (Input::Heartbeat, true) => on_command.send(()).unwrap(), // sends the same messages as the timer
-            (Input::Propose(value), true) => {
-                self.machine.lock().unwrap().pending.push(Command(value));
-                on_command.send(()).unwrap();
-            }
-            (Input::Receive(_, message), _) => {
-                self.network.lock().unwrap().inbox.push(message);
-                on_message.send(()).unwrap();
-            }
-            _ => return vec![],
+        match wakeup {
+            Wakeup::ElectionTimeout => {}
+            Wakeup::Message => on_message.send(()).unwrap(),
+            Wakeup::Command => on_command.send(()).unwrap(),
         }
         self.replica.start(messages, commands);
-        take(&mut self.network.lock().unwrap().outbox)
-    }
-
-    fn state(&mut self) -> State {
-        replica::state(&self.replica)
-    }
-}
-
-fn traced_entries(entries: &[message::LogEntry<Command>]) -> Vec<Value> {
-    entries.iter().filter(|one| one.index > 0).map(|one| trace::entry(one.term as u64, &one.transition.0)).collect()
-}
-
-fn traced(message: &Message) -> Value {
-    match *message {
-        Message::VoteRequest { term, last_log_index, last_log_term, .. } => {
-            trace::request_vote(term as u64, (last_log_index as u64, last_log_term as u64))
+        let State { term, role, .. } = self.state();
+        if role != "follower" {
+            self.vote.record(term, host.setup.id);
         }
-        Message::VoteResponse { term, vote_granted, .. } => trace::vote_response(term as u64, vote_granted),
-        Message::AppendEntryRequest { term, prev_log_index, prev_log_term, ref entries, commit_index, .. } => {
-            let prev = (prev_log_index as u64, prev_log_term as u64);
-            trace::append(term as u64, prev, traced_entries(entries), commit_index as u64)
+        for (to, message) in take(&mut self.network.lock().unwrap().outbox) {
+            if matches!(message, Message::VoteResponse { vote_granted: true, .. }) {
+                self.vote.record(term, to);
+            }
+            host.send(to, message);
         }
-        Message::AppendEntryResponse { term, success, last_index, .. } => {
-            trace::append_response(term as u64, success, last_index as u64)
-        }
-        _ => unreachable!("snapshots are off"),
     }
 }
 
-fn main() {
-    lockstep::serve::<LittleRaft>();
+impl Server for LittleRaft {
+    type Message = Message;
+
+    // A server starts only once.
+    fn start(&mut self, _: &mut Host<Self>) {}
+    fn crash(&mut self) {}
+
+    fn timeout(&mut self, host: &mut Host<Self>) {
+        if !self.is_leader() {
+            self.iterate(host, Wakeup::ElectionTimeout);
+        }
+    }
+
+    fn heartbeat(&mut self, host: &mut Host<Self>) {
+        if self.is_leader() {
+            self.iterate(host, Wakeup::Command); // sends the same messages as the timer
+        }
+    }
+
+    fn propose(&mut self, host: &mut Host<Self>, value: &str) {
+        if self.is_leader() {
+            self.machine.lock().unwrap().pending.push(Command(value.into()));
+            self.iterate(host, Wakeup::Command);
+        }
+    }
+
+    fn receive(&mut self, host: &mut Host<Self>, message: Message) {
+        self.network.lock().unwrap().inbox.push(message);
+        self.iterate(host, Wakeup::Message);
+    }
+
+    fn state(&self) -> State {
+        let state = replica::state(&self.replica);
+        State { vote: self.vote.in_term(state.term), ..state }
+    }
+
+    fn log(&self) -> Vec<Entry> {
+        replica::log(&self.replica)
+    }
+
+    fn describe(message: &Message) -> (u64, Body) {
+        match *message {
+            Message::VoteRequest { term, last_log_index, last_log_term, .. } => {
+                (term as u64, Body::request_vote(last_log_index as u64, last_log_term as u64))
+            }
+            Message::VoteResponse { term, vote_granted, .. } => {
+                (term as u64, Body::request_vote_response(vote_granted))
+            }
+            Message::AppendEntryRequest { term, prev_log_index, prev_log_term, ref entries, commit_index, .. } => {
+                let body = Body::AppendEntries {
+                    prev_index: prev_log_index as u64,
+                    prev_term: prev_log_term as u64,
+                    entries: traced_entries(entries),
+                    commit: commit_index as u64,
+                };
+                (term as u64, body)
+            }
+            Message::AppendEntryResponse { term, success, last_index, .. } => {
+                (term as u64, Body::AppendEntriesResponse { success, index: last_index as u64 })
+            }
+            _ => unreachable!("snapshots are off"),
+        }
+    }
+}
+
+fn traced_entries(entries: &[message::LogEntry<Command>]) -> Vec<Entry> {
+    entries.iter().filter(|one| one.index > 0).map(|one| Entry::new(one.term as u64, &one.transition.0)).collect()
 }

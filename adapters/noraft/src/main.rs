@@ -1,99 +1,100 @@
-//! noraft. With `--compact`, logs keep two committed entries. `--all-votes` also shows votes for an elected leader.
+//! noraft. `--all-votes` also shows votes for an elected leader.
 
-use lockstep::{Input, Outgoing, Server, State, has_option, trace};
-use noraft::{
-    Action, ClusterConfig, Log, LogEntries, LogEntry, LogIndex, LogPosition, Message, Node, NodeId, Role, Term,
-};
-use serde_json::{Value, json};
+use kit::{Body, Entry, Host, Id, Library, Members, ObservedVote, Server, Setup, State, has_option};
+use noraft::{Action, ClusterConfig, Log, LogEntries, LogEntry, LogPosition, Message, Node, NodeId, Role, Term};
 use std::collections::BTreeSet;
 
-#[derive(Clone)]
-enum Packet {
-    Message(Message),
-    Snapshot(Term, LogPosition, ClusterConfig),
+fn main() {
+    let library = Library {
+        left_out: vec!["Node.metrics"],
+        configuration_from: "appended",
+        ..Library::new("noraft 0.7.1", &["run", "change", "learners", "compact"])
+    };
+    kit::serve(library, Noraft::new);
 }
 
+#[derive(Clone, Debug)]
+enum Packet {
+    /// The description of a reply depends on the state of its sender, so the packet carries it.
+    Message(Message, Body),
+    Snapshot(Term, Snapshot),
+}
+
+#[derive(Clone, Debug)]
+struct Snapshot {
+    last: LogPosition,
+    config: ClusterConfig,
+    entries: Vec<Entry>,
+}
+
+#[derive(Debug)]
 struct Disk {
     term: Term,
     vote: Option<NodeId>,
     log: Log,
+    /// The entries that the snapshot has replaced.
+    compacted: Vec<Entry>,
 }
 
+#[derive(Debug)]
 struct Noraft {
     node: Node,
     disk: Disk,
-    /// The leaders from which it has received entries.
+    /// The library also stores the leader in its vote.
+    vote: ObservedVote,
+    /// The leaders from which it has received entries in its current term.
     leaders: BTreeSet<(Term, NodeId)>,
 }
 
 impl Server for Noraft {
     type Message = Packet;
-    const NAME: &str = "noraft 0.7.1";
-    const CAN: &'static [&'static str] = &["change", "learners"];
 
-    fn new(id: u64, voters: &[u64]) -> Self {
-        let config = ClusterConfig { voters: voters.iter().copied().map(NodeId::new).collect(), ..Default::default() };
-        let log = Log::new(config, LogEntries::new(LogPosition::ZERO));
-        let node = Node::restart(id.into(), Term::ZERO, None, log.clone());
-        Self { node, disk: Disk { term: Term::ZERO, vote: None, log }, leaders: BTreeSet::new() }
+    fn start(&mut self, host: &mut Host<Self>) {
+        self.node = Node::restart(self.node.id(), self.disk.term, self.disk.vote, self.disk.log.clone());
+        self.execute_actions(host, None);
     }
 
-    fn step(&mut self, input: Input<Packet>) -> Vec<Outgoing<Packet>> {
-        if has_option("--compact") {
-            self.compact();
-        }
-        let (node, disk) = (&mut self.node, &self.disk);
+    fn crash(&mut self) {
+        self.node = Node::start(self.node.id());
+    }
+
+    fn timeout(&mut self, host: &mut Host<Self>) {
+        self.node.handle_election_timeout();
+        self.execute_actions(host, None);
+    }
+
+    fn heartbeat(&mut self, host: &mut Host<Self>) {
+        self.node.heartbeat();
+        self.execute_actions(host, None);
+    }
+
+    fn propose(&mut self, host: &mut Host<Self>, _: &str) {
+        self.node.propose_command();
+        self.execute_actions(host, None);
+    }
+
+    fn receive(&mut self, host: &mut Host<Self>, packet: Packet) {
         let mut offered = None;
-        match input {
-            Input::Timeout => node.handle_election_timeout(),
-            Input::Heartbeat => _ = node.heartbeat(),
-            Input::Propose(_) => _ = node.propose_command(),
-            Input::Change(member, to) => self.change(member.into(), &to),
-            Input::Restart => *node = Node::restart(node.id(), disk.term, disk.vote, disk.log.clone()),
-            Input::Receive(_, Packet::Message(message)) => {
+        match packet {
+            Packet::Message(message, _) => {
                 if let Message::AppendEntriesCall { from, term, entries, .. } = &message {
                     self.leaders.insert((*term, *from));
                     offered = Some((*term, entries.last_position()));
                 }
-                node.handle_message(&message).unwrap();
+                self.node.handle_message(&message).unwrap();
             }
-            Input::Receive(_, Packet::Snapshot(term, last, config)) => {
-                // The library leaves the transfer to its user. This is the rule of the paper.
-                if term == node.current_term() && node.role().is_follower() {
-                    self.install(last, config);
+            // The library leaves the transfer to its user. This is the rule of the paper.
+            Packet::Snapshot(term, snapshot) => {
+                if term == self.node.current_term() && self.node.role().is_follower() {
+                    self.install(snapshot);
                 }
             }
         }
-        let packets = self.execute_actions().into_iter();
-        packets
-            .map(|(to, message)| Outgoing { to: to.get(), traced: self.traced(to, &message, offered), message })
-            .collect()
+        self.execute_actions(host, offered);
     }
 
-    fn state(&mut self) -> State {
-        let (node, log) = (&self.node, self.node.log().entries());
-        let match_of = |peer: NodeId| {
-            let index = node.follower_match_index(peer)?;
-            (log.get_term(index)? == node.current_term()).then_some((peer.get(), index.get()))
-        };
-        State {
-            term: node.current_term().get(),
-            role: match node.role() {
-                Role::Follower => "follower",
-                Role::Candidate => "candidate",
-                Role::Leader => "leader",
-            },
-            commit: node.commit_index().get(),
-            compacted: log.prev_position().index.get(),
-            entries: traced_entries(log),
-            matches: node.peers().filter_map(match_of).collect(),
-            configuration: Some(configuration(node.config())),
-        }
-    }
-}
-
-impl Noraft {
-    fn change(&mut self, member: NodeId, to: &str) {
+    fn change(&mut self, host: &mut Host<Self>, member: Id, to: &str) {
+        let member = NodeId::new(member);
         let mut config = self.node.config().clone();
         match (to, config.voters.contains(&member)) {
             ("voter", false) => config = config.to_joint_consensus(&[member], &[]),
@@ -105,94 +106,156 @@ impl Noraft {
         if &config != self.node.config() {
             self.node.propose_config(config);
         }
+        self.execute_actions(host, None);
     }
 
-    fn compact(&mut self) {
-        let index = LogIndex::new(self.node.commit_index().get().saturating_sub(2));
-        if let Some((last, config)) = self.node.log().get_position_and_config(index) {
-            self.install(last, config.clone());
+    fn compact(&mut self, host: &mut Host<Self>) {
+        if let Some((last, config)) = self.node.log().get_position_and_config(self.node.commit_index()) {
+            let entries = self.log()[..last.index.get() as usize].to_vec();
+            self.install(Snapshot { last, config: config.clone(), entries });
+        }
+        self.execute_actions(host, None);
+    }
+
+    fn state(&self) -> State {
+        let node = &self.node;
+        let match_of = |peer: NodeId| {
+            let index = node.follower_match_index(peer)?;
+            (node.log().entries().get_term(index)? == node.current_term()).then_some((peer.get(), index.get()))
+        };
+        State {
+            term: node.current_term().get(),
+            vote: self.vote.in_term(node.current_term().get()),
+            role: match node.role() {
+                Role::Follower => "follower",
+                Role::Candidate => "candidate",
+                Role::Leader => "leader",
+            },
+            commit: node.commit_index().get(),
+            last: node.log().last_position().index.get(),
+            matched: node.role().is_leader().then(|| node.peers().filter_map(match_of).collect()),
+            members: Some(members(node.config())),
         }
     }
 
-    fn install(&mut self, last: LogPosition, config: ClusterConfig) {
+    fn log(&self) -> Vec<Entry> {
+        [self.disk.compacted.clone(), traced_entries(self.node.log().entries())].concat()
+    }
+
+    fn describe(packet: &Packet) -> (u64, Body) {
+        match packet {
+            Packet::Message(message, body) => (message.term().get(), body.clone()),
+            Packet::Snapshot(term, Snapshot { last, config, .. }) => {
+                let configuration = Some(members(config));
+                let body =
+                    Body::InstallSnapshot { index: last.index.get(), index_term: last.term.get(), configuration };
+                (term.get(), body)
+            }
+        }
+    }
+}
+
+/// The term and the last entry of the received AppendEntries, if there is one.
+type Offered = Option<(Term, LogPosition)>;
+
+impl Noraft {
+    fn new(setup: &Setup) -> Self {
+        let voters = setup.first_members.iter().copied().map(NodeId::new).collect();
+        let log = Log::new(ClusterConfig { voters, ..Default::default() }, LogEntries::new(LogPosition::ZERO));
+        Self {
+            node: Node::start(NodeId::new(setup.id)),
+            disk: Disk { term: Term::ZERO, vote: None, log, compacted: Vec::new() },
+            vote: ObservedVote::default(),
+            leaders: BTreeSet::new(),
+        }
+    }
+
+    fn install(&mut self, Snapshot { last, config, entries }: Snapshot) {
         if self.node.handle_snapshot_installed(last, config.clone()) {
             self.disk.log = Log::new(config, self.disk.log.entries().since(last).unwrap_or(LogEntries::new(last)));
+            self.disk.compacted = entries;
         }
     }
 
-    fn execute_actions(&mut self) -> Vec<(NodeId, Packet)> {
-        let (node, mut packets) = (&mut self.node, vec![]);
-        while let Some(action) = node.actions_mut().next() {
+    fn execute_actions(&mut self, host: &mut Host<Self>, offered: Offered) {
+        let term = self.node.current_term();
+        self.leaders.retain(|(leader_term, _)| *leader_term == term);
+        if !self.node.role().is_follower() {
+            self.vote.record(term.get(), self.node.id().get());
+        }
+        while let Some(action) = self.node.actions_mut().next() {
             match action {
                 Action::SetElectionTimeout => {}
-                Action::SaveCurrentTerm => self.disk.term = node.current_term(),
-                Action::SaveVotedFor => self.disk.vote = node.voted_for(),
+                Action::SaveCurrentTerm => self.disk.term = term,
+                Action::SaveVotedFor => self.disk.vote = self.node.voted_for(),
                 Action::AppendLogEntries(entries) => assert!(self.disk.log.append_suffix(&entries)),
-                Action::SendMessage(to, message) => packets.push((to, Packet::Message(message))),
+                Action::SendMessage(to, message) => self.send(host, to, message, offered),
                 Action::BroadcastMessage(message) => {
-                    packets.extend(node.peers().map(|to| (to, Packet::Message(message.clone()))))
+                    for to in Vec::from_iter(self.node.peers()) {
+                        self.send(host, to, message.clone(), offered);
+                    }
                 }
                 Action::InstallSnapshot(to) => {
-                    let (last, config) = (node.log().snapshot_position(), node.log().snapshot_config().clone());
-                    packets.push((to, Packet::Snapshot(node.current_term(), last, config)));
+                    let snapshot = Snapshot {
+                        last: self.node.log().snapshot_position(),
+                        config: self.node.log().snapshot_config().clone(),
+                        entries: self.disk.compacted.clone(),
+                    };
+                    host.send(to.get(), Packet::Snapshot(term, snapshot));
                 }
             }
         }
-        packets
     }
 
-    /// `offered` has the term and the last entry of the received AppendEntries.
-    fn traced(&self, to: NodeId, packet: &Packet, offered: Option<(Term, LogPosition)>) -> Value {
-        let message = match packet {
-            Packet::Snapshot(term, last, _) => return trace::snapshot(term.get(), position(*last)),
-            Packet::Message(message) => message,
-        };
+    fn send(&mut self, host: &mut Host<Self>, to: NodeId, message: Message, offered: Offered) {
+        let body = self.body(to, &message, offered);
+        if matches!(body, Body::RequestVoteResponse { granted: true, .. }) {
+            self.vote.record(message.term().get(), to.get());
+        }
+        host.send(to.get(), Packet::Message(message, body));
+    }
+
+    fn body(&self, to: NodeId, message: &Message, offered: Offered) -> Body {
         let term = message.term();
+        let is_to_leader = self.leaders.contains(&(term, to));
         match message {
-            Message::RequestVoteCall { last_position, .. } => trace::request_vote(term.get(), position(*last_position)),
-            Message::RequestVoteReply { .. } if self.leaders.contains(&(term, to)) && !has_option("--all-votes") => {
-                trace::other(term.get(), "vote for the elected leader")
+            Message::RequestVoteCall { last_position: last, .. } => {
+                Body::request_vote(last.index.get(), last.term.get())
             }
-            Message::RequestVoteReply { vote_granted, .. } => trace::vote_response(term.get(), *vote_granted),
-            Message::AppendEntriesCall { commit_index, entries, .. } => trace::append(
-                term.get(),
-                position(entries.prev_position()),
-                traced_entries(entries),
-                commit_index.get(),
-            ),
+            Message::RequestVoteReply { .. } if is_to_leader && !has_option("--all-votes") => {
+                Body::other("vote for the elected leader")
+            }
+            Message::RequestVoteReply { vote_granted, .. } => Body::request_vote_response(*vote_granted),
+            Message::AppendEntriesCall { commit_index, entries, .. } => Body::AppendEntries {
+                prev_index: entries.prev_position().index.get(),
+                prev_term: entries.prev_position().term.get(),
+                entries: traced_entries(entries),
+                commit: commit_index.get(),
+            },
             Message::AppendEntriesReply { last_position: last, .. } => {
                 // A reply only names the last entry. It acknowledges if the leader is known to have that entry.
-                let success =
-                    self.leaders.contains(&(term, to)) && (last.term == term || offered == Some((term, *last)));
-                trace::append_response(term.get(), success, last.index.get())
+                let success = is_to_leader && (last.term == term || offered == Some((term, *last)));
+                Body::AppendEntriesResponse { success, index: last.index.get() }
             }
         }
     }
 }
 
-fn position(position: LogPosition) -> trace::Position {
-    (position.index.get(), position.term.get())
-}
-
-fn traced_entries(entries: &LogEntries) -> Vec<Value> {
+fn traced_entries(entries: &LogEntries) -> Vec<Entry> {
     let traced = entries.iter_with_positions().map(|(at, entry)| match entry {
-        LogEntry::Term(_) => trace::entry(at.term.get(), "no-op"),
-        LogEntry::Command => trace::entry(at.term.get(), "command"),
-        LogEntry::ClusterConfig(config) => trace::change(at.term.get(), configuration(&config)),
+        LogEntry::Term(_) => Entry::new(at.term.get(), "no-op"),
+        LogEntry::Command => Entry::new(at.term.get(), "command"),
+        LogEntry::ClusterConfig(config) => Entry::change(at.term.get(), members(&config)),
     });
     traced.collect()
 }
 
-fn configuration(config: &ClusterConfig) -> Value {
-    let [old, new, learners] =
-        [&config.voters, &config.new_voters, &config.non_voters].map(|ids| trace::names(ids.iter().map(|id| id.get())));
+fn members(config: &ClusterConfig) -> Members {
+    let ids = |nodes: &BTreeSet<NodeId>| nodes.iter().map(|node| node.get()).collect();
+    let learners = ids(&config.non_voters);
     if config.is_joint_consensus() {
-        json!({"voters": new, "outgoing": old, "learners": learners})
+        Members { voters: ids(&config.new_voters), outgoing: ids(&config.voters), learners }
     } else {
-        json!({"voters": old, "learners": learners})
+        Members { voters: ids(&config.voters), outgoing: BTreeSet::new(), learners }
     }
-}
-
-fn main() {
-    lockstep::serve::<Noraft>();
 }

@@ -1,11 +1,11 @@
 //! Remote calls as pairs of messages. A call ends with the first response that is delivered, or with a timeout.
 
-use crate::{Raft, Snapshot, Types, Vote, position, traced_entries};
-use lockstep::{Outgoing, trace};
+use crate::{Raft, Snapshot, Types, Vote, members, position, traced_entries};
+use kit::{Body, Id};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError};
 use openraft::network::{RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
-use serde_json::Value;
+use std::fmt::{self, Debug, Formatter};
 use std::sync::{Arc, Mutex};
 use tokio::sync::mpsc::{UnboundedSender as Caller, unbounded_channel};
 
@@ -18,9 +18,26 @@ pub enum Message {
     Response(Arc<dyn Fn() + Send + Sync>),
 }
 
+/// A message with its description. A response does not have all fields of the description itself.
+#[derive(Clone)]
+pub struct Packet {
+    pub from: Id,
+    pub to: Id,
+    pub term: u64,
+    pub body: Body,
+    pub message: Message,
+}
+
+impl Debug for Packet {
+    fn fmt(&self, out: &mut Formatter) -> fmt::Result {
+        out.debug_struct("Packet").field("term", &self.term).field("body", &self.body).finish_non_exhaustive()
+    }
+}
+
 #[derive(Clone, Default)]
 pub struct Network {
-    pub outbox: Arc<Mutex<Vec<Outgoing<Message>>>>,
+    pub id: Id,
+    pub outbox: Arc<Mutex<Vec<Packet>>>,
     pub saw_newer_log: Arc<Mutex<bool>>,
 }
 
@@ -40,21 +57,28 @@ impl RaftNetworkFactory<Types> for Network {
 type Reply<T> = Result<T, RPCError<Types>>;
 
 impl Link {
-    fn send(&self, traced: Value, message: Message) {
-        self.network.outbox.lock().unwrap().push(Outgoing { to: self.to, traced, message });
+    fn send(&self, vote: Vote, body: Body, message: Message) {
+        let packet = Packet { from: self.network.id, to: self.to, term: vote.leader_id.term, body, message };
+        self.network.outbox.lock().unwrap().push(packet);
     }
 
-    async fn call<T>(&self, traced: Value, option: RPCOption, message: impl FnOnce(Caller<T>) -> Message) -> Reply<T> {
+    async fn call<T>(
+        &self,
+        vote: Vote,
+        body: Body,
+        option: RPCOption,
+        message: impl FnOnce(Caller<T>) -> Message,
+    ) -> Reply<T> {
         let (caller, mut responses) = unbounded_channel();
-        self.send(traced, message(caller));
+        self.send(vote, body, message(caller));
         let response = tokio::time::timeout(option.hard_ttl(), responses.recv()).await;
         response.map(Option::unwrap).map_err(|error| NetworkError::new(&error).into())
     }
 
-    fn respond<T: Send + 'static>(&self, traced: Value, caller: Caller<T>, response: T) {
+    fn respond<T: Send + 'static>(&self, vote: Vote, body: Body, caller: Caller<T>, response: T) {
         let response = Mutex::new(Some(response));
         let deliver = move || _ = response.lock().unwrap().take().map(|response| caller.send(response));
-        self.send(traced, Message::Response(Arc::new(deliver)));
+        self.send(vote, body, Message::Response(Arc::new(deliver)));
     }
 
     /// Handle a message from the other end. An acknowledgement is traced with the term and index of its request.
@@ -63,30 +87,32 @@ impl Link {
             Message::Response(deliver) => deliver(),
             Message::Vote(request, caller) => {
                 let response = raft.vote(request).await.unwrap();
-                self.respond(trace::vote_response(term(response.vote), response.vote_granted), caller, response);
+                self.respond(response.vote, Body::request_vote_response(response.vote_granted), caller, response);
             }
             Message::Append(request, caller) => {
                 let (last, _) = position(request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id));
                 let response = raft.append_entries(request.clone()).await.unwrap();
                 let vote = if let AppendEntriesResponse::HigherVote(vote) = response { vote } else { request.vote };
-                self.respond(trace::append_response(term(vote), response.is_success(), last), caller, response);
+                let body = Body::AppendEntriesResponse { success: response.is_success(), index: last };
+                self.respond(vote, body, caller, response);
             }
             Message::Snapshot(vote, snapshot, caller) => {
                 let (last, _) = position(snapshot.meta.last_log_id);
                 let response = raft.install_full_snapshot(vote, snapshot).await.unwrap();
-                let traced = trace::append_response(term(response.vote), response.vote == vote, last);
-                self.respond(traced, caller, response);
+                let body = Body::AppendEntriesResponse { success: response.vote == vote, index: last };
+                self.respond(response.vote, body, caller, response);
             }
         }
     }
 }
 
 impl RaftNetworkV2<Types> for Link {
-    type SnapshotData = ();
+    type SnapshotData = Vec<kit::Entry>;
 
     async fn vote(&mut self, request: VoteRequest<Types>, option: RPCOption) -> Reply<VoteResponse<Types>> {
-        let traced = trace::request_vote(term(request.vote), position(request.last_log_id));
-        let response = self.call(traced, option, |caller| Message::Vote(request.clone(), caller)).await?;
+        let (last_index, last_term) = position(request.last_log_id);
+        let body = Body::request_vote(last_index, last_term);
+        let response = self.call(request.vote, body, option, |caller| Message::Vote(request.clone(), caller)).await?;
         *self.network.saw_newer_log.lock().unwrap() |= response.last_log_id > request.last_log_id;
         Ok(response)
     }
@@ -96,9 +122,10 @@ impl RaftNetworkV2<Types> for Link {
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Reply<AppendEntriesResponse<Types>> {
-        let (prev, (commit, _)) = (position(request.prev_log_id), position(request.leader_commit));
-        let traced = trace::append(term(request.vote), prev, traced_entries(&request.entries), commit);
-        self.call(traced, option, |caller| Message::Append(request, caller)).await
+        let (prev_index, prev_term) = position(request.prev_log_id);
+        let (commit, _) = position(request.leader_commit);
+        let body = Body::AppendEntries { prev_index, prev_term, entries: traced_entries(&request.entries), commit };
+        self.call(request.vote, body, option, |caller| Message::Append(request, caller)).await
     }
 
     async fn full_snapshot(
@@ -108,15 +135,14 @@ impl RaftNetworkV2<Types> for Link {
         cancel: impl Future<Output = ReplicationClosed>,
         option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let traced = trace::snapshot(term(vote), position(snapshot.meta.last_log_id));
+        let (index, index_term) = position(snapshot.meta.last_log_id);
+        let configuration = Some(members(snapshot.meta.last_membership.membership()));
+        let body = Body::InstallSnapshot { index, index_term, configuration };
+        let call = self.call(vote, body, option, |caller| Message::Snapshot(vote, snapshot, caller));
         tokio::select! {
             biased;
             closed = cancel => Err(closed.into()),
-            response = self.call(traced, option, |caller| Message::Snapshot(vote, snapshot, caller)) => Ok(response?),
+            response = call => Ok(response?),
         }
     }
-}
-
-fn term(vote: Vote) -> u64 {
-    vote.leader_id.term
 }

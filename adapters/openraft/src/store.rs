@@ -1,6 +1,6 @@
 //! The log and the state machine. Every write is durable at once.
 
-use crate::{Entry, LogId, Snapshot, Types, Vote};
+use crate::{Entry, LogId, Snapshot, Types, Vote, position, traced_entries};
 use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, IOFlushed, LogState, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::alias::{SnapshotMetaOf, StoredMembershipOf};
@@ -8,15 +8,37 @@ use openraft::{EntryPayload, RaftLogReader, RaftSnapshotBuilder, StoredMembershi
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::{io::Result, ops::RangeBounds};
 
+/// The state machine is the list of its entries, and so is a snapshot.
+#[derive(Clone, Default)]
+pub struct Machine {
+    meta: SnapshotMetaOf<Types>,
+    pub entries: Vec<kit::Entry>,
+}
+
+impl Machine {
+    fn to_snapshot(&self) -> Snapshot {
+        Snapshot { meta: self.meta.clone(), snapshot: self.entries.clone() }
+    }
+}
+
 #[derive(Default)]
 pub struct Data {
     vote: Option<Vote>,
     committed: Option<LogId>,
-    pub purged: Option<LogId>,
+    purged: Option<LogId>,
     pub entries: Vec<Entry>,
-    snapshot: Option<SnapshotMetaOf<Types>>,
-    /// The state machine: the only field that a crash loses.
-    applied: SnapshotMetaOf<Types>,
+    snapshot: Option<Machine>,
+    /// The only field that a crash loses.
+    pub machine: Machine,
+}
+
+impl Data {
+    /// Return the log, with the purged entries.
+    pub fn whole_log(&self) -> Vec<kit::Entry> {
+        let (purged, _) = position(self.purged);
+        let saved = self.snapshot.as_ref().map_or(&[][..], |snapshot| &snapshot.entries);
+        [&saved[..purged as usize], &traced_entries(&self.entries)].concat()
+    }
 }
 
 #[derive(Clone, Default)]
@@ -29,7 +51,7 @@ impl Store {
 
     pub fn after_crash(&self) -> Self {
         let mut data = std::mem::take(&mut *self.data());
-        data.applied = data.snapshot.clone().unwrap_or_default();
+        data.machine = data.snapshot.clone().unwrap_or_default();
         Self(Arc::new(Mutex::new(data)))
     }
 }
@@ -82,18 +104,20 @@ impl RaftLogStorage<Types> for Store {
 }
 
 impl RaftStateMachine<Types> for Store {
-    type SnapshotData = ();
+    type SnapshotData = Vec<kit::Entry>;
     type SnapshotBuilder = Self;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembershipOf<Types>)> {
-        let applied = self.data().applied.clone();
+        let applied = self.data().machine.meta.clone();
         Ok((applied.last_log_id, applied.last_membership))
     }
     async fn apply<S: Stream<Item = Result<EntryResponder<Types>>> + Unpin>(&mut self, mut entries: S) -> Result<()> {
         while let Some((entry, responder)) = entries.try_next().await? {
-            self.data().applied.last_log_id = Some(entry.log_id);
+            let machine = &mut self.data().machine;
+            machine.entries.extend(traced_entries(std::slice::from_ref(&entry)));
+            machine.meta.last_log_id = Some(entry.log_id);
             if let EntryPayload::Membership(members) = entry.payload {
-                self.data().applied.last_membership = StoredMembership::new(Some(entry.log_id), members);
+                machine.meta.last_membership = StoredMembership::new(Some(entry.log_id), members);
             }
             if let Some(responder) = responder {
                 responder.send(());
@@ -104,22 +128,22 @@ impl RaftStateMachine<Types> for Store {
     async fn get_snapshot_builder(&mut self) -> Self {
         self.clone()
     }
-    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, _: ()) -> Result<()> {
-        self.data().applied = meta.clone();
-        self.data().snapshot = Some(meta.clone());
+    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, entries: Vec<kit::Entry>) -> Result<()> {
+        let machine = Machine { meta: meta.clone(), entries };
+        self.data().snapshot = Some(machine.clone());
+        self.data().machine = machine;
         Ok(())
     }
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>> {
-        Ok(self.data().snapshot.clone().map(|meta| Snapshot { meta, snapshot: () }))
+        Ok(self.data().snapshot.as_ref().map(Machine::to_snapshot))
     }
 }
 
 impl RaftSnapshotBuilder<Types> for Store {
-    type SnapshotData = ();
+    type SnapshotData = Vec<kit::Entry>;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot> {
-        let meta = self.data().applied.clone();
-        self.data().snapshot = Some(meta.clone());
-        Ok(Snapshot { meta, snapshot: () })
+        let machine = self.data().machine.clone();
+        Ok(self.data().snapshot.insert(machine).to_snapshot())
     }
 }

@@ -1,9 +1,7 @@
 // An adapter for raftproof. Replace the tiny Raft of raft.go with your library; the directory kit stays unchanged.
 //
 //	go build
-//	raftproof judge lockstep --adapter ./adapter --check-adapter
-//	raftproof judge lockstep --adapter ./adapter
-//	raftproof check --adapter ./adapter
+//	raftproof judge adapter ./adapter
 package main
 
 import (

@@ -2,8 +2,7 @@
 // It is a test, because only tests may use testing/synctest; so it can also read the private fields of the library.
 //
 //	go test -c -o adapter
-//	raftproof judge lockstep --adapter ./adapter --check-adapter
-//	raftproof judge lockstep --adapter ./adapter
+//	raftproof judge adapter ./adapter
 
 package raft
 

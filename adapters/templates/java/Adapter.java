@@ -1,9 +1,7 @@
 // An adapter for raftproof. Replace the tiny Raft of Raft.java with your library; the directory kit stays unchanged.
 //
 //     mvn -q
-//     raftproof judge lockstep --adapter "java -cp target/classes:target/dependency/* Adapter" --check-adapter
-//     raftproof judge lockstep --adapter "java -cp target/classes:target/dependency/* Adapter"
-//     raftproof check --adapter "java -cp target/classes:target/dependency/* Adapter"
+//     raftproof judge adapter "java -cp target/classes:target/dependency/* Adapter"
 
 import java.util.List;
 import java.util.Locale;

@@ -1,9 +1,11 @@
 """The protocol of an adapter: requests become calls of a `Server`, and their effects become steps."""
 
-import json
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import Any
+
+import msgspec
 
 from raftproof.kit.dump import Dumper, hash_of
 from raftproof.kit.server import Host, Json, Sent, Server
@@ -27,8 +29,14 @@ OPTIONAL = ("applied", "change", "change_voters", "compact", "read", "transfer",
 EVENTS = {"restart": "start", "deliver": "receive", "change": "propose", "change_voters": "propose"}
 """The event of the step for a request, if it has another name."""
 
-QUIET_EVENTS = ("timeout", "heartbeat", "propose")
+QUIET_EVENTS = ("timeout", "heartbeat", "propose", "other")
 """These steps are reported only if they have a visible effect."""
+
+MAX_TICKS = 100
+"""A library that still works after so many iterations without an input has failed."""
+
+FAILURES = (Exception, SystemExit)
+"""Each of these is a failure of the library."""
 
 
 class Messages:
@@ -46,12 +54,13 @@ class Messages:
         return id
 
 
-class Member:
+class ObservedServer:
     """A server, and what raftproof knows of it."""
 
     def __init__(self, server: Server, messages: Messages) -> None:
         self.server = server
         self._messages = messages
+        self._is_up = False
         self._state: Json = {}
         self._log: list[Json] = []
         self._applied: list[Json] = []
@@ -64,8 +73,18 @@ class Member:
             self.server.receive(sender, message)
         elif request["do"] == "restart":
             self.server.start()
+            self._is_up = True
+        elif request["do"] == "crash":
+            self._is_up = False
+            self.server.crash()
         else:
             getattr(self.server, request["do"])(*(request[field] for field in ARGUMENTS[request["do"]]))
+
+    def discard(self) -> None:
+        """Let a server that is no longer needed close its files. It may have failed before."""
+        if self._is_up:
+            with suppress(*FAILURES):
+                self.take({"do": "crash"})
 
     def look(self) -> None:
         """Take the present state of the server as known."""
@@ -81,6 +100,8 @@ class Member:
         steps = self._unseen_step(request) if self._is_unseen() else self._whole_step(request)
         if "crash_after" in request:
             self.take({"do": "crash"})
+        for _ in self._ticks():
+            steps += self._whole_step({"do": "other"})
         return steps
 
     def repeat(self, request: Mapping[str, Any]) -> None:
@@ -90,6 +111,17 @@ class Member:
             self._read_disk()
         if "crash_after" in request:
             self.take({"do": "crash"})
+        for _ in self._ticks():
+            pass
+
+    def _ticks(self) -> Iterator[None]:
+        """Tick a running server until it is idle, and yield after each tick that did work."""
+        for _ in range(MAX_TICKS):
+            self.server.host.prepare({})
+            if not (self._is_up and self.server.tick()):
+                return
+            yield
+        raise RuntimeError(f"server {self.server.host.name} is not idle after {MAX_TICKS} ticks")
 
     def _is_unseen(self) -> bool:
         return self.server.host.has_lost_write and not self.server.host.sent
@@ -165,17 +197,28 @@ class Cluster:
     def __init__(self, name: str, new_server: Callable[[Host], Server]) -> None:
         self.name = name
         self._new_server = new_server
+        self.members: dict[str, ObservedServer] = {}
 
     def ask(self, request: Mapping[str, Any]) -> Json:
         """Return the response to a request."""
         if request["do"] == "begin":
-            return self._begin(request)
+            try:
+                return self._begin(request)
+            except FAILURES as error:
+                return failure(error)
         if request["do"] == "run":
             return {"results": self._run(request)}
         name = self._sent.sent[request["message"]].to if request["do"] == "deliver" else request["server"]
         return respond(self.members[name], request)
 
+    def close(self) -> None:
+        """End all servers."""
+        for member in self.members.values():
+            member.discard()
+        self.members = {}
+
     def _begin(self, request: Mapping[str, Any]) -> Json:
+        self.close()
         self._begun = request
         self._sent = Messages()
         self._distinct = Messages(Dumper())
@@ -193,16 +236,19 @@ class Cluster:
             "steps": [step for member in self.members.values() for step in member.steps({"do": "restart"})],
         }
 
-    def _member(self, name: str, messages: Messages) -> Member:
-        return Member(self._new_server(Host(name, self._begun)), messages)
+    def _member(self, name: str, messages: Messages) -> ObservedServer:
+        return ObservedServer(self._new_server(Host(name, self._begun)), messages)
 
     def _run(self, request: Mapping[str, Any]) -> list[Json]:
         """Run a new server through a history and some inputs; return the results of the inputs, up to a failure."""
         member = self._member(request["server"], self._distinct)
-        for earlier in request["history"]:
-            member.repeat(earlier)
-        if request["history"]:
-            member.look()
+        try:
+            for earlier in request["history"]:
+                member.repeat(earlier)
+            if request["history"]:
+                member.look()
+        except FAILURES as error:
+            return [failure(error)]
         results = []
         for input in request["inputs"]:
             result = respond(member, input)
@@ -212,23 +258,32 @@ class Cluster:
             dump = self._dumper.text(member.server)
             result["hash"] = hash_of(dump)
             if request.get("dump"):
-                result["dump"] = json.loads(dump)
+                result["dump"] = msgspec.json.decode(dump)
+        member.discard()
         return results
 
 
-def respond(member: Member, request: Mapping[str, Any]) -> Json:
+def respond(member: ObservedServer, request: Mapping[str, Any]) -> Json:
     do = request["do"]
+    if do in member.server.unsupported:
+        return {"unsupported": member.server.unsupported[do]}
     if do not in ("deliver", "restart") and not (do in ARGUMENTS and hasattr(member.server, do)):
         return {"unsupported": f"this adapter does not know {do}"}
     try:
         return {"steps": member.steps(request)}
-    except Exception as error:  # any exception is a failure of the library
-        return {"error": f"{type(error).__name__}: {error}"}
+    except FAILURES as error:
+        return failure(error)
+
+
+def failure(error: BaseException) -> Json:
+    return {"error": f"{type(error).__name__}: {error}"}
 
 
 def serve(cluster: Cluster) -> None:
     """Respond to the requests on stdin, until it ends. The library's own output goes to stderr."""
     output = sys.stdout
     sys.stdout = sys.stderr
-    for line in sys.stdin:
-        print(json.dumps(cluster.ask(json.loads(line))), file=output, flush=True)
+    for line in sys.stdin.buffer:
+        output.buffer.write(msgspec.json.encode(cluster.ask(msgspec.json.decode(line))) + b"\n")
+        output.buffer.flush()
+    cluster.close()

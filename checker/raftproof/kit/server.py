@@ -23,6 +23,7 @@ class Host:
         name: The name of the server: "1", "2" and so on.
         first_members: The names of the first voters.
         spares: The names of the servers that can join.
+        seed: For the random numbers of the library.
         pre_vote: Whether the library should use PreVote.
         batch: The maximum number of entries in one AppendEntries, or None.
         hears_leader: Whether the server has heard from a leader recently, for the present message.
@@ -32,6 +33,7 @@ class Host:
         self.name = name
         self.first_members: Sequence[str] = begin["servers"]
         self.spares: Sequence[str] = begin.get("spares", ())
+        self.seed: int = begin.get("seed", 0)
         self.pre_vote: bool = begin.get("pre_vote", False)
         self.batch: int | None = begin.get("batch")
         self.prepare({})
@@ -65,8 +67,8 @@ class Host:
 class Server(ABC):
     """A server of a library, with its disk and its state machine. The object outlives crashes.
 
-    Each input must let the library finish all its work. An exception means that the library has failed. The formats of
-    states, entries and messages are those of docs/reference/traces.md.
+    Each input, together with `tick`, must let the library finish all its work. An exception means that the library has
+    failed. The formats of states, entries and messages are those of docs/reference/traces.md.
 
     For each of these methods that a subclass has, the adapter declares the capability of the same name:
 
@@ -84,6 +86,9 @@ class Server(ABC):
 
     can: ClassVar[Sequence[str]] = ("run",)
     """Its other capabilities: "run", "learners", and "crash_after", "pre_vote", "batch", "hears_leader" of `Host`."""
+
+    unsupported: ClassVar[Mapping[str, str]] = {}
+    """Requests for which the library has no feature, such as "crash", each with the reason."""
 
     left_out: ClassVar[Sequence[str]] = ()
     """The fields that the hash leaves out, each as "Class.field": statistics, loggers, random timeouts."""
@@ -114,6 +119,13 @@ class Server(ABC):
     @abstractmethod
     def receive(self, sender: str, message: Any) -> None:
         """Deliver a message."""
+
+    def tick(self) -> bool:
+        """Run one more iteration of the library's loop, without advancing its clock; return whether it did any work.
+
+        After each input, the kit calls this until it is false. Each iteration is a step of its own.
+        """
+        return False
 
     @abstractmethod
     def state(self) -> Json:

@@ -26,7 +26,7 @@ REMOVED_LEADER = Bounds(servers=2, writes=0, changes=1, reads=1, candidates={1: 
 
 
 def explored(program: Path, bounds: Bounds, *options: str) -> LibraryResult:
-    return LibraryCheck(shlex.join([str(program), "lockstep", *options]), bounds, property_names(bounds)).check()
+    return LibraryCheck(shlex.join([str(program), "adapter", *options]), bounds, property_names(bounds)).check()
 
 
 def test_two_terms_and_an_entry(etcd_raft: Path) -> None:
@@ -70,7 +70,7 @@ def fields_in(dump: Any) -> Iterator[str]:
 
 def fields_of_a_leader(program: Path) -> list[str]:
     inputs = [{"do": "restart"}, {"do": "timeout"}, {"do": "propose", "value": "w1"}]
-    with closing(AdapterProcess([str(program), "lockstep"])) as adapter:
+    with closing(AdapterProcess([str(program), "adapter"])) as adapter:
         adapter.ask({"do": "begin", "servers": ["1"], "seed": 0})
         results = adapter.ask({"do": "run", "server": "1", "history": [], "inputs": inputs, "dump": True})["results"]
     return sorted(set(fields_in(results[-1]["dump"])))

@@ -34,7 +34,7 @@ def walk(program: Path, seed: int, requests: int, *options: str) -> list[Answer]
     choices = random.Random(seed)
     answers = list[Answer]()
     messages = list[int]()
-    with subprocess.Popen([program, "lockstep", *options], stdin=PIPE, stdout=PIPE, text=True) as peer:
+    with subprocess.Popen([program, "adapter", *options], stdin=PIPE, stdout=PIPE, text=True) as peer:
         assert peer.stdin is not None
         assert peer.stdout is not None
         request: Answer = {"do": "begin", "servers": SERVERS, "seed": seed}
@@ -87,33 +87,33 @@ def test_the_same_requests_have_the_same_answers(etcd_raft: Path) -> None:
 )
 def test_a_request_without_a_step_gets_its_response(etcd_raft: Path, request_text: str, answer: Answer) -> None:
     lines = f'{{"do": "begin", "servers": ["a"], "seed": 1}}\n{request_text}\n'
-    out = subprocess.run([etcd_raft, "lockstep"], input=lines, capture_output=True, text=True, check=True, timeout=60)
+    out = subprocess.run([etcd_raft, "adapter"], input=lines, capture_output=True, text=True, check=True, timeout=60)
     assert json.loads(out.stdout.splitlines()[1]) == answer
 
 
 @pytest.mark.parametrize("option", OPTIONS)
 @pytest.mark.parametrize("seed", [1, 2])
 def test_the_library_is_accepted(etcd_raft: Path, option: str, seed: int) -> None:
-    command = [str(etcd_raft), "lockstep", *OPTIONS[option]]
+    command = [str(etcd_raft), "adapter", *OPTIONS[option]]
     judgement = judge_lockstep(command, servers=3, steps=2000, seed=seed, network="unordered")
     assert judgement.is_accepted, str(judgement)
 
 
 @pytest.mark.parametrize("servers", [1, 2, 4, 5])
 def test_the_library_is_accepted_in_clusters_of_other_sizes(etcd_raft: Path, servers: int) -> None:
-    judgement = judge_lockstep([str(etcd_raft), "lockstep"], servers=servers, seed=3, network="unordered")
+    judgement = judge_lockstep([str(etcd_raft), "adapter"], servers=servers, seed=3, network="unordered")
     assert judgement.is_accepted, str(judgement)
 
 
 def test_the_library_is_accepted_when_messages_are_repeated(etcd_raft: Path) -> None:
-    judgement = judge_lockstep([str(etcd_raft), "lockstep"], servers=3, steps=4000, seed=1)
+    judgement = judge_lockstep([str(etcd_raft), "adapter"], servers=3, steps=4000, seed=1)
     assert judgement.is_accepted, str(judgement)
 
 
 @pytest.mark.parametrize("fault", ETCD_FAULTS)
 def test_every_fault_is_found(etcd_raft: Path, fault: str) -> None:
     """With one entry in a message, a majority may hold an entry of an old term before the first of the new one."""
-    command = [str(etcd_raft), "lockstep", "-message-size", "0", "-fault", fault]
+    command = [str(etcd_raft), "adapter", "-message-size", "0", "-fault", fault]
     for seed in (1, 2):
         judgement = judge_lockstep(command, servers=3, steps=4000, seed=seed, network="unordered")
         assert judgement.verdict in ("reject", "deviates"), f"seed {seed}: {judgement}"
@@ -121,5 +121,5 @@ def test_every_fault_is_found(etcd_raft: Path, fault: str) -> None:
 
 @pytest.mark.parametrize("option", OPTIONS)
 def test_the_adapter_passes_the_questions(etcd_raft: Path, option: str) -> None:
-    command = [str(etcd_raft), "lockstep", *OPTIONS[option]]
-    assert main(["judge", "lockstep", "--check-adapter", "--adapter", shlex.join(command)]) == 0
+    command = [str(etcd_raft), "adapter", *OPTIONS[option]]
+    assert main(["judge", "adapter", "--check-adapter", "--adapter", shlex.join(command)]) == 0

@@ -15,7 +15,7 @@ def test_it_is_rejected() -> None:
 
 def test_a_single_server_is_rejected_only_with_an_injected_fault() -> None:
     assert judge_lockstep(adapter("little_raft"), 1, 100, seed=1, strict=True).violation is None
-    assert judge_lockstep(with_fault("lower-commit", adapter("little_raft")), 1, 100, seed=1).verdict == "reject"
+    assert judge_lockstep(with_fault("raise-commit", adapter("little_raft")), 1, 100, seed=1).verdict == "reject"
 
 
 def test_a_vote_of_an_older_term_elects_a_second_leader(reproduction: Reproduction) -> None:

@@ -18,12 +18,12 @@ DIFFERENCES = ("change-before-an-own-commit", "change-before-the-last-is-committ
 
 @pytest.mark.parametrize("servers", [3, 5])
 def test_it_differs_only_in_known_conditions(servers: int) -> None:
-    judgement = judge_lockstep(adapter("noraft", "--compact"), servers, 1200, seed=1, spares=2, allow=DIFFERENCES)
+    judgement = judge_lockstep(adapter("noraft"), servers, 1200, seed=1, spares=2, allow=DIFFERENCES)
     assert judgement.is_accepted, str(judgement)
 
 
 def test_its_early_changes_are_not_allowed_by_their_action() -> None:
-    judgement = judge_lockstep(adapter("noraft", "--compact"), 5, 1200, seed=1, spares=2, allow=["ChangeConfiguration"])
+    judgement = judge_lockstep(adapter("noraft"), 5, 1200, seed=1, spares=2, allow=["ChangeConfiguration"])
     assert judgement.verdict == "deviates"
     assert "unsafe: change-before-an-own-commit" in str(judgement).splitlines()[0]
 

@@ -17,7 +17,7 @@ DIFFERENCES = ("change-before-an-own-commit", "change-two-servers", "commit-ackn
 
 @pytest.mark.parametrize("servers", [3, 5])
 def test_it_differs_only_in_known_conditions(servers: int) -> None:
-    judgement = judge_lockstep(adapter("openraft", "--compact"), servers, 1200, seed=1, spares=2, allow=DIFFERENCES)
+    judgement = judge_lockstep(adapter("openraft"), servers, 1200, seed=1, spares=2, allow=DIFFERENCES)
     assert judgement.is_accepted, str(judgement)
 
 

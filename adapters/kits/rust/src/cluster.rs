@@ -1,7 +1,9 @@
 //! The protocol of an adapter: requests become calls of a `Server`, and their effects become steps.
 
+use std::any::Any;
 use std::collections::HashMap;
 use std::panic::{catch_unwind, set_hook, AssertUnwindSafe};
+use std::sync::Mutex;
 
 use serde::Deserialize;
 use serde_json::{json, Value};
@@ -10,6 +12,9 @@ use crate::words::{change_json, message_json, state_json};
 use crate::{dump, Entry, Host, Id, Library, Server, Setup, State};
 
 const IN_EVERY_ADAPTER: [&str; 6] = ["restart", "crash", "deliver", "timeout", "heartbeat", "propose"];
+
+/// The texts of the panics during the present request. The first one may be that of a task of the library.
+static PANICS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -44,7 +49,7 @@ fn id_of(name: &str) -> Id {
 ///
 /// The library must not print to stdout.
 pub fn serve<S: Server>(library: Library, new: impl Fn(&Setup) -> S) {
-    set_hook(Box::new(|_| {})); // the response has the text of a panic
+    set_hook(Box::new(|panic| PANICS.lock().unwrap().push(text_of(panic.payload()))));
     let mut cluster = Cluster { library, new, begun: Request::default(), members: Vec::new(), sent: Sent::new() };
     for line in std::io::stdin().lines().map_while(Result::ok) {
         let response = match serde_json::from_str(&line) {
@@ -56,10 +61,13 @@ pub fn serve<S: Server>(library: Library, new: impl Fn(&Setup) -> S) {
 }
 
 fn caught(respond: impl FnOnce() -> Value) -> Value {
-    catch_unwind(AssertUnwindSafe(respond)).unwrap_or_else(|panic| {
-        let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
-        json!({"error": text.unwrap_or("panic")})
-    })
+    PANICS.lock().unwrap().clear();
+    catch_unwind(AssertUnwindSafe(respond)).unwrap_or_else(|_| json!({"error": PANICS.lock().unwrap().join("; then ")}))
+}
+
+fn text_of(panic: &dyn Any) -> String {
+    let formatted = panic.downcast_ref::<String>().map(String::as_str);
+    formatted.or(panic.downcast_ref::<&str>().copied()).unwrap_or("panic").into()
 }
 
 struct Cluster<S: Server, New> {
@@ -84,6 +92,10 @@ impl<S: Server, New: Fn(&Setup) -> S> Cluster<S, New> {
     fn begin(&mut self, request: Request) -> Value {
         if !request.spares.is_empty() && !self.library.can.contains(&"change") {
             return json!({"unsupported": "no membership changes"});
+        }
+        for old in self.members.drain(..) {
+            // A library that has failed may panic again when it is dropped.
+            _ = catch_unwind(AssertUnwindSafe(|| drop(old)));
         }
         self.begun = request;
         self.sent = Sent::new();
@@ -184,6 +196,9 @@ struct Member<S> {
 impl<S: Server> Member<S> {
     fn respond(&mut self, request: &Request, sent: &mut Sent<S>, library: &Library) -> Value {
         let action = request.r#do.as_str();
+        if let Some((_, reason)) = library.unsupported.iter().find(|(name, _)| *name == action) {
+            return json!({"unsupported": reason});
+        }
         if !IN_EVERY_ADAPTER.contains(&action) && !library.can.contains(&action) {
             return json!({"unsupported": format!("this adapter does not know {action}")});
         }

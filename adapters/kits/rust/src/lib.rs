@@ -1,5 +1,5 @@
-//! The kit has all of an adapter but the calls of the library: the protocol of docs/guides/lockstep.md, and the hash of
-//! a server's state for `raftproof check --adapter`. Implement [`Server`], and call [`serve`].
+//! The kit has all of an adapter but the calls of the library: the protocol of docs/guides/adapter.md, and the hash of
+//! a server's state for explorations. Implement [`Server`], and call [`serve`].
 
 mod cluster;
 mod dump;
@@ -19,6 +19,8 @@ pub struct Library {
     pub name: String,
     /// "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", and the optional methods of [`Server`].
     pub can: Vec<&'static str>,
+    /// Requests for which the library has no feature, such as "crash", each with the reason.
+    pub unsupported: Vec<(&'static str, &'static str)>,
     /// The fields that the hash leaves out, each as "Type.field": statistics, loggers, random timeouts.
     pub left_out: Vec<&'static str>,
     /// "duplicating", "unordered" or "fifo".
@@ -29,8 +31,36 @@ pub struct Library {
 
 impl Library {
     pub fn new(name: &str, can: &[&'static str]) -> Self {
-        let (name, can) = (name.into(), can.into());
-        Library { name, can, left_out: Vec::new(), network: "duplicating", configuration_from: "applied" }
+        Library {
+            name: name.into(),
+            can: can.into(),
+            unsupported: Vec::new(),
+            left_out: Vec::new(),
+            network: "duplicating",
+            configuration_from: "applied",
+        }
+    }
+}
+
+/// Return whether the command line has an option.
+pub fn has_option(name: &str) -> bool {
+    std::env::args().any(|argument| argument == name)
+}
+
+/// The last vote that a server has sent or given to itself, for a library that hides or reuses its own variable.
+#[derive(Debug, Default)]
+pub struct ObservedVote {
+    term: u64,
+    candidate: Option<Id>,
+}
+
+impl ObservedVote {
+    pub fn record(&mut self, term: u64, candidate: Id) {
+        *self = ObservedVote { term, candidate: Some(candidate) };
+    }
+
+    pub fn in_term(&self, term: u64) -> Option<Id> {
+        self.candidate.filter(|_| self.term == term)
     }
 }
 

@@ -29,6 +29,17 @@ pub struct Entry {
     pub members: Option<Members>,
 }
 
+impl Entry {
+    pub fn new(term: u64, data: &str) -> Self {
+        Entry { term, data: data.into(), members: None }
+    }
+
+    /// Return the entry of a membership change.
+    pub fn change(term: u64, members: Members) -> Self {
+        Entry { term, data: "change".into(), members: Some(members) }
+    }
+}
+
 /// A configuration. `outgoing` has the old voters during joint consensus.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Members {
@@ -38,7 +49,7 @@ pub struct Members {
 }
 
 /// The content of a message. Beside `commit_term`, `commit` is 0 unless the library tells a committed entry there.
-#[derive(Serialize)]
+#[derive(Clone, Debug, Serialize)]
 #[serde(tag = "type")]
 pub enum Body {
     RequestVote { last_index: u64, last_term: u64, commit: u64, commit_term: u64 },
@@ -52,6 +63,21 @@ pub enum Body {
     InstallSnapshot { index: u64, index_term: u64, configuration: Option<Members> },
     TimeoutNow,
     Other { what: String, commit: u64, commit_term: u64 },
+}
+
+/// The usual forms of the messages that may also tell a committed entry.
+impl Body {
+    pub fn request_vote(last_index: u64, last_term: u64) -> Self {
+        Body::RequestVote { last_index, last_term, commit: 0, commit_term: 0 }
+    }
+
+    pub fn request_vote_response(granted: bool) -> Self {
+        Body::RequestVoteResponse { granted, commit: 0, commit_term: 0 }
+    }
+
+    pub fn other(what: &str) -> Self {
+        Body::Other { what: what.into(), commit: 0, commit_term: 0 }
+    }
 }
 
 pub(crate) fn message_json(id: usize, from: Id, to: Id, term: u64, body: &Body) -> Value {

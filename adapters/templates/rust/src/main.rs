@@ -1,9 +1,7 @@
 //! An adapter for raftproof. Replace the tiny Raft of raft.rs with your library; the directory kit stays unchanged.
 //!
 //!     cargo build
-//!     raftproof judge lockstep --adapter target/debug/adapter --check-adapter
-//!     raftproof judge lockstep --adapter target/debug/adapter
-//!     raftproof check --adapter target/debug/adapter
+//!     raftproof judge adapter target/debug/adapter
 
 mod raft;
 
@@ -93,12 +91,8 @@ impl Server for Adapter {
     /// LIBRARY: translate its messages and entries.
     fn describe(message: &Message) -> (u64, kit::Body) {
         let body = match message.body {
-            Body::RequestVote { last_index, last_term } => {
-                kit::Body::RequestVote { last_index: last_index as u64, last_term, commit: 0, commit_term: 0 }
-            }
-            Body::RequestVoteResponse { granted } => {
-                kit::Body::RequestVoteResponse { granted, commit: 0, commit_term: 0 }
-            }
+            Body::RequestVote { last_index, last_term } => kit::Body::request_vote(last_index as u64, last_term),
+            Body::RequestVoteResponse { granted } => kit::Body::request_vote_response(granted),
             Body::AppendEntries { prev_index, prev_term, ref entries, commit } => kit::Body::AppendEntries {
                 prev_index: prev_index as u64,
                 prev_term,
@@ -114,5 +108,5 @@ impl Server for Adapter {
 }
 
 fn entries_of(log: &[Entry]) -> Vec<kit::Entry> {
-    log.iter().map(|entry| kit::Entry { term: entry.term, data: entry.data.clone(), members: None }).collect()
+    log.iter().map(|entry| kit::Entry::new(entry.term, &entry.data)).collect()
 }
