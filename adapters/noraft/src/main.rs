@@ -2,7 +2,7 @@
 
 use kit::{Body, Entry, Host, Id, Library, Members, ObservedVote, Server, Setup, State, has_option};
 use noraft::{Action, ClusterConfig, Log, LogEntries, LogEntry, LogPosition, Message, Node, NodeId, Role, Term};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 fn main() {
     let library = Library {
@@ -15,7 +15,7 @@ fn main() {
 
 #[derive(Clone, Debug)]
 enum Packet {
-    /// The description of a reply depends on the state of its sender, so the packet carries it.
+    /// The description has the data of the commands. That of a reply depends on the state of its sender.
     Message(Message, Body),
     Snapshot(Term, Snapshot),
 }
@@ -32,6 +32,8 @@ struct Disk {
     term: Term,
     vote: Option<NodeId>,
     log: Log,
+    /// The data of the commands in the log. The library leaves it to its user.
+    commands: BTreeMap<LogPosition, String>,
     /// The entries that the snapshot has replaced.
     compacted: Vec<Entry>,
 }
@@ -68,18 +70,22 @@ impl Server for Noraft {
         self.execute_actions(host, None);
     }
 
-    fn propose(&mut self, host: &mut Host<Self>, _: &str) {
-        self.node.propose_command();
+    fn propose(&mut self, host: &mut Host<Self>, value: &str) {
+        let position = self.node.propose_command();
+        if !position.is_invalid() {
+            self.disk.commands.insert(position, value.into());
+        }
         self.execute_actions(host, None);
     }
 
     fn receive(&mut self, host: &mut Host<Self>, packet: Packet) {
         let mut offered = None;
         match packet {
-            Packet::Message(message, _) => {
+            Packet::Message(message, body) => {
                 if let Message::AppendEntriesCall { from, term, entries, .. } = &message {
                     self.leaders.insert((*term, *from));
                     offered = Some((*term, entries.last_position()));
+                    self.store_commands(entries, body);
                 }
                 self.node.handle_message(&message).unwrap();
             }
@@ -139,7 +145,7 @@ impl Server for Noraft {
     }
 
     fn log(&self) -> Vec<Entry> {
-        [self.disk.compacted.clone(), traced_entries(self.node.log().entries())].concat()
+        [self.disk.compacted.clone(), self.traced_entries(self.node.log().entries())].concat()
     }
 
     fn describe(packet: &Packet) -> (u64, Body) {
@@ -164,7 +170,7 @@ impl Noraft {
         let log = Log::new(ClusterConfig { voters, ..Default::default() }, LogEntries::new(LogPosition::ZERO));
         Self {
             node: Node::start(NodeId::new(setup.id)),
-            disk: Disk { term: Term::ZERO, vote: None, log, compacted: Vec::new() },
+            disk: Disk { term: Term::ZERO, vote: None, log, commands: BTreeMap::new(), compacted: Vec::new() },
             vote: ObservedVote::default(),
             leaders: BTreeSet::new(),
         }
@@ -175,6 +181,24 @@ impl Noraft {
             self.disk.log = Log::new(config, self.disk.log.entries().since(last).unwrap_or(LogEntries::new(last)));
             self.disk.compacted = entries;
         }
+    }
+
+    fn store_commands(&mut self, entries: &LogEntries, body: Body) {
+        let Body::AppendEntries { entries: traced, .. } = body else { return };
+        for ((position, entry), traced) in entries.iter_with_positions().zip(traced) {
+            if entry == LogEntry::Command {
+                self.disk.commands.insert(position, traced.data);
+            }
+        }
+    }
+
+    fn traced_entries(&self, entries: &LogEntries) -> Vec<Entry> {
+        let traced = entries.iter_with_positions().map(|(at, entry)| match entry {
+            LogEntry::Term(_) => Entry::new(at.term.get(), "no-op"),
+            LogEntry::Command => Entry::new(at.term.get(), &self.disk.commands[&at]),
+            LogEntry::ClusterConfig(config) => Entry::change(at.term.get(), members(&config)),
+        });
+        traced.collect()
     }
 
     fn execute_actions(&mut self, host: &mut Host<Self>, offered: Offered) {
@@ -205,6 +229,8 @@ impl Noraft {
                 }
             }
         }
+        // Old commands would only make equal states look different.
+        self.disk.commands.retain(|position, _| self.disk.log.entries().contains(*position));
     }
 
     fn send(&mut self, host: &mut Host<Self>, to: NodeId, message: Message, offered: Offered) {
@@ -229,7 +255,7 @@ impl Noraft {
             Message::AppendEntriesCall { commit_index, entries, .. } => Body::AppendEntries {
                 prev_index: entries.prev_position().index.get(),
                 prev_term: entries.prev_position().term.get(),
-                entries: traced_entries(entries),
+                entries: self.traced_entries(entries),
                 commit: commit_index.get(),
             },
             Message::AppendEntriesReply { last_position: last, .. } => {
@@ -239,15 +265,6 @@ impl Noraft {
             }
         }
     }
-}
-
-fn traced_entries(entries: &LogEntries) -> Vec<Entry> {
-    let traced = entries.iter_with_positions().map(|(at, entry)| match entry {
-        LogEntry::Term(_) => Entry::new(at.term.get(), "no-op"),
-        LogEntry::Command => Entry::new(at.term.get(), "command"),
-        LogEntry::ClusterConfig(config) => Entry::change(at.term.get(), members(&config)),
-    });
-    traced.collect()
 }
 
 fn members(config: &ClusterConfig) -> Members {

@@ -1,7 +1,9 @@
 """little_raft, judged: docs/findings/little-raft.md."""
 
+import pytest
+
 from adapters.faulty import with_fault
-from raftproof.adapter import judge_lockstep
+from raftproof.adapter import judge_lockstep, scripted
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import ask_among, deliver_oldest
@@ -13,9 +15,16 @@ def test_it_is_rejected() -> None:
     assert rejection.rule == "Acknowledged Entries Stay"
 
 
-def test_a_single_server_is_rejected_only_with_an_injected_fault() -> None:
+def test_a_single_server_violates_nothing() -> None:
     assert judge_lockstep(adapter("little_raft"), 1, 100, seed=1, strict=True).violation is None
-    assert judge_lockstep(with_fault("raise-commit", adapter("little_raft")), 1, 100, seed=1).verdict == "reject"
+
+
+@pytest.mark.parametrize("fault", [None, "drop-vote"])
+def test_an_election_is_rejected_only_with_an_injected_fault(fault: str | None) -> None:
+    command = adapter("little_raft")
+    with scripted(with_fault(fault, command) if fault else command, strict=True) as cluster:
+        ask_among(cluster, "123", "timeout")
+        assert (cluster.rejection is None) == (fault is None)
 
 
 def test_a_vote_of_an_older_term_elects_a_second_leader(reproduction: Reproduction) -> None:

@@ -54,5 +54,5 @@ def test_a_removed_leader_panics_at_the_next_change(reproduction: Reproduction) 
         ask_among(cluster, "123", "timeout")
         ask_among(cluster, "123", "change", member="1", to="removed")
         assert cluster.leaders() == {"1": 1}
-        with pytest.raises(StoppedError, match="Panicked"):
+        with pytest.raises(StoppedError, match="Only leader is allowed"):
             cluster.ask("change", "1", member="2", to="removed")
