@@ -1,6 +1,6 @@
 #!/bin/sh
 # Run a file of NAME/reproductions on the real library, and print each request with the library's response.
-# This needs only the toolchain of the library: neither raftproof nor its judge.
+# This needs only the toolchain of the library and this repository. raftproof need not be installed.
 set -eu
 
 if [ $# -ne 1 ] || [ ! -f "$1" ]; then
@@ -25,15 +25,17 @@ cd "$(dirname "$1")/.."
         set -- cargo run --locked --quiet --
     elif [ -f pom.xml ]; then
         mvn --quiet --batch-mode dependency:copy-dependencies -DoutputDirectory="$work"
-        javac -cp "$work/*" -d "$work" -sourcepath ../common/java:../templates/java/kit ./*.java
+        javac -cp "$work/*" -d "$work" -sourcepath ../kits/java ./*.java
         set -- java -cp "$work:$work/*" Adapter
     elif [ -f package.json ]; then
         cp package.json package-lock.json "$work"
         (cd "$work" && npm install --no-save --ignore-scripts --no-audit --no-fund)
         set -- env NODE_PATH="$work/node_modules" node adapter.js
     else
-        python3 -m pip install --quiet --no-deps --target "$work" --requirement requirements.txt
-        set -- env PYTHONPATH="$work" python3 adapter.py
+        # The kit needs Python 3.11 and msgspec.
+        python3 -m pip install --quiet --no-deps --target "$work" --requirement requirements.txt \
+            "$(grep '^msgspec==' ../../constraints.txt)"
+        set -- env PYTHONPATH="$work:../../checker" python3 adapter.py
     fi
 } >&2
 

@@ -17,7 +17,7 @@ DIFFERENCES = ("change-before-an-own-commit", "change-two-servers", "commit-ackn
 
 @pytest.mark.parametrize("servers", [3, 5])
 def test_it_differs_only_in_known_conditions(servers: int) -> None:
-    judgement = judge_lockstep(adapter("openraft", "--compact"), servers, 1200, seed=1, spares=2, allow=DIFFERENCES)
+    judgement = judge_lockstep(adapter("openraft"), servers, 1200, seed=1, spares=2, allow=DIFFERENCES)
     assert judgement.is_accepted, str(judgement)
 
 
@@ -54,5 +54,5 @@ def test_a_removed_leader_panics_at_the_next_change(reproduction: Reproduction) 
         ask_among(cluster, "123", "timeout")
         ask_among(cluster, "123", "change", member="1", to="removed")
         assert cluster.leaders() == {"1": 1}
-        with pytest.raises(StoppedError, match="Panicked"):
+        with pytest.raises(StoppedError, match="Only leader is allowed"):
             cluster.ask("change", "1", member="2", to="removed")
