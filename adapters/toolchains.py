@@ -24,6 +24,8 @@ from raftproof.errors import RaftproofError
 
 BUILD = Path(__file__).parent.parent / "build" / "programs"
 
+C_KIT = Path(__file__).parent / "kits" / "c"
+
 BUILD_TIMEOUT_S = 3600
 
 SHOWN_OUTPUT_CHARACTERS = 2000
@@ -42,11 +44,15 @@ class BuildError(RaftproofError):
 
 @cache
 def c_program(directory: Path, flags: tuple[str, ...] = ()) -> Path:
-    """Return the program of the C files in a directory."""
-    require_tools(directory, "cc")
+    """Return the program of the C and C++ files in a directory, and of the kit. `flags` apply to all of them."""
+    cpp_files = [*files_in(directory, "*.cc"), *files_in(directory, "*.cpp")]
+    require_tools(directory, "cc", *(["c++"] if cpp_files else []))
     program = BUILD / directory.name
+    c_files = [*files_in(directory, "*.c"), *sorted(map(str, C_KIT.glob("*.c")))]
+    # The C++ driver links its runtime, but would compile C files as C++.
+    compiler = ["c++", *cpp_files, "-x", "c", *c_files, "-x", "none"] if cpp_files else ["cc", *c_files]
     with locked(directory):
-        compile_in(directory, ["cc", "-o", str(program), *files_in(directory, "*.c"), *flags])
+        compile_in(directory, [*compiler, "-O1", "-I", str(C_KIT), "-o", str(program), *flags])
     return program
 
 

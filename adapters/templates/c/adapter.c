@@ -1,216 +1,230 @@
-// An adapter for `raftproof judge lockstep`. Change the places marked LIBRARY.
+// An adapter for `raftproof judge adapter`, with all capabilities. Change the places marked LIBRARY.
+// The kit's README.md and kit.h explain its functions, and docs/guides/adapter.md the judge.
 //
-//     cc -o adapter adapter.c
-//     raftproof judge lockstep --adapter ./adapter --check-adapter
-//     raftproof judge lockstep --adapter ./adapter
-//
-// If the library fails, print the reason to stderr and abort: raftproof reports both.
+//     cc -O2 -o adapter -I ../../kits/c *.c ../../kits/c/*.c
+//     raftproof judge adapter ./adapter
 
-#include <limits.h>
 #include <string.h>
 
+#include "kit.h"
 #include "raft.h"
 
-typedef struct {
-    Raft raft;
-    Durable disk;
-    Entries reported; // the log as raftproof knows it
-} Server;
+// Few, so that a follower needs several messages to catch up.
+enum { DEFAULT_BATCH = 2 };
 
-static Server servers[MAX_SERVERS + 1];
-static int server_count;
-static Message *messages; // by id; a delivered message stays, because it may be delivered again
-static int message_count, reported_messages;
-static int effects_left; // writes and messages until the crash
-static bool lost_write;
+// LIBRARY: translate its members and entries, in both directions and without loss.
+// If an entry changes a single server, set `change` and `member` instead of `members`.
 
-static Entries copy(Entries entries) {
-    Entries result = {0};
-    for (int i = 0; i < entries.count; i++) append(&result, entries.at[i]);
+static KitMembers kit_members_of(RaftMembers members) {
+    return (KitMembers){members.voters, members.outgoing, members.learners};
+}
+
+static RaftMembers raft_members_of(KitMembers members) {
+    return (RaftMembers){members.voters, members.outgoing, members.learners};
+}
+
+static KitEntry kit_entry_of(const RaftEntry *entry) {
+    KitEntry result = kit_entry(entry->term, entry->command, entry->size);
+    result.members = kit_members_of(entry->members);
     return result;
 }
 
-// LIBRARY: its storage. Copy the data: the disk must not share memory with the server.
-void io_save(int id, Durable state) {
-    lost_write = --effects_left < 0;
-    if (lost_write) return;
-    free(servers[id].disk.log.at);
-    servers[id].disk = (Durable){state.term, state.vote, copy(state.log)};
+static RaftEntry raft_entry_of(const KitEntry *entry) {
+    RaftEntry result = {.term = entry->term, .members = raft_members_of(entry->members), .size = entry->size};
+    memcpy(result.command, entry->data, entry->size);
+    return result;
 }
 
-// LIBRARY: its transport. Copy the entries: the sender may overwrite its log before the delivery.
-void io_send(Message m) {
-    if (--effects_left < 0) return;
-    m.entries = copy(m.entries);
-    messages = resize(messages, (message_count + 1) * sizeof m);
-    messages[message_count++] = m;
+static KitEntries kit_entries_of(const RaftEntry *entries, size_t count) {
+    KitEntries result = {kit_scratch(count * sizeof(KitEntry)), count};
+    for (size_t i = 0; i < count; i++) result.at[i] = kit_entry_of(&entries[i]);
+    return result;
 }
 
-// LIBRARY: create a server from its disk alone.
-static void start(int id) {
-    Durable disk = servers[id].disk;
-    servers[id].raft = (Raft){.id = id, .size = server_count, .state = {disk.term, disk.vote, copy(disk.log)}};
+// LIBRARY: its disk and its state machine. A snapshot's content is the list of the applied entries.
+
+static void on_save_vote(void *host, uint64_t term, int vote) { kit_save_vote(host, term, vote); }
+
+static void on_save_entries(void *host, uint64_t first, const RaftEntry *entries, size_t count) {
+    kit_save_entries(host, first, kit_entries_of(entries, count).at, count);
 }
 
-// LIBRARY: free a server, without a shutdown that writes to the disk.
-static void crash(int id) {
-    free(servers[id].raft.state.log.at);
-    servers[id].raft = (Raft){0};
+static void on_save_snapshot(void *user) {
+    KitHost *host = user;
+    kit_save_snapshot(host, host->applied, true);
 }
 
-static void print_entries(Entries entries, int first) {
-    printf("\"entries\":[");
-    for (int i = first; i < entries.count; i++)
-        printf("%s{\"term\":%d,\"data\":\"%s\"}", i > first ? "," : "", entries.at[i].term, entries.at[i].data);
-    printf("]");
+static void on_install_snapshot(void *host, void *content, bool keeps_suffix) {
+    KitEntries *snapshot = content;
+    kit_save_snapshot(host, *snapshot, keeps_suffix);
+    kit_restore(host, *snapshot);
 }
 
-// LIBRARY: translate its messages.
-static void print_message(int id) {
-    Message m = messages[id];
-    const char *ok = m.ok ? "true" : "false";
-    printf("{\"id\":%d,\"from\":\"%d\",\"to\":\"%d\",\"term\":%d,\"type\":", id, m.from, m.to, m.term);
-    switch (m.type) {
-    case REQUEST_VOTE:
-        printf("\"RequestVote\",\"last_index\":%d,\"last_term\":%d", m.index, m.index_term);
-        break;
-    case REQUEST_VOTE_RESPONSE:
-        printf("\"RequestVoteResponse\",\"granted\":%s", ok);
-        break;
-    case APPEND_ENTRIES:
-        printf("\"AppendEntries\",\"prev_index\":%d,\"prev_term\":%d,\"commit\":%d,", m.index, m.index_term, m.commit);
-        print_entries(m.entries, 0);
-        break;
-    case APPEND_ENTRIES_RESPONSE:
-        printf("\"AppendEntriesResponse\",\"success\":%s,\"index\":%d", ok, m.index);
-        break;
-    }
-    printf("}");
+static void on_apply(void *host, const RaftEntry *entry) { kit_apply(host, kit_entry_of(entry)); }
+
+static void on_read_ready(void *host, uint64_t read) { kit_answer(host, read); }
+
+// LIBRARY: its network. The fields that KitMessage lacks travel as bytes, which must have no pointers or padding.
+
+typedef struct {
+    uint64_t type, is_transfer, hint, read_round;
+} OtherFields;
+
+static const KitMessageType MESSAGE_TYPES[] = {
+    [RAFT_PRE_VOTE] = KIT_PRE_VOTE,         [RAFT_PRE_VOTE_RESPONSE] = KIT_PRE_VOTE_RESPONSE,
+    [RAFT_VOTE] = KIT_REQUEST_VOTE,         [RAFT_VOTE_RESPONSE] = KIT_REQUEST_VOTE_RESPONSE,
+    [RAFT_APPEND] = KIT_APPEND_ENTRIES,     [RAFT_APPEND_RESPONSE] = KIT_APPEND_ENTRIES_RESPONSE,
+    [RAFT_SNAPSHOT] = KIT_INSTALL_SNAPSHOT, [RAFT_TIMEOUT_NOW] = KIT_TIMEOUT_NOW,
+};
+
+static void on_send(void *user, const RaftMessage *m) {
+    KitHost *host = user;
+    OtherFields other = {m->type, m->is_transfer, m->hint, m->read_round};
+    KitMessage message = {
+        .type = MESSAGE_TYPES[m->type],
+        .to = m->to,
+        .ok = m->ok,
+        .term = m->term,
+        .index = m->index,
+        .index_term = m->index_term,
+        .commit = m->commit,
+        .members = kit_members_of(m->members),
+        .entries = m->type == RAFT_SNAPSHOT ? host->disk.snapshot : kit_entries_of(m->entries, m->entry_count),
+        .bytes = &other,
+        .size = sizeof other,
+    };
+    kit_send(host, &message);
 }
 
-static bool equal(const char *a, const char *b) { return strcmp(a, b) == 0; }
-
-static void print_log_change(Entries log, Entries *reported) {
-    int keep = 0;
-    while (keep < log.count && keep < reported->count && log.at[keep].term == reported->at[keep].term &&
-           equal(log.at[keep].data, reported->at[keep].data))
-        keep++;
-    if (keep == log.count && keep == reported->count) return;
-    printf(",\"log\":{\"keep\":%d,", keep);
-    print_entries(log, keep);
-    printf("}");
-    free(reported->at);
-    *reported = copy(log);
+static void receive(KitHost *host, const KitMessage *m) {
+    const OtherFields *other = m->bytes;
+    KitEntries content = m->entries;
+    RaftEntry *entries = kit_scratch(content.count * sizeof *entries);
+    for (size_t i = 0; i < content.count; i++) entries[i] = raft_entry_of(&content.at[i]);
+    RaftMessage message = {
+        .type = other->type,
+        .from = m->from,
+        .to = m->to,
+        .ok = m->ok,
+        .is_transfer = other->is_transfer,
+        .term = m->term,
+        .index = m->index,
+        .index_term = m->index_term,
+        .hint = other->hint,
+        .commit = m->commit,
+        .read_round = other->read_round,
+        .entries = entries,
+        .entry_count = content.count,
+        .members = raft_members_of(m->members),
+        .content = &content,
+    };
+    raft_receive(host->server, &message, host->hears_leader);
 }
 
-// LIBRARY: read the state and the log of the running server.
-static void print_step(int id, const char *event, int received) {
-    static const char *roles[] = {"follower", "candidate", "leader"};
-    const Raft *r = &servers[id].raft;
-    printf("{\"server\":\"%d\",\"event\":\"%s\",\"state\":{\"term\":%d,\"vote\":", id, event, r->state.term);
-    printf(r->state.vote ? "\"%d\"" : "null", r->state.vote);
-    printf(",\"role\":\"%s\",\"commit\":%d,\"last\":%d}", roles[r->role], r->commit, r->state.log.count);
-    print_log_change(r->state.log, &servers[id].reported);
-    if (equal(event, "receive")) {
-        printf(",\"message\":");
-        print_message(received);
-    }
-    printf(",\"sends\":[");
-    while (reported_messages < message_count) {
-        print_message(reported_messages++);
-        if (reported_messages < message_count) printf(",");
-    }
-    printf("]}");
-}
-
-// Return the start of a value, after its quote; "" if the key is missing. Requests are flat and have no escapes.
-static const char *field(const char *request, const char *key) {
-    char pattern[32];
-    int length = snprintf(pattern, sizeof pattern, "\"%s\":", key);
-    const char *found = strstr(request, pattern);
-    return found ? found + length + strspn(found + length, " \"") : "";
-}
-
-static void begin(const char *request) {
-    if (*field(request, "spares")) {
-        printf("{\"unsupported\":\"no membership changes\"}");
-        return;
-    }
-    for (int id = 1; id <= server_count; id++) {
-        crash(id);
-        free(servers[id].disk.log.at);
-        free(servers[id].reported.at);
-    }
-    memset(servers, 0, sizeof servers);
-    while (message_count) free(messages[--message_count].entries.at);
-    reported_messages = 0;
-
-    const char *names = field(request, "servers");
-    int length = strcspn(names, "]");
-    server_count = 1;
-    for (int i = 0; i < length; i++) server_count += names[i] == ',';
-    printf("{\"peer\":\"tiny Raft in C\",\"can\":[\"crash_after\"],\"header\":");
-    printf("{\"format\":\"raftproof/trace/1\",\"servers\":%.*s],\"network\":\"duplicating\"},\"steps\":[", length, names);
-    for (int id = 1; id <= server_count; id++) {
-        start(id);
-        print_step(id, "start", 0);
-        printf(id < server_count ? "," : "]}");
+// LIBRARY: create a server from its disk alone. A spare knows the first voters, and is not among them.
+static void start(KitHost *host) {
+    const KitDisk *disk = &host->disk;
+    RaftOptions options = {
+        .id = host->id,
+        .pre_vote = host->pre_vote,
+        .max_append_entries = host->batch ? host->batch : DEFAULT_BATCH,
+        .callbacks = {on_save_vote, on_save_entries, on_save_snapshot, on_install_snapshot, on_send, on_apply,
+                      on_read_ready},
+        .user = host,
+    };
+    RaftSnapshot snapshot = {disk->snapshot.count, 0, raft_members_of(kit_members(host, disk->snapshot))};
+    if (snapshot.index) snapshot.term = disk->snapshot.at[snapshot.index - 1].term;
+    kit_restore(host, disk->snapshot);
+    host->server = raft_new(&options, disk->term, disk->vote, snapshot);
+    for (size_t i = snapshot.index; i < disk->log.count; i++) {
+        RaftEntry entry = raft_entry_of(&disk->log.at[i]);
+        raft_load_entry(host->server, &entry);
     }
 }
 
-static void respond(const char *request) {
-    char kind[16] = "", value[MAX_DATA_BYTES] = "";
-    sscanf(field(request, "do"), "%15[^\"]", kind);
-    sscanf(field(request, "value"), "%23[^\"]", value);
-    const char *event = kind, *crash_after = field(request, "crash_after");
-    effects_left = *crash_after ? atoi(crash_after) : INT_MAX;
-    lost_write = false;
-    if (equal(kind, "begin")) {
-        begin(request);
-        return;
-    }
-    int received = atoi(field(request, "message"));
-    int id = equal(kind, "deliver") ? messages[received].to : atoi(field(request, "server"));
-    Raft *r = &servers[id].raft;
-    int commit = r->commit;
-    // LIBRARY: give it the input, and let it finish all its work.
-    if (equal(kind, "timeout")) {
-        raft_timeout(r);
-    } else if (equal(kind, "heartbeat")) {
-        raft_heartbeat(r);
-    } else if (equal(kind, "propose")) {
-        raft_propose(r, value);
-    } else if (equal(kind, "deliver")) {
-        raft_receive(r, messages[received]);
-        event = "receive";
-    } else if (equal(kind, "restart")) {
-        start(id);
-        event = "start";
-    } else if (equal(kind, "crash")) {
-        crash(id);
-        printf("{\"steps\":[]}");
-        return;
-    } else {
-        printf("{\"unsupported\":\"unknown request\"}");
-        return;
-    }
-    if (lost_write && reported_messages == message_count) { // No other server has seen this step: only the disk counts.
-        crash(id);
-        start(id);
-        r->commit = commit;
-        event = "other";
-    }
-    printf("{\"steps\":[");
-    print_step(id, event, received);
-    printf("]}");
-    if (*crash_after) crash(id);
+// LIBRARY: its inputs. If it has a clock, advance that only so far that one timer fires.
+
+static void crash(KitHost *host) { raft_free(host->server); }
+static void timeout(KitHost *host) { raft_election_timeout(host->server); }
+static void heartbeat(KitHost *host) { raft_heartbeat_timeout(host->server); }
+static void check_quorum(KitHost *host) { raft_quorum_timeout(host->server); }
+static void compact(KitHost *host) { raft_compact(host->server); }
+static void propose(KitHost *host, const char *value) { raft_propose(host->server, value, strlen(value)); }
+static void begin_read(KitHost *host, uint64_t read) { raft_read(host->server, read); }
+static void transfer(KitHost *host, int member) { raft_transfer(host->server, member); }
+static void change_voters(KitHost *host, KitSet add, KitSet remove) { raft_change_voters(host->server, add, remove); }
+
+static void change(KitHost *host, int member, KitChange to) {
+    if (to == KIT_VOTER) raft_add_voter(host->server, member);
+    if (to == KIT_LEARNER) raft_add_learner(host->server, member);
+    if (to == KIT_REMOVED) raft_remove(host->server, member);
 }
 
+// LIBRARY: its visible state, and its log in memory.
+
+static KitState state(KitHost *host) {
+    static const KitRole ROLES[] = {KIT_FOLLOWER, KIT_PRE_CANDIDATE, KIT_CANDIDATE, KIT_LEADER};
+    const Raft *r = host->server;
+    KitState result = {
+        .term = r->term,
+        .vote = r->vote,
+        .role = ROLES[r->role],
+        .commit = r->commit,
+        .last = r->last,
+        .snapshot_index = r->snapshot.index,
+        .members = kit_members_of(r->members),
+        .votes = r->votes,
+    };
+    for (int id = 1; id <= RAFT_MAX_ID; id++) result.match[id] = r->progress[id].match;
+    return result;
+}
+
+static KitEntry entry(KitHost *host, uint64_t index) { return kit_entry_of(raft_entry(host->server, index)); }
+
+// LIBRARY: every other field on which a later step can depend. The kit adds the state, the log and the disk.
+static void dump(KitHost *host) {
+    const Raft *r = host->server;
+    KIT_DUMP(r->votes);
+    KIT_DUMP(r->change_index);
+    KIT_DUMP(r->no_op_index);
+    KIT_DUMP(r->read_round);
+    KIT_DUMP(r->snapshot.term);
+    kit_dump_bytes("r->snapshot.members", &r->snapshot.members, sizeof r->snapshot.members);
+    kit_dump_bytes("r->reads", r->reads, r->read_count * sizeof *r->reads);
+    for (int id = 1; id <= RAFT_MAX_ID; id++) {
+        if (!r->progress[id].next) continue;
+        kit_dump_group("follower", id);
+        KIT_DUMP(r->progress[id].next);
+        KIT_DUMP(r->progress[id].read_round);
+    }
+}
+
+// LIBRARY: delete the capabilities and the optional functions that it lacks.
 int main(void) {
-    char request[1024];
-    while (fgets(request, sizeof request, stdin)) {
-        respond(request);
-        printf("\n");
-        fflush(stdout);
-    }
+    static const KitLibrary library = {
+        .name = "tiny Raft in C",
+        .uses_members_when_appended = true,
+        .can_crash_after = true,
+        .can_pre_vote = true,
+        .can_batch = true,
+        .can_hear_leader = true,
+        .can_have_learners = true,
+        .reports_applied = true,
+        .start = start,
+        .crash = crash,
+        .timeout = timeout,
+        .heartbeat = heartbeat,
+        .propose = propose,
+        .receive = receive,
+        .state = state,
+        .entry = entry,
+        .dump = dump,
+        .compact = compact,
+        .read = begin_read,
+        .transfer = transfer,
+        .check_quorum = check_quorum,
+        .change = change,
+        .change_voters = change_voters,
+    };
+    return kit_main(&library);
 }

@@ -1,0 +1,554 @@
+// The protocol of an adapter: requests become calls of a KitLibrary, and their effects become steps.
+#include "kit_internal.h"
+
+enum { STEP_BYTES = 64 << 20, TABLE_BYTES = 1 << 30, BUCKETS = 1 << 16 };
+
+// The event of the step for each RequestKind.
+static const char *const EVENTS[] = {
+    "",        "",        "start",   "",        "receive", "timeout",  "heartbeat",
+    "propose", "propose", "propose", "compact", "read",    "transfer", "check_quorum",
+};
+
+typedef struct {
+    Packet *packet;
+    uint32_t next; // in its bucket: an id + 1, or 0 at the end
+} MessageSlot;
+
+// Sent messages, by id. With `buckets`, equal messages have the same id.
+typedef struct {
+    Buffer *packets, *slots;
+    uint32_t *buckets;
+} MessageTable;
+
+static const KitLibrary *library;
+
+// These survive the worker.
+static Request *begun;
+static MessageTable cluster_messages, run_messages;
+static Buffer *journal; // the cluster's requests since "begin", from which a new worker rebuilds the cluster
+
+static TestedServer cluster[KIT_MAX_SERVERS + 1];
+static bool has_cluster;
+static bool has_dump_group;
+
+// Each call of the mixer (that of SplitMix64) is a bijection, so inputs that differ in one word never collide.
+static uint64_t hash_of(const char *bytes, size_t size) {
+    uint64_t hash = size;
+    for (size_t i = 0; i < size; i += sizeof hash) {
+        uint64_t word = 0;
+        memcpy(&word, bytes + i, size - i < sizeof word ? size - i : sizeof word);
+        hash = (hash ^ word) + 0x9e3779b97f4a7c15u;
+        hash = (hash ^ hash >> 30) * 0xbf58476d1ce4e5b9u;
+        hash = (hash ^ hash >> 27) * 0x94d049bb133111ebu;
+        hash ^= hash >> 31;
+    }
+    return hash;
+}
+
+// Messages
+
+static size_t message_count(const MessageTable *table) { return table->slots->size / sizeof(MessageSlot); }
+
+static MessageSlot *slot_of(const MessageTable *table, uint64_t id) {
+    if (id >= message_count(table)) kit_fail("kit: unknown message %zu", (size_t)id);
+    return (MessageSlot *)table->slots->at + id;
+}
+
+static uint64_t add_message(const MessageTable *table, const Packet *packet) {
+    uint32_t *bucket = table->buckets ? &table->buckets[hash_of((const char *)packet, packet->size) % BUCKETS] : NULL;
+    MessageSlot slot = {NULL, bucket ? *bucket : 0};
+    for (uint32_t link = slot.next; link; link = slot_of(table, link - 1)->next) {
+        const Packet *known = slot_of(table, link - 1)->packet;
+        if (known->size == packet->size && memcmp(known, packet, packet->size) == 0) return link - 1;
+    }
+    slot.packet = (Packet *)memcpy(kit_extend(table->packets, packet->size), packet, packet->size);
+    kit_put_bytes(table->slots, &slot, sizeof slot);
+    if (bucket) *bucket = (uint32_t)message_count(table);
+    return message_count(table) - 1;
+}
+
+static void clear_messages(const MessageTable *table) {
+    if (table->buckets && message_count(table)) memset(table->buckets, 0, BUCKETS * sizeof *table->buckets);
+    table->packets->size = 0;
+    table->slots->size = 0;
+}
+
+static void put_message(const MessageTable *table, uint64_t id) {
+    Packet *packet = slot_of(table, id)->packet;
+    KitMessage message = kit_unpack(packet);
+    kit_put_message(&message, packet->members_before, id);
+}
+
+// Inputs
+
+static void prepare(TestedServer *server, const Request *request) {
+    kit_effects.left = request && request->crashes ? request->crash_after : UINT64_MAX;
+    kit_effects.has_crashed = kit_effects.has_lost_write = false;
+    kit_effects.packets->size = kit_effects.answers->size = kit_effects.scratch->size = 0;
+    server->host.hears_leader = request && request->hears_leader;
+}
+
+static void crash(TestedServer *server) {
+    if (!server->is_running) return;
+    kit_effects.has_crashed = true; // a destructor must not write or send
+    if (library->crash) library->crash(&server->host);
+    server->is_running = false;
+    server->host.server = NULL;
+    server->host.applied.count = 0;
+}
+
+static void start(TestedServer *server) {
+    if (server->is_running) kit_fail("kit: invalid restart: server %d is running", server->host.id);
+    bool is_silent = server->has_shut_down;
+    library->start(&server->host);
+    server->is_running = true;
+    server->applied.count = 0;
+    if (is_silent) kit_effects.packets->size = 0;
+}
+
+static void reset_server(TestedServer *server, int id) {
+    crash(server);
+    free(server->host.disk.log.at);
+    free(server->host.applied.at);
+    free(server->log.at);
+    free(server->applied.at);
+    memset(server, 0, sizeof *server);
+    server->host.id = id;
+    server->host.first_voters = begun->servers;
+    server->host.spares = begun->spares;
+    server->host.pre_vote = begun->pre_vote;
+    server->host.batch = begun->batch;
+}
+
+static bool is_supported(RequestKind kind) {
+    switch (kind) {
+    case DO_RUN: return library->dump;
+    case DO_CHANGE: return library->change;
+    case DO_CHANGE_VOTERS: return library->change_voters;
+    case DO_COMPACT: return library->compact;
+    case DO_READ: return library->read;
+    case DO_TRANSFER: return library->transfer;
+    case DO_CHECK_QUORUM: return library->check_quorum;
+    default: return kind != DO_UNKNOWN;
+    }
+}
+
+// A spare has joined when an entry of its log names it. Until then a real one knows no cluster in which to campaign.
+static bool has_joined(const TestedServer *server) {
+    KitSet self = 1u << server->host.id;
+    KitMembers members = {server->host.first_voters, 0, 0};
+    for (size_t i = 0; i < server->log.count && !((members.voters | members.learners) & self); i++)
+        members = kit_members_after(members, &server->log.at[i]);
+    return (members.voters | members.learners) & self;
+}
+
+static bool ignores(const TestedServer *server, RequestKind kind) {
+    if (kind == DO_RESTART) return false;
+    if (!server->is_running) kit_fail("kit: invalid request: server %d has crashed", server->host.id);
+    return server->has_shut_down || ((kind == DO_TIMEOUT || kind == DO_HEARTBEAT) && !has_joined(server));
+}
+
+static void deliver(KitHost *host, const Packet *packet) {
+    // The library gets a copy: it may change the message, which can be delivered again.
+    KitMessage message = kit_unpack((Packet *)memcpy(kit_scratch(packet->size), packet, packet->size));
+    library->receive(host, &message);
+}
+
+static void give_input(TestedServer *server, const Request *request, const MessageTable *messages) {
+    KitHost *host = &server->host;
+    switch (request->kind) {
+    case DO_RESTART: start(server); break;
+    case DO_DELIVER: deliver(host, slot_of(messages, request->message)->packet); break;
+    case DO_TIMEOUT: library->timeout(host); break;
+    case DO_HEARTBEAT: library->heartbeat(host); break;
+    case DO_PROPOSE: library->propose(host, request->value); break;
+    case DO_CHANGE: library->change(host, request->member, request->to); break;
+    case DO_CHANGE_VOTERS: library->change_voters(host, request->add, request->remove); break;
+    case DO_COMPACT: library->compact(host); break;
+    case DO_READ: library->read(host, request->read); break;
+    case DO_TRANSFER: library->transfer(host, request->member); break;
+    case DO_CHECK_QUORUM: library->check_quorum(host); break;
+    default: kit_fail("kit: invalid request: expected an input of a server");
+    }
+}
+
+// Steps
+
+// The state and the whole log of a server.
+typedef struct {
+    KitState state;
+    KitEntries log;
+} Observation;
+
+static KitEntry compacted_entry(const TestedServer *server, size_t index) {
+    if (index <= server->host.applied.count) return server->host.applied.at[index - 1];
+    if (index > server->log.count)
+        kit_fail("server %d has a snapshot with entry %zu, but its state machine has not got that entry",
+                 server->host.id, index);
+    return server->log.at[index - 1];
+}
+
+static void observe(TestedServer *server, Observation *seen) {
+    seen->state = library->state(&server->host);
+    kit_resize(&seen->log, seen->state.last);
+    for (size_t index = 1; index <= seen->log.count; index++) {
+        bool is_compacted = index <= seen->state.snapshot_index;
+        seen->log.at[index - 1] = is_compacted ? compacted_entry(server, index) : library->entry(&server->host, index);
+    }
+}
+
+static size_t common_prefix(KitEntries a, KitEntries b) {
+    size_t count = 0;
+    while (count < a.count && count < b.count && memcmp(&a.at[count], &b.at[count], sizeof(KitEntry)) == 0) count++;
+    return count;
+}
+
+static bool are_equal(KitEntries a, KitEntries b) { return a.count == b.count && common_prefix(a, b) == a.count; }
+
+static bool has_durable_state(const Observation *seen, const KitState *state, KitEntries log) {
+    return seen->state.term == state->term && seen->state.vote == state->vote && are_equal(seen->log, log);
+}
+
+static KitMembers members_at(const TestedServer *server, KitEntries log, uint64_t index) {
+    if (index < log.count) log.count = index;
+    return kit_members(&server->host, log);
+}
+
+static void put_change(const TestedServer *server, const char *prefix, KitEntries before, KitEntries after) {
+    size_t keep = common_prefix(before, after);
+    if (keep == before.count && keep == after.count) return;
+    kit_put(prefix);
+    kit_put_number("{\"keep\":", keep);
+    kit_put_entries(",\"entries\":", after, keep, members_at(server, after, 0));
+    kit_put("}");
+}
+
+static void open_step(const TestedServer *server, const char *event, const Observation *seen) {
+    kit_put_comma();
+    kit_put_name("{\"server\":", server->host.id);
+    kit_put_string(",\"event\":", event, strlen(event));
+    kit_put(",");
+    kit_put_state(&seen->state);
+    put_change(server, ",\"log\":", server->log, seen->log);
+}
+
+static void put_answers(void) {
+    const Answer *answers = (const Answer *)kit_effects.answers->at;
+    kit_put(",\"answers\":[");
+    for (size_t i = 0; i < kit_effects.answers->size / sizeof *answers; i++) {
+        kit_put_comma();
+        kit_put_number("{\"read\":\"r", answers[i].read);
+        kit_put_number("\",\"applied\":", answers[i].applied);
+        kit_put("}");
+    }
+    kit_put("]");
+}
+
+static void put_sends(const TestedServer *server, KitEntries log, const MessageTable *messages) {
+    kit_put(",\"sends\":[");
+    for (size_t offset = 0; offset < kit_effects.packets->size;) {
+        Packet *packet = (Packet *)(kit_effects.packets->at + offset);
+        if (packet->type == KIT_APPEND_ENTRIES && packet->entry_count)
+            packet->members_before = members_at(server, log, packet->index);
+        kit_put_comma();
+        put_message(messages, add_message(messages, packet));
+        offset += packet->size;
+    }
+    kit_put("]");
+}
+
+static bool has_effect(const TestedServer *server, const Observation *seen) {
+    return kit_effects.packets->size || kit_effects.answers->size ||
+           memcmp(&server->state, &seen->state, sizeof(KitState)) != 0 || !are_equal(server->log, seen->log) ||
+           !are_equal(server->applied, server->host.applied);
+}
+
+static void put_step(const TestedServer *server, const Request *request, const Observation *seen,
+                     const MessageTable *messages) {
+    bool needs_effect = request->kind >= DO_TIMEOUT && request->kind <= DO_CHANGE_VOTERS;
+    if (needs_effect && !has_effect(server, seen)) return;
+    open_step(server, EVENTS[request->kind], seen);
+    if (request->kind == DO_DELIVER) {
+        kit_put(",\"message\":");
+        put_message(messages, request->message);
+    }
+    if (request->kind == DO_READ) {
+        kit_put_number(",\"read\":\"r", request->read);
+        kit_put("\"");
+    }
+    if (library->reports_applied) put_change(server, ",\"applied\":", server->applied, server->host.applied);
+    if (kit_effects.answers->size) put_answers();
+    put_sends(server, seen->log, messages);
+    kit_put("}");
+}
+
+// Report a step of which only some writes remain.
+static void put_partial_step(const TestedServer *server, const Observation *disk) {
+    Observation partial;
+    memset(&partial, 0, sizeof partial);
+    partial.log = disk->log;
+    partial.state.term = disk->state.term;
+    partial.state.vote = disk->state.vote;
+    partial.state.last = disk->state.last;
+    partial.state.commit = server->state.commit;
+    bool has_campaigned = disk->state.term > server->state.term && disk->state.vote == server->host.id;
+    partial.state.role = has_campaigned ? KIT_CANDIDATE : KIT_FOLLOWER;
+    open_step(server, "other", &partial);
+    kit_put("}");
+}
+
+// The server has lost a write before it sent anything, so only its earlier writes count. A restart shows them.
+// The whole step is in the response from `step_start` on, and stays if the disk has its term, vote and log.
+static const Observation *correct_unseen_step(TestedServer *server, const Observation *memory, size_t step_start) {
+    static Observation disk;
+    crash(server);
+    prepare(server, NULL);
+    start(server);
+    observe(server, &disk);
+    if (has_durable_state(&disk, &server->state, server->log)) {
+        kit_response->size = step_start;
+    } else if (!has_durable_state(&disk, &memory->state, memory->log)) {
+        kit_response->size = step_start;
+        put_partial_step(server, &disk);
+    }
+    return &disk;
+}
+
+static void take_step(TestedServer *server, const Request *request, const MessageTable *messages, bool reports) {
+    static Observation memory;
+    const Observation *seen = &memory;
+    size_t step_start = kit_response->size;
+    prepare(server, request);
+    give_input(server, request, messages);
+    observe(server, &memory);
+    if (reports) put_step(server, request, seen, messages);
+    if (kit_effects.has_lost_write && !kit_effects.packets->size) seen = correct_unseen_step(server, seen, step_start);
+    if (!reports) kit_response->size = step_start;
+    server->state = seen->state;
+    kit_copy(&server->log, seen->log);
+    kit_copy(&server->applied, server->host.applied);
+}
+
+// Execute a request for one server. If `reports`, append its steps to the open list in the response.
+static void execute(TestedServer *server, const Request *request, const MessageTable *messages, bool reports) {
+    if (request->kind != DO_CRASH && !ignores(server, request->kind)) take_step(server, request, messages, reports);
+    if (request->kind == DO_CRASH || request->crashes) crash(server);
+}
+
+// Dumps
+
+static void put_key(const char *name) {
+    kit_put_comma();
+    kit_put_string("", name, strlen(name));
+    kit_put(":");
+}
+
+void kit_dump_number(const char *name, int64_t value) {
+    put_key(name);
+    kit_put_number(value < 0 ? "-" : "", value < 0 ? 0 - (uint64_t)value : (uint64_t)value);
+}
+
+void kit_dump_bytes(const char *name, const void *bytes, size_t size) {
+    put_key(name);
+    kit_put_string("", (const char *)bytes, size);
+}
+
+void kit_dump_group(const char *name, int64_t number) {
+    char key[64];
+    snprintf(key, sizeof key, "%.40s %lld", name, (long long)number);
+    if (has_dump_group) kit_put("}");
+    has_dump_group = true;
+    put_key(key);
+    kit_put("{");
+}
+
+static void put_dump(TestedServer *server) {
+    KitHost *host = &server->host;
+    KitMembers first = members_at(server, server->log, 0);
+    kit_put_number("{\"disk\":{\"saved term\":", host->disk.term);
+    kit_dump_number("saved vote", host->disk.vote);
+    kit_dump_number("saved snapshot", (int64_t)host->disk.snapshot.count);
+    kit_put_entries(",\"saved log\":", host->disk.log, 0, first);
+    kit_put_number("},\"has shut down\":", server->has_shut_down);
+    if (server->is_running) {
+        kit_put(",");
+        kit_put_state(&server->state);
+        kit_dump_number("snapshot index", (int64_t)server->state.snapshot_index);
+        kit_put_entries(",\"log\":", server->log, 0, first);
+        kit_put_entries(",\"applied\":", host->applied, 0, first);
+        kit_put(",\"library\":{");
+        has_dump_group = false;
+        library->dump(host);
+        kit_put(has_dump_group ? "}}" : "}");
+    }
+    kit_put("}");
+}
+
+static void put_hash(TestedServer *server, bool with_dump) {
+    size_t start = kit_response->size;
+    kit_put(",\"dump\":");
+    put_dump(server);
+    uint64_t hash = hash_of(kit_response->at + start, kit_response->size - start);
+    if (!with_dump) kit_response->size = start;
+    kit_put_number(",\"hash\":\"", hash);
+    kit_put("\"");
+}
+
+// Requests
+
+static void put_unsupported(void) { kit_put("{\"unsupported\":\"the adapter has no function for this request\"}"); }
+
+static void run(const Request *request) {
+    static TestedServer server;
+    kit_put("{\"results\":[");
+    kit_keep_results();
+    srand((unsigned)begun->seed);
+    reset_server(&server, request->server);
+    for (const char *json = kit_first_element(request->history); json; json = kit_next_element(json)) {
+        Request earlier = kit_parse_request(json);
+        if (is_supported(earlier.kind)) execute(&server, &earlier, &run_messages, false);
+    }
+    for (const char *json = kit_first_element(request->inputs); json; json = kit_next_element(json)) {
+        Request input = kit_parse_request(json);
+        kit_put_comma();
+        if (!is_supported(input.kind)) {
+            put_unsupported();
+            break;
+        }
+        kit_put("{\"steps\":[");
+        execute(&server, &input, &run_messages, true);
+        kit_put("]");
+        put_hash(&server, request->dump);
+        kit_put("}");
+        kit_keep_results();
+    }
+    kit_put("]}");
+}
+
+static bool is_in_cluster(int id) { return (begun->servers | begun->spares) >> id & 1; }
+
+static void start_cluster(void) {
+    Request restart = kit_parse_request("{\"do\":\"restart\"}");
+    srand((unsigned)begun->seed);
+    clear_messages(&cluster_messages);
+    kit_put("\"steps\":[");
+    for (int id = 1; id <= KIT_MAX_SERVERS; id++) {
+        reset_server(&cluster[id], id);
+        if (is_in_cluster(id)) execute(&cluster[id], &restart, &cluster_messages, true);
+    }
+    kit_put("]");
+    has_cluster = true;
+}
+
+static void put_capability(const char *name, bool has_it) {
+    if (!has_it) return;
+    kit_put_comma();
+    kit_put_string("", name, strlen(name));
+}
+
+static void put_capabilities(void) {
+    kit_put(",\"can\":[");
+    put_capability("run", library->dump);
+    put_capability("applied", library->reports_applied);
+    put_capability("read", library->read);
+    put_capability("compact", library->compact);
+    put_capability("transfer", library->transfer);
+    put_capability("check_quorum", library->check_quorum);
+    put_capability("change", library->change);
+    put_capability("change_voters", library->change_voters);
+    put_capability("learners", library->can_have_learners);
+    put_capability("pre_vote", library->can_pre_vote);
+    put_capability("batch", library->can_batch);
+    put_capability("hears_leader", library->can_hear_leader);
+    put_capability("crash_after", library->can_crash_after);
+    kit_put("]");
+}
+
+static void put_header(const Request *request) {
+    const char *network = library->network ? library->network : "duplicating";
+    const char *moment = library->uses_members_when_appended ? "appended" : "applied";
+    kit_put(",\"header\":{\"format\":\"raftproof/trace/1\",\"servers\":");
+    kit_put_bytes(kit_response, request->server_list, strcspn(request->server_list, "]") + 1);
+    kit_put_string(",\"network\":", network, strlen(network));
+    kit_put_string(",\"configuration_from\":", moment, strlen(moment));
+    kit_put("}");
+}
+
+static void begin(const Request *request) {
+    if (!request->servers) kit_fail("kit: invalid begin: expected servers");
+    if (request->spares && !library->change && !library->change_voters) {
+        kit_put("{\"unsupported\":\"no membership changes\"}");
+        return;
+    }
+    *begun = *request;
+    journal->size = 0;
+    clear_messages(&run_messages);
+    kit_put_string("{\"peer\":", library->name, strlen(library->name));
+    put_header(request);
+    put_capabilities();
+    kit_put(",");
+    start_cluster();
+    kit_put("}");
+}
+
+static void step_cluster(const Request *request) {
+    bool delivers = request->kind == DO_DELIVER;
+    int id = delivers ? slot_of(&cluster_messages, request->message)->packet->to : request->server;
+    if (!is_in_cluster(id)) kit_fail("kit: unknown server %d", id);
+    kit_put("{\"steps\":[");
+    execute(&cluster[id], request, &cluster_messages, true);
+    kit_put("]}");
+}
+
+// A request that has failed is not in the journal, so the cluster returns to its state before that request.
+static void rebuild_cluster(void) {
+    start_cluster();
+    for (size_t offset = 0; offset < journal->size; offset += strlen(journal->at + offset) + 1) {
+        Request request = kit_parse_request(journal->at + offset);
+        kit_response->size = 0;
+        step_cluster(&request);
+    }
+    kit_response->size = 0;
+}
+
+static void respond(const char *json) {
+    Request request = kit_parse_request(json);
+    if (request.kind == DO_BEGIN || request.kind == DO_RUN) kit_replace_worker_if_large();
+    if (request.kind == DO_BEGIN) {
+        begin(&request);
+    } else if (!begun->servers) {
+        kit_fail("kit: invalid request: expected begin first");
+    } else if (!is_supported(request.kind)) {
+        put_unsupported();
+    } else if (request.kind == DO_RUN) {
+        run(&request);
+    } else {
+        if (!has_cluster) rebuild_cluster();
+        step_cluster(&request);
+        kit_put_bytes(journal, json, strlen(json) + 1);
+    }
+}
+
+static MessageTable new_message_table(void) {
+    MessageTable table = {kit_new_buffer(TABLE_BYTES), kit_new_buffer(TABLE_BYTES / 4), NULL};
+    return table;
+}
+
+int kit_main(const KitLibrary *calls) {
+    if (!(calls->name && calls->start && calls->timeout && calls->heartbeat && calls->propose && calls->receive &&
+          calls->state && calls->entry)) {
+        fputs("kit: invalid KitLibrary: expected name, start, timeout, heartbeat, propose, receive, state and entry\n",
+              stderr);
+        return 2;
+    }
+    library = calls;
+    begun = (Request *)kit_shared_memory(sizeof *begun);
+    journal = kit_new_buffer(TABLE_BYTES);
+    cluster_messages = new_message_table();
+    run_messages = new_message_table();
+    run_messages.buckets = (uint32_t *)kit_shared_memory(BUCKETS * sizeof *run_messages.buckets);
+    kit_effects.packets = kit_new_buffer(STEP_BYTES);
+    kit_effects.answers = kit_new_buffer(STEP_BYTES);
+    kit_effects.scratch = kit_new_buffer(STEP_BYTES);
+    return kit_supervise(respond);
+}

@@ -1,0 +1,123 @@
+// The declarations that the files of the kit share. An adapter includes only kit.h.
+//
+// These files are valid as C11 and as C++, so they cast void pointers and have no compound literals.
+#ifndef RAFTPROOF_KIT_INTERNAL_H
+#define RAFTPROOF_KIT_INTERNAL_H
+
+#ifndef _DEFAULT_SOURCE
+#define _DEFAULT_SOURCE // fork and mmap, also with -std=c11
+#endif
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "kit.h"
+
+// kit_process.c: the worker process, and memory that survives it
+
+// Bytes at a fixed address. Only the pages in use take memory.
+typedef struct {
+    char *at;
+    size_t size, capacity;
+} Buffer;
+
+// Both return memory that all later workers share. Call them before kit_supervise.
+void *kit_shared_memory(size_t size);
+Buffer *kit_new_buffer(size_t capacity);
+
+char *kit_extend(Buffer *buffer, size_t size);
+void kit_put_bytes(Buffer *buffer, const void *bytes, size_t size);
+
+// Call `respond` for each line of stdin, in a worker process, and send the text that it puts into kit_response.
+int kit_supervise(void (*respond)(const char *request));
+extern Buffer *kit_response;
+
+// Keep the response so far if the worker fails. The error then becomes the last element of its open list.
+void kit_keep_results(void);
+
+// Let a new worker take the present request if this one has leaked much memory.
+void kit_replace_worker_if_large(void);
+
+// kit_json.c: requests in, responses out
+
+typedef enum {
+    DO_BEGIN,
+    DO_RUN,
+    DO_RESTART,
+    DO_CRASH,
+    DO_DELIVER,
+    DO_TIMEOUT,
+    DO_HEARTBEAT,
+    DO_PROPOSE,
+    DO_CHANGE,
+    DO_CHANGE_VOTERS,
+    DO_COMPACT,
+    DO_READ,
+    DO_TRANSFER,
+    DO_CHECK_QUORUM,
+    DO_UNKNOWN,
+} RequestKind;
+
+typedef struct {
+    RequestKind kind;
+    int server, member;
+    KitChange to;
+    KitSet servers, spares, add, remove;
+    uint64_t message, read, seed, batch, crash_after;
+    bool crashes, hears_leader, pre_vote, dump;
+    char value[KIT_MAX_DATA_BYTES];
+    const char *server_list, *history, *inputs; // JSON arrays in the text of the request
+} Request;
+
+Request kit_parse_request(const char *object);
+const char *kit_first_element(const char *array); // NULL if there is none
+const char *kit_next_element(const char *element);
+
+// The kit_put functions append to kit_response. `prefix` is JSON text, usually a comma and a key.
+void kit_put(const char *json);
+void kit_put_comma(void); // unless a list or an object has just begun
+void kit_put_number(const char *prefix, uint64_t number);
+void kit_put_name(const char *prefix, int server);
+void kit_put_string(const char *prefix, const char *text, size_t size);
+void kit_put_state(const KitState *state);
+void kit_put_entries(const char *prefix, KitEntries entries, size_t first, KitMembers members_before);
+void kit_put_message(const KitMessage *message, KitMembers members_before, uint64_t id);
+
+// kit_host.c: the calls from the library
+
+// A message in one piece of memory, without pointers or padding. Its entries and its bytes follow.
+typedef struct {
+    uint64_t term, index, index_term, commit, entry_count, byte_count;
+    int type, from, to, ok;
+    KitMembers members;
+    KitMembers members_before; // the configuration to which the first single change in its entries applies
+    uint64_t size;             // with all that follows
+} Packet;
+
+typedef struct {
+    uint64_t read, applied;
+} Answer;
+
+// The effects of the present input.
+typedef struct {
+    uint64_t left; // writes and messages until the crash point
+    bool has_crashed, has_lost_write;
+    Buffer *packets, *answers, *scratch;
+} Effects;
+
+extern Effects kit_effects;
+
+typedef struct {
+    KitHost host; // first, so that a pointer to it is a pointer to the whole
+    bool is_running, has_shut_down;
+    KitState state; // these three as of the last step
+    KitEntries log, applied;
+} TestedServer;
+
+KitMessage kit_unpack(Packet *packet);
+KitMembers kit_members_after(KitMembers members, const KitEntry *entry);
+void kit_resize(KitEntries *entries, size_t count);
+void kit_copy(KitEntries *to, KitEntries from);
+
+#endif
