@@ -48,9 +48,12 @@ def c_program(directory: Path, flags: tuple[str, ...] = ()) -> Path:
     cpp_files = [*files_in(directory, "*.cc"), *files_in(directory, "*.cpp")]
     require_tools(directory, "cc", *(["c++"] if cpp_files else []))
     program = BUILD / directory.name
-    c_files = [*files_in(directory, "*.c"), *sorted(map(str, C_KIT.glob("*.c")))]
-    # The C++ driver links its runtime, but would compile C files as C++.
-    compiler = ["c++", *cpp_files, "-x", "c", *c_files, "-x", "none"] if cpp_files else ["cc", *c_files]
+    c_files = files_in(directory, "*.c")
+    kit = sorted(map(str, C_KIT.glob("*.c")))
+    if cpp_files:  # the kit is also valid C++, but the C files of a library may not be
+        compiler = ["c++", "-x", "c", *c_files, "-x", "c++", *cpp_files, *kit, "-x", "none"]
+    else:
+        compiler = ["cc", *c_files, *kit]
     with locked(directory):
         compile_in(directory, [*compiler, "-O1", "-I", str(C_KIT), "-o", str(program), *flags])
     return program

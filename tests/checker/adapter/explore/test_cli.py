@@ -13,7 +13,6 @@ from raftproof.model import Network
 from raftproof.raft import Bounds
 from raftproof.raft.suite import BY_HAND
 from tests.checker.adapter.lockstep.adapters import COMMAND
-from tests.support import toolchains
 
 ADAPTER = shlex.join(COMMAND)
 TINY = ("--servers", "2", "--terms", "1", "--writes", "0", "--crashes", "0")
@@ -65,7 +64,8 @@ def test_invalid_options(options: list[str], said: str, capsys: pytest.CaptureFi
 
 
 def test_an_adapter_without_hashes(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["check", "--adapter", shlex.join(toolchains.adapter("templates/c"))]) == 2
+    without_run = shlex.join(["sh", "-c", f"""{ADAPTER} | sed -u 's/"run", //'"""])
+    assert main(["check", "--adapter", without_run]) == 2
     assert "does not hash its states" in capsys.readouterr().err
 
 
