@@ -95,6 +95,7 @@ def lines_of(*requests: Json) -> str:
         ("assert", 'strcmp(value, "assert") != 0'),
         ("segfault", "SIGSEGV"),
         ("recurse", "SIGSEGV"),
+        ("divide", "SIGFPE"),
         ("exit", "exit code 3"),
         ("fail", 'cannot "go" on, 7'),
     ],

@@ -1,5 +1,6 @@
 // Not a Raft: a leader that obeys the value of each proposal, to test the kit. It is valid as C and as C++.
 #include <assert.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -38,7 +39,7 @@ static void append(KitHost *host, KitEntry entry) {
 static void propose(KitHost *host, const char *value) {
     assert(strcmp(value, "assert") != 0);
     if (!strcmp(value, "segfault")) *pointer = 1;
-    if (!strcmp(value, "divide")) zero = host->id * 7 / zero;
+    if (!strcmp(value, "divide")) raise(SIGFPE); // not every processor traps a division by zero
     if (!strcmp(value, "recurse")) recurse(0);
     if (!strcmp(value, "exit")) exit(3);
     if (!strcmp(value, "fail")) kit_fail("cannot \"go\" on, %d", 7);
