@@ -26,6 +26,8 @@ ROOT = Path(__file__).parent.parent
 
 BUILD = ROOT / "build" / "programs"
 
+C_KIT = Path(__file__).parent / "kits" / "c"
+
 BUILD_TIMEOUT_S = 3600
 
 SHOWN_OUTPUT_CHARACTERS = 2000
@@ -44,11 +46,18 @@ class BuildError(RaftproofError):
 
 @cache
 def c_program(directory: Path, flags: tuple[str, ...] = ()) -> Path:
-    """Return the program of the C files in a directory."""
-    require_tools(directory, "cc")
+    """Return the program of the C and C++ files in a directory, and of the kit. `flags` apply to all of them."""
+    cpp_files = [*files_in(directory, "*.cc"), *files_in(directory, "*.cpp")]
+    require_tools(directory, "cc", *(["c++"] if cpp_files else []))
     program = BUILD / directory.name
+    c_files = files_in(directory, "*.c")
+    kit = sorted(map(str, C_KIT.glob("*.c")))
+    if cpp_files:  # the kit is also valid C++, but the C files of a library may not be
+        compiler = ["c++", "-x", "c", *c_files, "-x", "c++", *cpp_files, *kit, "-x", "none"]
+    else:
+        compiler = ["cc", *c_files, *kit]
     with locked(directory):
-        compile_in(directory, ["cc", "-o", str(program), *files_in(directory, "*.c"), *flags])
+        compile_in(directory, [*compiler, "-O1", "-I", str(C_KIT), "-o", str(program), *flags])
     return program
 
 
