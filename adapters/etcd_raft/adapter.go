@@ -107,6 +107,13 @@ func (a *adapter) work() {
 	for _, message := range a.settle() {
 		a.host.Send(message.To, a.fault.onTheWay(copied(message)))
 	}
+	// A server refuses a snapshot whose members do not include it. So the application must renew its snapshot after a
+	// membership change, or a new member never catches up. etcd's server makes a new one for each transfer.
+	if snapshot, _ := a.disk.Snapshot(); !raft.IsEmptySnap(snapshot) {
+		if snapshot.Metadata.ConfState.Equivalent(a.configuration) != nil {
+			a.Compact()
+		}
+	}
 }
 
 func (a *adapter) observeReady(ready raft.Ready) {

@@ -26,15 +26,7 @@ from raftproof.verdict import Verdict
 from raftproof.version import __version__
 
 if TYPE_CHECKING:
-    from raftproof.adapter import (
-        ScriptedCluster,
-        judge_lockstep,
-        judge_lockstep_suite,
-        judge_script,
-        judge_trace,
-        replay_lockstep,
-        scripted,
-    )
+    from raftproof.adapter import AdapterJudgement, ScriptedCluster, judge_adapter, replay_schedule, scripted
     from raftproof.engine import (
         Counterexample,
         Faults,
@@ -73,6 +65,7 @@ if TYPE_CHECKING:
         shared_variables,
         sometimes,
     )
+    from raftproof.oracle.trace.api import judge_trace
     from raftproof.prove import (
         Deployment,
         check_deployment,
@@ -93,6 +86,7 @@ __all__ = [
     "FORBID",
     "START",
     "ActionConstraint",
+    "AdapterJudgement",
     "Counterexample",
     "Deliver",
     "Deployment",
@@ -129,10 +123,8 @@ __all__ = [
     "eventually",
     "explorer",
     "html_report",
+    "judge_adapter",
     "judge_history",
-    "judge_lockstep",
-    "judge_lockstep_suite",
-    "judge_script",
     "judge_trace",
     "leads_to",
     "no_deadlock",
@@ -143,7 +135,7 @@ __all__ = [
     "prove_raft",
     "read_zones",
     "recoverable",
-    "replay_lockstep",
+    "replay_schedule",
     "scripted",
     "shared_variables",
     "simulate",

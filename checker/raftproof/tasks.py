@@ -73,7 +73,10 @@ class Tasks:
     def completed(
         self, function: Callable[[T], R], items: Iterable[T], width: int, in_new_process: bool = True
     ) -> Iterator[tuple[T, R | None]]:
-        """Run `width` tasks at a time; yield results as they come, None for a lost worker."""
+        """Run `width` tasks at a time; yield results as they come, None for a lost worker.
+
+        After the last result, workers that may be reused stay for the next call.
+        """
         return ((item, function(item)) for item in items)
 
 
@@ -111,8 +114,9 @@ class RemoteTasks(Tasks):
                     result = None
                 yield running.pop(future), result
                 running.update(islice(futures, 1))
-        finally:
+        except BaseException:
             self.close()
+            raise
 
 
 def result_of(future: Future[TaskOutcome]) -> Any:

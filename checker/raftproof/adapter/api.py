@@ -1,278 +1,232 @@
-"""Control another implementation, judge its steps, and explain the result.
-
-A judgement has up to four stages: random runs; the same runs of the reference, to see whether the implementation did
-enough; a search for the harm of its differences; and the shrinking of a rejected schedule.
-"""
+"""`judge_adapter` and `replay_schedule`."""
 
 import time
-from collections.abc import Collection, Mapping, Sequence
-from contextlib import closing
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 
-from raftproof.adapter.activity import FIGURES, RARE_FIGURES
-from raftproof.adapter.cluster import LockstepRun
-from raftproof.adapter.details import ComparedCount, LockstepDetails, RequestCounts
-from raftproof.adapter.driver import LockstepOutcome, LockstepPlan, ProgressCallback, differs, drive
-from raftproof.adapter.findings import distinct_findings, finding_of, schedule_in_words, with_findings
-from raftproof.adapter.harm_search import HarmSearch
+from raftimpl.core.raft import MAX_SERVERS
+from raftproof.adapter.baseline import BaselineEntry, entries_for, is_accepted, read_baseline
+from raftproof.adapter.capabilities import Capabilities, capabilities_of
+from raftproof.adapter.explore.bounds import fitted, require_capable
+from raftproof.adapter.findings import merged
+from raftproof.adapter.parts import ExplorationPart
 from raftproof.adapter.process import RESPONSE_TIMEOUT_S, AdapterProcess
-from raftproof.adapter.protocol import Adapter
-from raftproof.adapter.recovery import NEEDED_TO_RECOVER
-from raftproof.adapter.reference import ReferenceAdapter
-from raftproof.adapter.shrinking import SavedSchedule, read_schedule, replay
-from raftproof.judgement import Details, Judgement
+from raftproof.adapter.protocol import Adapter, ClusterSetup
+from raftproof.adapter.replay import FinishedRun, replay
+from raftproof.adapter.reproductions import VIOLATIONS, deviation_symptoms, reproduction_of, violation_symptom
+from raftproof.adapter.saved import SavedSchedule, read_schedule
+from raftproof.adapter.suite import METHODS, AdapterSuite, SuitePlan, SuiteProgress
+from raftproof.adapter.verdict import AdapterJudgement, deviations_of, judgement_of
+from raftproof.errors import UsageError, unknown_name
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError
-from raftproof.oracle.trace.guards import allowed_guards
 from raftproof.oracle.trace.network import network_named
 from raftproof.oracle.trace.validator import TraceValidator
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.suite import BY_HAND, Exploration
+from raftproof.tasks import tasks_on
 
-REQUESTS_NEEDED: Mapping[str, tuple[str, ...]] = {
-    "writes taken": ("propose",),
-    "membership changes": ("change",),
-    "restarts": ("crash", "restart"),
-    "elections begun": ("timeout",),
-    "reads answered": ("read",),
-    "snapshots installed": ("compact",),
-    "recoveries": NEEDED_TO_RECOVER,
-}
-"""The requests that an adapter must support for each figure. Without them, the figure may be 0."""
+MAX_EFFORT = 1_000
 
-
-def judge_lockstep(
-    command: str | Sequence[str],
-    servers: int = 3,
-    steps: int = 2_000,
-    seed: int = 0,
-    *,
-    runs: int | None = None,
-    network: Network | str | None = None,
-    max_seconds: float | None = None,
-    timeout: float = RESPONSE_TIMEOUT_S,
-    save: Path | None = None,
-    progress: ProgressCallback | None = None,
-    allow: Collection[str] = (),
-    strict: bool = False,
-    spares: int = 0,
-) -> Judgement:
-    """Drive one cluster of an implementation through random events, and judge each of its steps.
-
-    This takes seconds, and ends at the first rejection. `judge_lockstep_suite` finds more bugs.
-
-    Args:
-        command: The command that starts the implementation's adapter: see docs/guides/lockstep.md.
-        servers: The number of initial members.
-        steps: The number of random requests in all runs together.
-        seed: The same seed gives the same requests.
-        runs: The number of runs, each with empty disks. By default, one for every 400 requests.
-        network: The faults that messages may have. By default, the network that the adapter names.
-        max_seconds: End the runs after this time, with the verdict inconclusive.
-        timeout: The seconds that one response may take.
-        save: A file for the shortest schedule that violates the same property, or leads to the first difference.
-        progress: Called after each run, with the number of requests and the seconds.
-        allow: The conditions that may be false. The name of an action stands for its harmless conditions.
-        strict: Reject the first difference that is not allowed.
-        spares: The number of servers that can join. With spares, the members change.
-
-    Returns:
-        The judgement, with the verdicts of `judge_trace`. It is also inconclusive if the implementation never does
-        something that the reference does, such as committing an entry, or if it does not recover from the faults.
-
-    Raises:
-        AdapterError: The adapter breaks the protocol.
-        UsageError: An argument is invalid, the command cannot be started, or `save` cannot be written.
-
-    Examples:
-        >>> import sys
-        >>> adapter = [sys.executable, "-m", "raftproof.adapter.reference"]
-        >>> judge_lockstep(adapter, steps=100, seed=1).verdict
-        'accept'
-    """
-    plan = LockstepPlan(
-        servers=servers,
-        steps=steps,
-        seed=seed,
-        runs=runs,
-        network=network_named(network),
-        max_seconds=max_seconds,
-        allow=tuple(allowed_guards(allow)),
-        strict=strict,
-        spares=spares,
-    )
-    with closing(AdapterProcess(command, timeout)) as adapter:
-        return judge_adapter(adapter, plan, save, progress)
+AdapterOrCommand = str | Sequence[str] | Adapter
 
 
 def judge_adapter(
-    adapter: Adapter, plan: LockstepPlan, save: Path | None = None, progress: ProgressCallback | None = None
-) -> Judgement:
-    """Judge a running adapter, in this process or in another: see `judge_lockstep`."""
+    command: AdapterOrCommand,
+    *,
+    effort: float = 1.0,
+    seed: int = 0,
+    servers: int | None = None,
+    only: Collection[str] = (),
+    explore: Bounds | str | None = None,
+    max_states: int | None = None,
+    network: Network | str | None = None,
+    baseline: Path | None = None,
+    allow: Collection[str] = (),
+    fail_fast: bool = False,
+    max_seconds: float | None = None,
+    timeout: float = RESPONSE_TIMEOUT_S,
+    workers: int | None = None,
+    ray: str | None = None,
+    progress: Callable[[SuiteProgress], None] = lambda _: None,
+) -> AdapterJudgement:
+    """Test an adapter, then its library: with scripts, random runs, explorations, and recoveries from their states.
+
+    After KeyboardInterrupt, or if the adapter fails, the judgement has the findings so far.
+
+    Args:
+        command: The command that starts the adapter (see docs/guides/adapter.md), or an adapter in this process.
+        effort: A factor for the budget, which counts requests and not seconds.
+        seed: The same seed gives the same requests.
+        servers: The only number of initial members. By default, there are clusters of 1 to 7.
+        only: Some of the methods "self-check", "scripts", "random" and "explorations". By default, all.
+        explore: The bounds or the name of one exploration, which then runs alone and without a budget. Its network is
+            replaced by `network`.
+        max_states: The limit of that exploration.
+        network: The faults that messages may have. By default, the network that the adapter names.
+        baseline: A file with accepted deviations.
+        allow: Guards whose deviations are all accepted. The name of an action stands for its harmless guards.
+        fail_fast: Stop at the first violation.
+        max_seconds: Stop after this time. Without a violation, the verdict is then inconclusive.
+        timeout: The seconds that one response may take.
+        workers: The number of adapters that run at a time. By default, one for each core.
+        ray: The address of a Ray cluster for the workers.
+        progress: Called after each batch of runs, and for each new finding.
+
+    Returns:
+        The judgement. Its verdict is "reject" for a violated property, a failure of the library, or a standstill.
+
+    Raises:
+        AdapterError: The adapter cannot begin its first run.
+        FormatError: The baseline is invalid.
+        UsageError: An argument is invalid, or the command cannot be started.
+
+    Examples:
+        >>> import sys
+        >>> buggy = [sys.executable, "-m", "raftproof.adapter.reference", "--mutant", "commit-old-terms"]
+        >>> judgement = judge_adapter(buggy, only=["scripts"], servers=5, workers=1)
+        >>> [(finding.rule, *finding.main.guards) for finding in judgement.findings]
+        [('Leader Completeness', 'commit-of-old-terms')]
+    """
     started = time.monotonic()
-    is_over = plan.timer()
-    outcome = drive(adapter, plan, progress)
-    run = outcome.last
-    why = outcome.why
-    if run is None:
-        return Judgement(f"{adapter.name} in lockstep", 0, "steps", TraceValidator.against, inconclusive_reason=why)
-    details = request_details(outcome)
+    require_valid(effort, seed, servers, only, max_seconds)
+    setup = ClusterSetup(seed=seed, network=network_named(network))
+    methods = tuple(method for method in METHODS if method in only or not only)
+    deadline = None if max_seconds is None else time.time() + max_seconds
+    plan = SuitePlan(setup, servers, effort, methods, None, accepted(baseline, allow), fail_fast, deadline)
+    with running(command, timeout) as adapter, tasks_on(workers, ray) as tasks:
+        try:
+            capabilities = capabilities_of(adapter, setup.resized(servers or 3))
+        except InconclusiveError as error:
+            return without_response(adapter, f"{error}; does the adapter flush its output after each line?")
+        if explore is not None:
+            plan = replace(plan, single=single_exploration(explore, capabilities, setup.network, max_states))
+        suite = AdapterSuite(adapter, capabilities, plan, progress)
+        suite.run(tasks)
+    return judgement_of(suite, adapter.name, time.monotonic() - started)
 
-    if not outcome.rejected:
-        # The reference is limited in time only if the adapter has ended early: a complete run needs all its figures.
-        reference_plan = replace(plan, network=run.network, max_seconds=plan.max_seconds if why else None)
-        reference = drive(ReferenceAdapter(), reference_plan)
-        missing = missing_figure(outcome, reference, RARE_FIGURES)
-        if missing and differs(outcome.differences):
-            details = replace(details, not_covered=missing)
-        else:
-            why = why or missing
-        details = replace(details, statistics=figure_details(outcome, reference))
 
-    shortest = None
-    if not outcome.rejected and outcome.schedules and not outcome.why:
-        search = HarmSearch(adapter, plan, outcome, is_over)
-        search.search()
-        details = replace(details, search_requests=search.requests)
-        if not outcome.rejected and not differs(outcome.differences):
-            why = why or search.why
-        shortest = search.first_difference()
+def require_valid(effort: float, seed: int, servers: int | None, only: Collection[str], seconds: float | None) -> None:
+    if not 0 < effort <= MAX_EFFORT:
+        raise UsageError(f"invalid effort {effort}: expected more than 0, and at most {MAX_EFFORT:,}")
+    if not 0 <= seed < 2**63:
+        raise UsageError(f"invalid seed {seed}: expected 0 to {2**63 - 1}")
+    if servers is not None and not 1 <= servers <= MAX_SERVERS:
+        raise UsageError(f"invalid servers {servers}: expected 1 to {MAX_SERVERS}")
+    if seconds is not None and not 0 <= seconds < float("inf"):
+        raise UsageError(f"invalid max_seconds {seconds}: expected at least 0")
+    for method in only:
+        if method not in METHODS:
+            raise unknown_name("method", method, METHODS)
 
-    findings = distinct_findings(adapter, plan, outcome.rejected, is_over)
-    deviating = [] if shortest is None or findings else [finding_of(shortest, "lead to the first deviation")]
-    details = with_findings(details, findings or deviating, adapter.name, save)
-    return Judgement(
-        subject=f"{run.implementation} in lockstep, seed {plan.seed}",
-        checked=outcome.checked,
-        unit="steps",
-        against=TraceValidator.against,
-        assumptions=run.validator.assumptions,
-        violation=findings[0].rejection if findings else None,
-        inconclusive_reason=why,
-        details=details,
-        seconds=time.monotonic() - started,
-        deviations=tuple(outcome.differences.values()),
+
+def accepted(baseline: Path | None, allow: Collection[str]) -> tuple[BaselineEntry, ...]:
+    return (*(read_baseline(baseline) if baseline else ()), *entries_for(allow))
+
+
+@contextmanager
+def running(command: AdapterOrCommand, timeout: float) -> Iterator[Adapter]:
+    with ExitStack() as stack:
+        is_command = isinstance(command, Sequence)
+        yield stack.enter_context(closing(AdapterProcess(command, timeout))) if is_command else command  # type: ignore[arg-type,misc]
+
+
+def without_response(adapter: Adapter, reason: str) -> AdapterJudgement:
+    return AdapterJudgement(
+        adapter.name, 0, "steps", TraceValidator.against, inconclusive_reason=reason, command=adapter.name
     )
 
 
-def request_details(outcome: LockstepOutcome) -> LockstepDetails:
-    requests = RequestCounts(outcome.runs, outcome.random_requests, outcome.recovery_requests)
-    return LockstepDetails(requests, dict(outcome.unsupported))
+def single_exploration(
+    explore: Bounds | str, capabilities: Capabilities, network: Network | None, max_states: int | None
+) -> ExplorationPart:
+    """Raises UsageError if the adapter cannot follow it."""
+    if isinstance(explore, Bounds):
+        bounds = replace(explore, network=network or capabilities.network)
+        require_capable(capabilities, bounds)
+        return ExplorationPart(Exploration("your bounds", bounds), None, max_states=max_states)
+    by_name = {each.name: each for each in BY_HAND}
+    if explore not in by_name:
+        raise unknown_name("exploration", explore, by_name)
+    exploration = fitted(by_name[explore], capabilities) or by_name[explore]
+    require_capable(capabilities, exploration.bounds)
+    return ExplorationPart(exploration, exploration.must_reach, max_states=max_states)
 
 
-def figure_details(outcome: LockstepOutcome, reference: LockstepOutcome) -> dict[str, ComparedCount]:
-    return {
-        figure.replace(" ", "_"): ComparedCount(outcome.figures[figure], reference.figures[figure])
-        for figure in FIGURES
-        if reference.figures[figure]
-    }
-
-
-def missing_figure(outcome: LockstepOutcome, reference: LockstepOutcome, excused: Collection[str] = ()) -> str:
-    """Return the first figure and the first recovery that only the reference achieved; "" if there is none."""
-    reasons = []
-    lacking = {*outcome.unsupported, *(outcome.last.undeclared if outcome.last else ())}
-    for figure in FIGURES:
-        is_supported = lacking.isdisjoint(REQUESTS_NEEDED.get(figure, ()))
-        if is_supported and figure not in excused and reference.figures[figure] and not outcome.figures[figure]:
-            reasons.append(
-                f"{figure}: 0, but {reference.figures[figure]:,} for the reference; "
-                "all steps are allowed, but do not cover this"
-            )
-            break
-    unrecovered = [number for number in outcome.unrecovered if number not in reference.unrecovered]
-    if unrecovered:
-        reasons.append(
-            f"run {unrecovered[0]} does not recover: at the limit of rounds or requests without faults, some servers "
-            "have not committed a new entry, unlike in the reference; all steps are allowed"
-        )
-    return ". Also, ".join(reasons)
-
-
-def replay_lockstep(
-    command: str | Sequence[str],
-    file: Path,
+def replay_schedule(
+    command: AdapterOrCommand,
+    schedule: Path | SavedSchedule,
     *,
-    timeout: float = RESPONSE_TIMEOUT_S,
+    baseline: Path | None = None,
     allow: Collection[str] = (),
-    strict: bool = False,
-) -> Judgement:
-    """Repeat a saved schedule, on the same implementation or on another.
+    timeout: float = RESPONSE_TIMEOUT_S,
+) -> AdapterJudgement:
+    """Repeat a saved schedule, on the same implementation or on another. That of a standstill ends with its recovery.
 
     Args:
-        command: The command that starts the adapter.
-        file: The schedule, as written by `judge_lockstep` with `save`.
+        command: The command that starts the adapter, or an adapter in this process.
+        schedule: A file that `raftproof judge adapter --save` has written, or the `saved` of a reproduction.
+        baseline: A file with accepted deviations.
+        allow: Guards whose deviations are all accepted.
         timeout: The seconds that one response may take.
-        allow: The conditions that may be false.
-        strict: Reject the first difference that is not allowed.
 
     Returns:
         The judgement. It is inconclusive if nothing is wrong, but some requests were not possible: then the
         implementation has not met the situation of the schedule.
 
     Raises:
-        AdapterError: The adapter breaks the protocol.
-        FormatError: The file is not a valid schedule.
+        AdapterError: The adapter cannot begin the run.
+        FormatError: A file is invalid.
         UsageError: An argument is invalid, or the command cannot be started.
 
     Examples:
-        Save a short schedule of a known bug, and repeat it.
-
-        >>> import sys, tempfile
-        >>> adapter = [sys.executable, "-m", "raftproof.adapter.reference"]
-        >>> buggy = [*adapter, "--mutant", "half-rounded-down"]
-        >>> with tempfile.TemporaryDirectory() as directory:
-        ...     file = Path(directory, "schedule.json")
-        ...     found = judge_lockstep(buggy, seed=1, strict=True, save=file)
-        ...     repeated = replay_lockstep(buggy, file, strict=True)
-        >>> found.violation.rule, repeated.violation.rule
-        ('BecomeLeader', 'BecomeLeader')
-    """
-    allow = allowed_guards(allow)
-    with closing(AdapterProcess(command, timeout)) as adapter:
-        return replay_adapter(adapter, read_schedule(file), str(file), allow, strict)
-
-
-def replay_adapter(
-    adapter: Adapter, schedule: SavedSchedule, name: str, allow: Collection[str] = (), strict: bool = False
-) -> Judgement:
-    """Repeat the events of a schedule, without those that are not possible.
-
-    The answer is inconclusive if the adapter does not respond, or if no rule is broken but some events were not
-    possible.
+        >>> import sys
+        >>> reference = [sys.executable, "-m", "raftproof.adapter.reference"]
+        >>> buggy = [*reference, "--mutant", "half-rounded-up"]
+        >>> saved = judge_adapter(buggy, only=["scripts"], servers=4, workers=1).findings[0].main.saved
+        >>> replay_schedule(buggy, saved).verdict, replay_schedule(reference, saved).violation
+        ('reject', None)
     """
     started = time.monotonic()
-    begin = partial(
-        LockstepRun,
-        adapter,
-        schedule.servers,
-        schedule.seed,
-        schedule.network,
-        spares=schedule.spares,
-        options=schedule.options,
-        allow=allow,
-        strict=strict,
-    )
-    try:
-        run = replay(begin, schedule.events)
-    except InconclusiveError as error:
-        return Judgement(
-            f"{adapter.name}, {name} repeated", 0, "steps", TraceValidator.against, inconclusive_reason=str(error)
-        )
-    impossible = len(schedule.events) - len(run.effective)
-    why = ""
-    if impossible and run.rejection is None and not differs(run.validator.deviations):
-        why = f"{impossible} of its {len(schedule.events)} requests were not possible or had no effect"
-    is_found = run.rejection or run.validator.deviations
-    return Judgement(
-        subject=f"{run.implementation}, {name} repeated",
-        checked=run.validator.checked,
+    entries = accepted(baseline, allow)
+    saved = schedule if isinstance(schedule, SavedSchedule) else read_schedule(Path(schedule))
+    with running(command, timeout) as adapter:
+        try:
+            run = replay(adapter, saved.schedule)
+        except InconclusiveError as error:
+            return without_response(adapter, str(error))
+    judgement = judgement_of_replay(run, entries)
+    impossible = len({event.number for event in saved.events} - {event.number for event in run.cluster.events})
+    if impossible and judgement.verdict == "accept":
+        reason = f"{impossible} of its {len(saved.events)} requests were not possible"
+        judgement = replace(judgement, inconclusive_reason=reason)
+    return replace(judgement, command=adapter.name, seconds=time.monotonic() - started)
+
+
+def judgement_of_replay(run: FinishedRun, baseline: tuple[BaselineEntry, ...]) -> AdapterJudgement:
+    cluster = run.cluster
+    deviations = [symptom for symptom, _ in deviation_symptoms(cluster)]
+    counts = Counter(symptom.deviation for symptom in deviations if symptom.deviation)
+    symptoms = [
+        each for each in dict.fromkeys(deviations) if each.deviation and not is_accepted(each.deviation, baseline)
+    ]
+    symptoms += filter(None, [violation_symptom(run)])
+    findings = merged(reproduction_of(run, symptom, "the replay") for symptom in symptoms)
+    errors = tuple(finding.main.violation.reason for finding in findings if finding.kind == "adapter")
+    return AdapterJudgement(
+        subject=f"{cluster.implementation}, replayed",
+        checked=cluster.validator.checked,
         unit="steps",
         against=TraceValidator.against,
-        assumptions=run.validator.assumptions,
-        violation=run.rejection,
-        inconclusive_reason=why,
-        details=schedule_in_words(run, "lead to this") if is_found else Details(),
-        seconds=time.monotonic() - started,
-        deviations=tuple(run.validator.deviations.values()),
+        assumptions=cluster.validator.assumptions,
+        violation=next((finding.main.violation for finding in findings if finding.kind in VIOLATIONS), None),
+        inconclusive_reason=next(iter(errors), ""),
+        deviations=deviations_of(cluster.validator.deviations, counts, baseline),
+        findings=tuple(findings),
+        deviation_counts=dict(counts),
+        baseline=baseline,
+        adapter_errors=errors,
     )

@@ -1,42 +1,43 @@
-"""One run of an adapter: it begins with empty disks, and every step is judged."""
+"""The one driver of an adapter: it sends events, keeps the reported states and messages, and has each step judged."""
 
-import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from typing import NamedTuple, get_args
+from collections.abc import Mapping, Sequence
+from typing import Any, Literal, NamedTuple, get_args
 
 from msgspec.structs import replace
 
-from raftproof.adapter.activity import Activity
-from raftproof.adapter.descriptions import describe_event, describe_result
-from raftproof.adapter.network import SentMessage, SentMessages
+from raftproof.adapter.descriptions import describe_event
+from raftproof.adapter.network import SentMessages
 from raftproof.adapter.protocol import (
     BEGIN,
-    NO_OPTIONS,
     Adapter,
     AdapterError,
-    AdapterResponse,
-    ClusterOptions,
+    ClusterEvent,
+    ClusterSetup,
     EventKind,
-    LockstepEvent,
     OptionalKind,
     StoppedError,
     ask_adapter,
-    begin_request,
+    begin_run,
 )
-from raftproof.judgement import Violation
-from raftproof.model import Network
-from raftproof.oracle.errors import MalformedStepError
-from raftproof.oracle.steps import Message, TraceHeader, TraceState, TraceStep
+from raftproof.judgement import Deviation, Violation
+from raftproof.oracle.errors import MalformedStepError, NoResponseError
+from raftproof.oracle.steps import InstallSnapshot, Message, TraceConfiguration, TracedEntry, TraceState, TraceStep
+from raftproof.oracle.trace.safety import SafetyValidator
 from raftproof.oracle.trace.validator import TraceValidator, without_id
 from raftspec import properties
+
+Checks = Literal["specification", "properties", "nothing"]
+"""What each step is compared with. "specification" includes the safety properties, which alone are much faster."""
+
+VALID_RESPONSES = "Valid Responses"
+TIMELY_RESPONSES = "Timely Responses"
+"""The two rules of the protocol. A violation says nothing about the safety of the implementation."""
 
 SPONTANEOUS = ("timeout", "heartbeat", "other")
 """Events that may follow from any request."""
 
 ALLOWED_STEPS: Mapping[str, tuple[str, ...]] = {
     "begin": ("start", "other"),
-    "timeout": SPONTANEOUS,
-    "heartbeat": SPONTANEOUS,
     "propose": ("propose", *SPONTANEOUS),
     "change": ("propose", *SPONTANEOUS),
     "change_voters": ("propose", *SPONTANEOUS),
@@ -48,284 +49,246 @@ ALLOWED_STEPS: Mapping[str, tuple[str, ...]] = {
     "crash": (),
     "restart": ("start", *SPONTANEOUS),
 }
-"""The events that are allowed in the response to each request."""
+"""The events that are allowed in the response to each request, if not only the spontaneous ones."""
 
 
 class Executed(NamedTuple):
-    """An event of a run, the message that it has delivered, and the steps that followed."""
+    """An event, the state of its server before it, the message that it has delivered, and the steps that followed."""
 
-    event: LockstepEvent
-    sent: SentMessage | None
+    event: ClusterEvent
+    before: TraceState
+    message: Message | None
+    is_duplicate: bool
     steps: list[TraceStep]
-
-    def __str__(self) -> str:
-        return describe_event(self.event, self.sent) + "".join(f" -> {describe_result(step)}" for step in self.steps)
+    deviations: list[Deviation]
 
 
-class Kind(NamedTuple):
-    """Equal for rejected runs that seem to show the same bug."""
+class AdapterCluster:
+    """A cluster behind an adapter, from its start with empty disks. Nothing happens in it unless an event is executed.
 
-    rule: str
-    causes: tuple[str, ...]
-    """The unsafe conditions that were false."""
-    reason: str
-    """Without its numbers; only if the rule alone says too little, as for a panic."""
-    needs: tuple[str, ...] = ()
-    """The unusual circumstances of the run. They tell apart bugs with one cause, such as two ways to miscount votes."""
-
-
-EVEN = "an even number of servers"
-REPEATED = "a repeated message"
-LATE = "a message of an older term"
-UNUSUAL_EVENTS: Mapping[EventKind, str] = {
-    "restart": "a restart",
-    "change": "a membership change",
-    "change_voters": "joint consensus",
-    "compact": "a snapshot",
-    "transfer": "a transfer",
-}
-
-
-class LockstepRun:
-    """A cluster behind an adapter, from its start with empty disks.
+    The constructor raises AdapterError, and InconclusiveError if the adapter does not respond.
 
     Attributes:
-        servers: The names of all servers, including the `spares`, which can join later.
-        validator: The judge of its steps.
-        rejection: The first rejection; it ends the run.
-        requests: The number of events, including the impossible ones.
-        events: The events that were possible: the schedule that repeats the run.
-        effective: Those of them that had a visible effect.
-        asked: The requests that the adapter has got.
-        trace: All reported steps.
-        states: The last reported state of each server.
-        logs: The terms of the entries of each server.
-        down: The crashed servers.
-        unsupported: The kinds of requests that the adapter does not support, with its reasons.
+        states: The last reported state of each server, also of a crashed one.
+        logs: The entries of each server, also those in its snapshot.
+        snapshots: The index up to which a server may have replaced entries by a snapshot.
+        committed_log: The longest log that any server has committed.
+        crashed: The servers that do not run.
+        changes: The number of steps that have changed a state or a log.
+        executed: The events that were possible, with their results.
+        steps: All reported steps.
+        requests: All requests to the adapter.
+        unsupported: The kinds of requests that the adapter has refused, with its reasons.
+        violation: The first violated property, failure of the implementation, or fault of the adapter.
     """
 
-    def __init__(
-        self,
-        adapter: Adapter,
-        servers: Sequence[str],
-        seed: int,
-        network: Network | None = None,
-        *,
-        spares: Sequence[str] = (),
-        allow: Collection[str] = (),
-        strict: bool = False,
-        options: ClusterOptions = NO_OPTIONS,
-    ) -> None:
-        self._adapter = adapter
-        self.options = options
-        self.seed = seed
-        self.servers = tuple(servers)
-        self.spares = tuple(spares)
-        self.states: dict[str, TraceState] = {}
-        self.down: set[str] = set()
-        self.activity = Activity()
-        self.unsupported: dict[str, str] = {}
-        self.events: list[LockstepEvent] = []
-        self.trace: list[TraceStep] = []
-        self.effective: list[LockstepEvent] = []
-        self.asked = [begin_request(servers, spares, seed, options)]
-        self._executed: list[Executed] = []
-        self.logs: dict[str, list[int]] = {server: [] for server in servers}
-        self.rejection: Violation | None = None
-        self.requests = 0
-        self._ids: set[str | int] = set()
-        response = begin_run(adapter, servers, spares, seed, options)
+    keeps_going = False
+    """Whether events are still possible after a violation. Their steps are not judged."""
+
+    def __init__(self, adapter: Adapter, setup: ClusterSetup, checks: Checks = "specification") -> None:
+        response = begin_run(adapter, setup)
         assert response.header is not None
-        self.header: TraceHeader = response.header
+        self.adapter = adapter
+        self.setup = setup
+        self.servers = setup.servers
+        self.header = response.header
         self.implementation = response.implementation or ""
-        self.network: Network = Network(network or self.header.network)
         self.can = frozenset(response.can)
-        self.can_crash_within = "crash_after" in self.can
-        self.undeclared = set(get_args(OptionalKind)) - self.can
-        self.validator = TraceValidator(self.header, self.network, allow=allow, strict=strict)
+        self.network = setup.network or self.header.network
         self.messages = SentMessages(self.network)
-        self._judge_steps(LockstepEvent(BEGIN, "restart", ""), response.steps or ())
-        if self.rejection is None and sorted(self.states) != sorted(self.servers):
+        self.validator = (TraceValidator if checks == "specification" else SafetyValidator)(self.header, self.network)
+        self.states: dict[str, TraceState] = {}
+        self.logs: dict[str, list[TracedEntry]] = {server: [] for server in self.servers}
+        self.snapshots = dict.fromkeys(self.servers, 0)
+        self.committed_log: list[TracedEntry] = []
+        self.crashed: set[str] = set()
+        self.changes = 0
+        self.executed: list[Executed] = []
+        self.steps: list[TraceStep] = []
+        self.requests = [setup.request()]
+        self.unsupported: dict[str, str] = {}
+        self.violation: Violation | None = None
+        self._is_judged = checks != "nothing"
+        self._undeclared = set(get_args(OptionalKind)) - self.can
+        self._record(ClusterEvent(BEGIN, "restart", ""), response.steps or (), None)
+        if sorted(self.states) != sorted(self.servers):
             raise AdapterError(f"{adapter.name}: invalid response to begin: expected one start of each server")
+
+    # Observations
+
+    @property
+    def events(self) -> list[ClusterEvent]:
+        """The schedule that repeats the run."""
+        return [executed.event for executed in self.executed]
 
     @property
     def next_number(self) -> int:
-        """The number of the next event: greater than all others, also after the repetition of a shrunk schedule."""
-        return 1 + max(self.requests, self.events[-1].number if self.events else BEGIN)
+        """The number of the next event: greater than all others, also after the replay of a shrunk schedule."""
+        return 1 + (self.executed[-1].event.number if self.executed else BEGIN)
 
     @property
-    def descriptions(self) -> dict[int, str]:
-        """The events and their results in words, by their numbers."""
-        return {executed.event.number: str(executed) for executed in self._executed}
+    def is_stopped(self) -> bool:
+        return self.violation is not None and not self.keeps_going
 
     @property
-    def causes(self) -> tuple[str, ...]:
-        """The unsafe conditions that were false."""
-        return tuple(sorted(name for name, found in self.validator.deviations.items() if found.is_unsafe))
+    def running(self) -> list[str]:
+        return [server for server in self.servers if server not in self.crashed]
 
-    @property
-    def kind(self) -> Kind:
-        assert self.rejection is not None
-        rule = self.rejection.rule
-        is_explained = rule in properties.CATALOGUE and rule != properties.NO_PANIC.name
-        reason = "" if is_explained else re.sub(r"\d+", "", self.rejection.reason)
-        needs = set(circumstances_of(self._executed))
-        if len(self.header.servers) % 2 == 0:
-            needs.add(EVEN)
-        return Kind(rule, self.causes, reason, tuple(sorted(needs)))
+    def running_leaders(self) -> list[str]:
+        """Return the running servers that report themselves as leaders, those of the latest term first."""
+        states = self.states
+        leaders = [server for server in self.servers if states[server].role == "leader" and server not in self.crashed]
+        return sorted(leaders, key=lambda server: -states[server].term) if len(leaders) > 1 else leaders
 
-    @property
-    def leaders(self) -> list[str]:
-        """The servers that report themselves as leaders, those of the latest term first."""
-        leading = [name for name in self.up if self.states[name].role == "leader"]
-        return sorted(leading, key=lambda name: -self.states[name].term)
+    def configurations(self, log: Sequence[TracedEntry], since: int = 0) -> list[TraceConfiguration]:
+        """Return the configuration at an index of a log, followed by all later ones."""
+        found = [TraceConfiguration(frozenset(self.setup.members))]
+        for index, entry in enumerate(log, 1):
+            if entry.configuration is not None:
+                found = [entry.configuration] if index <= since else [*found, entry.configuration]
+        return found
 
-    @property
-    def up(self) -> list[str]:
-        """The running servers. If the first start of one is rejected, some never start."""
-        return [server for server in self.servers if server in self.states and server not in self.down]
+    def supports(self, do: str) -> bool:
+        return do not in self.unsupported and do not in self._undeclared
 
-    def execute(self, event: LockstepEvent) -> bool:
-        """Execute an event; return whether it was possible and had an effect.
+    # Events
 
-        Raises AdapterError for an invalid response, InconclusiveError if the validator cannot continue.
+    def execute_at(self, do: EventKind, server: str, **fields: Any) -> bool:
+        """Execute an event without a message; `fields` are those of `ClusterEvent`."""
+        return self.execute(ClusterEvent(self.next_number, do, server, **fields))
+
+    def deliver(self, message: Message) -> bool:
+        """Deliver a message. It need not be waiting: it may have been set aside, or delivered before."""
+        return self.execute(self.messages.delivery(message, self.next_number))
+
+    def reboot(self, server: str) -> None:
+        """Crash a server, and restart it from its disk."""
+        self.execute_at("crash", server)
+        self.execute_at("restart", server)
+
+    def execute(self, event: ClusterEvent, extra: Mapping[str, Any] | None = None) -> bool:
+        """Execute an event if it is possible; return whether it was. `extra` has more fields for its request.
+
+        Raises AdapterError for an invalid response and NoResponseError for none; both also become the `violation`.
+        Raises InconclusiveError if the validator cannot continue.
         """
-        self.requests += 1
-        sent = self.messages.find(event) if event.do == "deliver" else None
-        if not self._is_possible(event, sent):
+        message = self.messages.find(event) if event.do == "deliver" else None
+        if not self._is_possible(event, message):
             return False
         if event.hears_leader and "hears_leader" not in self.can:
             event = replace(event, hears_leader=False)
-        if event.crash_after is not None and "crash" in self.unsupported:
-            event = replace(event, crash_after=None)
-        self.events.append(event)
-        before = len(self.trace)
-        if event.crash_after is None or self.can_crash_within:
-            self._ask(event, sent)
-        else:  # the schedule is from another adapter: crash after the whole step
-            self._ask(replace(event, crash_after=None), sent)
-            if self.rejection is None:
-                self._ask(LockstepEvent(event.number, "crash", event.server), None)
-        self._executed.append(Executed(event, sent, self.trace[before:]))
-        has_effect = len(self.trace) > before or self.rejection is not None or event.do in ("crash", "restart")
-        if has_effect and event.do not in self.unsupported:
-            self.effective.append(event)
-        return has_effect
+        if event.crash_after is not None and "crash_after" not in self.can:  # the schedule is from another adapter
+            is_executed = self.execute(replace(event, crash_after=None))
+            return is_executed and self.execute(ClusterEvent(event.number, "crash", event.server))
+        is_duplicate = message is not None and message.id in self.messages.delivered
+        self.executed.append(Executed(event, self.states[event.server], message, is_duplicate, [], []))
+        request = event.request(message.id if message else None)
+        self.requests.append(request | dict(extra) if extra else request)
+        try:
+            self._ask(event, message)
+        except StoppedError as error:
+            self._fail(properties.NO_PANIC.name, str(error))
+        except (AdapterError, NoResponseError) as error:
+            self._fail(VALID_RESPONSES if isinstance(error, AdapterError) else TIMELY_RESPONSES, str(error))
+            raise
+        return event.do not in self.unsupported
 
-    def _is_possible(self, event: LockstepEvent, sent: SentMessage | None) -> bool:
-        if event.do in self.unsupported or event.do in self.undeclared or (event.do == "deliver" and sent is None):
+    def _is_possible(self, event: ClusterEvent, message: Message | None) -> bool:
+        if self.is_stopped or not self.supports(event.do) or (event.do == "deliver" and message is None):
             return False
         if event.to == "learner" and "learners" not in self.can:
             return False
-        is_down = event.server in self.down
-        return is_down if event.do == "restart" else not is_down
+        return (event.server in self.crashed) == (event.do == "restart")
 
-    def execute_at(self, do: EventKind, server: str) -> None:
-        """Execute an event without a message, unless a step was rejected."""
-        if self.rejection is None:
-            self.execute(LockstepEvent(self.next_number, do, server))
+    def _ask(self, event: ClusterEvent, message: Message | None) -> None:
+        """Send the last request to the adapter, and handle each of the three kinds of response."""
+        response = ask_adapter(self.adapter, self.requests[-1])
+        if response.error is not None:
+            raise StoppedError(response.error)
+        if response.steps is None:
+            self.unsupported[event.do] = response.unsupported or ""
+            self.executed.pop()
+            return
+        if message is not None:
+            self.messages.arrive(message)
+        if event.do == "crash" or event.crash_after is not None:
+            self.crashed.add(event.server)
+        elif event.do == "restart":
+            self.crashed.discard(event.server)
+        elif event.do == "compact":
+            self.snapshots[event.server] = self.states[event.server].commit
+        self._record(event, response.steps, message)
 
-    def _ask(self, event: LockstepEvent, sent: SentMessage | None) -> None:
-        """Send the request of an event to the adapter, and handle each of the three kinds of response."""
-        self.asked.append(event.request(sent.message.id if sent else None))
+    def _fail(self, rule: str, reason: str) -> None:
+        last = self.executed[-1]
+        event = describe_event(last.event, last.message)
+        self.violation = self.violation or Violation(
+            f"step {len(self.steps) + 1:,}", event, rule, reason, last.before.described()
+        )
+
+    def _record(self, event: ClusterEvent, steps: Sequence[TraceStep], message: Message | None) -> None:
+        """Judge the steps of a response, and keep their results."""
         try:
-            response = ask_adapter(self._adapter, self.asked[-1])
-            failure = response.error
-        except StoppedError as error:
-            failure = str(error)
-        if failure is not None:
-            where = f"step {self.validator.checked + 1:,}"
-            before = self.states[event.server].described()
-            self.rejection = Violation(where, describe_event(event, sent), properties.NO_PANIC.name, failure, before)
-        elif response.unsupported is not None:
-            self.unsupported[event.do] = response.unsupported
-            self.events.pop()
-        else:
-            if sent is not None:
-                self.messages.delivered(sent)
-            if event.do == "crash" or event.crash_after is not None:
-                self.down.add(event.server)
-            if event.do == "restart":
-                self.down.discard(event.server)
-            self._judge_steps(event, response.steps or (), sent)
-
-    def _judge_steps(self, event: LockstepEvent, steps: tuple[TraceStep, ...], sent: SentMessage | None = None) -> None:
-        """Judge steps. Raises AdapterError, not a rejection, for steps that do not belong to the request."""
-        messages = tuple(message for step in steps for message in step.sends)
-        try:
-            for fault in mismatches(event, steps, sent.message if sent else None):
+            if fault := mismatch(event, steps, message):
                 raise MalformedStepError(fault)
-            for message in messages:
-                if message.id is None:
-                    raise MalformedStepError("a sent message has no id")
-                if message.id in self._ids:
-                    raise MalformedStepError(f"duplicate message id {message.id!r}")
-                self._ids.add(message.id)
             for step in steps:
-                self.trace.append(step)
-                self.rejection = self.validator.step(step)
-                if self.rejection is not None:
-                    return
-                self.activity.count(step, self.states.get(step.server))
-                self.states[step.server] = step.state
-                if step.log is not None:
-                    self.logs[step.server][step.log.keep :] = [entry.term for entry in step.log.entries]
+                if step.server not in self.logs:
+                    raise MalformedStepError(f"unknown server {step.server!r}")
+                self.messages.send(event.number, step.sends)
+                self._judge(step)
+                self._update(step)
         except MalformedStepError as error:
-            raise AdapterError(f"{self._adapter.name}: invalid response to {request_name(event)}: {error}") from error
-        self.messages.send(event.number, messages)
+            raise AdapterError(f"{self.adapter.name}: invalid response to {request_name(event)}: {error}") from error
+
+    def _judge(self, step: TraceStep) -> None:
+        if self.is_stopped:
+            return
+        self.steps.append(step)
+        if self.executed:
+            self.executed[-1].steps.append(step)
+        if self._is_judged and self.violation is None:
+            try:
+                self.violation = self.validator.step(step)
+            finally:  # a deviation may also leave the state unknown
+                if self.executed and self.validator.deviations:
+                    self.executed[-1].deviations.extend(self.validator.step_deviations)
+
+    def _update(self, step: TraceStep) -> None:
+        server = step.server
+        state = step.state
+        log = self.logs[server]
+        before = self.states.get(server)
+        self.changes += step.log is not None or state != before
+        self.states[server] = state
+        if step.log is not None:
+            log[step.log.keep :] = step.log.entries
+        if type(step.message) is InstallSnapshot and before is not None and state.commit > before.commit:
+            index = self.snapshots[server] = step.message.index
+            if step.log is None and state.last == index:  # a step need not report the entries of a snapshot
+                log[:] = self.committed_log[:index]
+        if state.commit > len(self.committed_log):
+            self.committed_log = log[: state.commit]
 
 
-def circumstances_of(run: Sequence[Executed]) -> Iterator[str]:
-    """Yield the unusual events of a run. A repeated or late message counts only if it changes its receiver."""
-    states: dict[str, TraceState] = {}
-    delivered: set[str | int | None] = set()
-    for event, sent, steps in run:
-        before = states.get(event.server)
-        if steps:
-            states[event.server] = steps[-1].state
-        if event.do in UNUSUAL_EVENTS:
-            yield UNUSUAL_EVENTS[event.do]
-        if sent is None:
-            continue
-        if before is not None and before != states[event.server]:
-            if sent.message.id in delivered:
-                yield REPEATED
-            if 0 < sent.message.term < before.term:  # some libraries leave the term of a forwarded request at 0
-                yield LATE
-        delivered.add(sent.message.id)
-
-
-def begin_run(
-    adapter: Adapter, servers: Sequence[str], spares: Sequence[str], seed: int, options: ClusterOptions
-) -> AdapterResponse:
-    """Send "begin"; return a response with a header. Raises AdapterError, also if the adapter lacks PreVote."""
-    try:
-        response = ask_adapter(adapter, begin_request(servers, spares, seed, options))
-    except StoppedError as error:
-        raise AdapterError(str(error)) from error
-    if response.header is None:
-        raise AdapterError(f"{adapter.name} cannot begin a run: {response.error or response.unsupported}")
-    if options.pre_vote and "pre_vote" not in response.can:
-        raise AdapterError(f'{adapter.name} cannot begin a run with PreVote: expected "pre_vote" in "can"')
-    return response
-
-
-def request_name(event: LockstepEvent) -> str:
+def request_name(event: ClusterEvent) -> str:
     return "begin" if event.number == BEGIN else event.do
 
 
-def mismatches(event: LockstepEvent, steps: tuple[TraceStep, ...], delivered: Message | None) -> Iterator[str]:
-    """Yield the differences between a request and the steps in its response."""
+def mismatch(event: ClusterEvent, steps: Sequence[TraceStep], delivered: Message | None) -> str:
+    """Return why the steps in a response do not belong to its request; "" if they do."""
     do = request_name(event)
+    received = 0
     for step in steps:
-        if do != "begin" and step.server != event.server:
-            yield f"a step of {step.server}, expected {event.server}"
-        if step.event not in ALLOWED_STEPS[do]:
-            yield f'unexpected step "{step.event}"'
-    received = [without_id(step.message) for step in steps if step.message is not None]
-    if delivered is not None and received and received != [without_id(delivered)]:
-        yield "the received message is not the delivered one"
-    if any(step.read not in (None, event.request().get("read")) for step in steps):
-        yield "the read is not the requested one"
+        if step.server != event.server and do != "begin":
+            return f"a step of {step.server}, expected {event.server}"
+        if step.event not in ALLOWED_STEPS.get(do, SPONTANEOUS):
+            return f'unexpected step "{step.event}"'
+        if step.read is not None and step.read != event.value:
+            return "the read is not the requested one"
+        if step.message is not None and delivered is not None:
+            received += 1
+            if received > 1 or (step.message != delivered and without_id(step.message) != without_id(delivered)):
+                return "the received message is not the delivered one"
     if do == "restart" and [step.event for step in steps].count("start") != 1:
-        yield 'expected a step "start", and only one'
+        return 'expected a step "start", and only one'
+    return ""

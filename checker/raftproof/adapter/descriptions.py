@@ -1,19 +1,18 @@
 """Events and steps in words, for the schedule in a report."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
-from raftproof.adapter.network import SentMessage
-from raftproof.adapter.protocol import EventKind, LockstepEvent
-from raftproof.oracle.steps import Message, TraceStep, in_braces
-from raftproof.wording import counted
+from raftproof.adapter.protocol import ClusterEvent, EventKind
+from raftproof.oracle.steps import Message, TracedEntry, TraceState, TraceStep, in_braces
+from raftproof.wording import counted, listed, span
 
 EVENT_WORDS: Mapping[EventKind, str] = {
     "timeout": "has an election timeout",
     "heartbeat": "has a heartbeat timeout",
-    "propose": "receives the client request",
-    "change": "receives the request to change",
-    "change_voters": "receives the request to",
-    "read": "receives a client's read",
+    "propose": "receives the write",
+    "change": "is asked to",
+    "change_voters": "is asked to",
+    "read": "receives the read",
     "compact": "compacts its log",
     "transfer": "is asked to transfer its leadership to",
     "check_quorum": "has not heard from a quorum",
@@ -22,21 +21,23 @@ EVENT_WORDS: Mapping[EventKind, str] = {
     "restart": "restarts",
 }
 
-
-def describe_event(event: LockstepEvent, sent: SentMessage | None) -> str:
-    """Return an event as a sentence; `sent` is the message of a delivery."""
-    return f"{event.server} {describe_input(event, sent.message if sent else None)}"
+MAX_SHOWN_ENTRIES = 8
 
 
-def describe_input(event: LockstepEvent, message: Message | None) -> str:
+def describe_event(event: ClusterEvent, message: Message | None) -> str:
+    """Return an event as a sentence; `message` is that of a delivery."""
+    return f"{event.server} {describe_input(event, message)}"
+
+
+def describe_input(event: ClusterEvent, message: Message | None) -> str:
     """Return an event as the rest of a sentence that begins with its server."""
-    text = EVENT_WORDS[event.do]
+    text = EVENT_WORDS.get(event.do, f"receives the request {event.do}")
     if message is not None:
-        text += f" {message}"
-    elif event.do == "propose":
+        text += f" {message}".removesuffix(f" to {message.to}")
+    elif event.do in ("propose", "read"):
         text += f" {event.value}"
     elif event.do == "change":
-        text += f" {event.member} to {event.to}"
+        text += f" remove {event.member}" if event.to == "removed" else f" make {event.member} a {event.to}"
     elif event.do == "change_voters":
         text += f" add {in_braces(frozenset(event.add))} and remove {in_braces(frozenset(event.remove))}"
     elif event.do == "transfer":
@@ -48,15 +49,33 @@ def describe_input(event: LockstepEvent, message: Message | None) -> str:
     return text
 
 
-def describe_result(step: TraceStep) -> str:
-    """Return the state after a step and the types of its messages, in short."""
-    state = step.state
-    text = f"{state.role}, term {state.term}, vote {state.vote or 'none'}, commit {state.commit}"
-    if step.log:
-        text += f", log from {step.log.keep + 1}: {[entry.term for entry in step.log.entries]}"
+def describe_result(step: TraceStep, before: TraceState | None = None) -> str:
+    """Return the effects of a step in short. Values that are as `before` are left out."""
+    return ", ".join(effects_of(step, before))
+
+
+def effects_of(step: TraceStep, before: TraceState | None) -> Iterator[str]:
+    old = before.described() if before else {}
+    for name, value in step.state.described().items():
+        if value != old.get(name) and name != "last":
+            yield str(value) if name == "role" else f"{name} {value}"
+    if step.log and step.log.entries:
+        indexes = span(step.log.keep + 1, step.log.keep + len(step.log.entries))
+        yield f"stores {entries_text(step.log.entries)} at {indexes}"
+    elif step.log:
+        yield f"log ends at {step.log.keep}"
+    members = step.state.configuration
+    if before and members is not None and members != before.configuration:
+        yield f"uses the members {members}"
     for answer in step.answers:
-        text += f", answers read {answer.read} with {counted(answer.applied, 'entry', 'entries')} applied"
+        yield f"answers {answer.read} with {counted(answer.applied, 'entry', 'entries')} applied"
     if step.sends:
-        types = dict.fromkeys(type(message).__name__ for message in step.sends)
-        text += f", sends {', '.join(types)}"
-    return text
+        yield f"sends {listed(list(dict.fromkeys(type(message).__name__ for message in step.sends)))}"
+
+
+def entries_text(entries: Sequence[TracedEntry]) -> str:
+    """Return entries as term:data, or as term:members."""
+    texts = [f"{entry.term}:{entry.configuration or (entry.data or '-')[:20]}" for entry in entries]
+    if len(texts) > MAX_SHOWN_ENTRIES:
+        texts[1 : 2 - MAX_SHOWN_ENTRIES] = ["..."]
+    return f"[{' '.join(texts)}]"

@@ -1,117 +1,106 @@
-"""Findings: short schedules that break a rule. One bug shows in many runs, so findings of one kind are merged."""
+"""One finding for each cause. A bug shows in many runs and violates several properties, so reproductions are merged."""
 
-import shlex
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
-from functools import partial
-from itertools import zip_longest
-from pathlib import Path
+from collections.abc import Hashable, Iterable, Sequence
+from dataclasses import dataclass
+from typing import get_args
 
-from raftproof.adapter.cluster import Kind, LockstepRun
-from raftproof.adapter.details import FindingDetails, LockstepDetails, ScheduleDetails, details_of
-from raftproof.adapter.driver import LockstepPlan, RejectedRun
-from raftproof.adapter.protocol import Adapter
-from raftproof.adapter.shrinking import SavedSchedule, ScheduleShrinker, schedule_of, write_schedule
-from raftproof.judgement import Judgement, Violation
+from raftproof.adapter.reproductions import VIOLATIONS, FaultClass, Reproduction
+
+MAX_VARIANTS = 5
+
+REPLICATION_GOALS = ("commit", "catch-up")
+"""A follower that is stuck stops all commits as soon as the leader needs it. So these are one kind of standstill."""
 
 
 @dataclass(frozen=True)
 class Finding:
-    """A schedule that ends with a rejection, as plain values.
+    """A cause, with its best reproduction. The `variants` show other effects of it, or need other circumstances."""
 
-    `details` has the schedule in words.
-    """
+    main: Reproduction
+    variants: tuple[Reproduction, ...] = ()
 
-    rejection: Violation
-    kind: Kind
-    schedule: SavedSchedule
-    details: ScheduleDetails
+    @property
+    def kind(self) -> FaultClass:
+        return self.main.symptom.kind
 
-    def within(self, part: str) -> "Finding":
-        """Return the finding with a place that also names a part of the suite."""
-        return replace(self, rejection=replace(self.rejection, where=f"{part}: {self.rejection.where}"))
+    @property
+    def reproductions(self) -> tuple[Reproduction, ...]:
+        return self.main, *self.variants
 
+    @property
+    def is_unsafe(self) -> bool:
+        """For a deviation: whether the proof needs its guard."""
+        return any(cause.deviation.is_unsafe for cause in self.main.causes if cause.deviation.guard == self.rule)
 
-def finding_of(run: LockstepRun, effect: str) -> Finding:
-    """Return the finding of a rejected run. `effect` continues "N requests that"."""
-    assert run.rejection is not None
-    return Finding(run.rejection, run.kind, schedule_of(run), schedule_in_words(run, effect))
+    @property
+    def rule(self) -> str:
+        return self.main.symptom.rule
 
-
-def distinct_findings(
-    adapter: Adapter, plan: LockstepPlan, rejected: Iterable[RejectedRun], is_over: Callable[[], bool]
-) -> list[Finding]:
-    """Shrink rejected runs. They share the plan's requests for that, or a library with many bugs would take hours."""
-    findings = []
-    requests = plan.shrink_requests
-    for each in in_turns(rejected):
-        begin = partial(plan.begin, adapter, each.run.seed)
-        shrinker = ScheduleShrinker(begin, each.kind.rule, requests, is_over)
-        findings.append(shrunk_finding(shrinker, each))
-        requests -= shrinker.requests
-    return shortest_of_each_kind(findings)
+    @property
+    def title(self) -> str:
+        if self.kind == "deviation":
+            return f"{'unsafe' if self.is_unsafe else 'harmless'} deviation: {self.rule}"
+        if self.kind == "adapter":
+            return f"the adapter breaks the protocol: {self.rule}"
+        if self.kind == "standstill":
+            return f"standstill: {self.main.violation.reason.rpartition(' in ')[0] or self.main.violation.reason}"
+        return "the library fails" if self.kind == "panic" else f"{self.rule} is violated"
 
 
-def in_turns(rejected: Iterable[RejectedRun]) -> Iterator[RejectedRun]:
-    """Yield the first run of each rule, then the second of each, and so on."""
-    by_rule: dict[str, list[RejectedRun]] = defaultdict(list)
-    for each in rejected:
-        by_rule[each.kind.rule].append(each)
-    for turn in zip_longest(*by_rule.values()):
-        yield from filter(None, turn)
+def merged(reproductions: Iterable[Reproduction]) -> list[Finding]:
+    """Return the findings, the most severe first."""
+    ordered = sorted(reproductions, key=severity)
+    violations = [each for each in ordered if each.symptom.kind != "deviation"]
+    groups: dict[Hashable, list[Reproduction]] = defaultdict(list)
+    owners: dict[str, Hashable] = {}  # for each guard, the first group that names it
+    for each in violations:
+        key = cause_key(each, violations)
+        groups[key].append(each)
+        for guard in key if isinstance(key, frozenset) else ():
+            owners.setdefault(guard, key)
+    listed = set(owners)
+    for each in ordered[len(violations) :]:
+        guard = each.symptom.rule
+        if guard not in listed:
+            listed.add(guard)
+            # A deviation that only appears with or after another one is probably its effect.
+            owners[guard] = next((owners[other] for other in sorted(each.guards) if other in owners), guard)
+            groups[owners[guard]].append(each)
+    findings = [finding_of(group, key) for key, group in groups.items()]
+    return sorted(findings, key=lambda each: (severity(each.main)[0], each.kind == "deviation" and not each.is_unsafe))
 
 
-def shrunk_finding(shrinker: ScheduleShrinker, rejected: RejectedRun) -> Finding:
-    found, place, _ = rejected
-    run = shrinker.shrink(found.events)
-    length = "perhaps not all are necessary" if shrinker.is_exhausted else "none of them can be left out"
-    finding = finding_of(run or found, f"break the rule; {length}")
-    where = f"{place}; request {len(finding.schedule.events):,} of the shortest schedule"
-    details = replace(finding.details, found_in=place, shrink_runs=shrinker.runs, is_repeatable=run is not None)
-    return replace(finding, rejection=replace(finding.rejection, where=where), details=details)
+def severity(reproduction: Reproduction) -> tuple[int, bool, int, int]:
+    kind = get_args(FaultClass).index(reproduction.symptom.kind)
+    return kind, not reproduction.is_repeated, len(reproduction.guards), reproduction.length
 
 
-def shortest_of_each_kind(findings: Iterable[Finding]) -> list[Finding]:
-    """Return one finding of each kind, the shortest first. Leave out those that only add to another."""
-    shortest: dict[Kind, Finding] = {}
-    for finding in sorted(findings, key=lambda finding: len(finding.schedule.events)):
-        shortest.setdefault(finding.kind, finding)
-    return [finding for kind, finding in shortest.items() if not any(adds_to(kind, other) for other in shortest)]
+def effect_key(reproduction: Reproduction) -> Hashable:
+    symptom = reproduction.symptom
+    return "replication" if symptom.kind == "standstill" and symptom.detail in REPLICATION_GOALS else symptom
 
 
-def adds_to(kind: Kind, other: Kind) -> bool:
-    """Return whether a kind has all causes and needs of another, and more.
-
-    A kind without causes does not stand for one with causes: they may be different bugs.
-    """
-    if kind == other or (kind.rule, kind.reason) != (other.rule, other.reason) or (kind.causes and not other.causes):
-        return False
-    return set(other.causes) <= set(kind.causes) and set(other.needs) <= set(kind.needs)
-
-
-def with_findings(
-    details: LockstepDetails, findings: Sequence[Finding], command: str, save: Path | None
-) -> LockstepDetails:
-    """Add the findings to the details. Save their schedules, if there is a file for them."""
-    listed = tuple(FindingDetails(each.rejection, each.kind.causes, each.kind.needs, each.details) for each in findings)
-    if not (save and findings):
-        return replace(details, findings=listed)
-    files = [file_of_finding(save, number) for number in range(1, len(findings) + 1)]
-    for finding, file in zip(findings, files, strict=True):
-        write_schedule(finding.schedule, file)
-    again = shlex.join(["raftproof", "judge", "lockstep", "--replay", str(save), "--adapter", command])
-    return replace(details, findings=listed, saved=tuple(map(str, files)), replay_command=again)
+def cause_key(reproduction: Reproduction, violations: Sequence[Reproduction]) -> Hashable:
+    """Return the fewest of a reproduction's guards that are known to cause a violation; without any, its effect."""
+    effect = effect_key(reproduction)
+    occurs_without_cause = reproduction.symptom.kind != "safety" and any(
+        not other.guards and effect_key(other) == effect for other in violations
+    )
+    if not reproduction.guards or occurs_without_cause:
+        return effect
+    return min((other.guards for other in violations if other.guards and other.guards <= reproduction.guards), key=len)
 
 
-def file_of_finding(save: Path, number: int) -> Path:
-    return save if number == 1 else save.with_stem(f"{save.stem}-{number}")
-
-
-def saved_files(judgement: Judgement) -> list[Path]:
-    """Return the files that a judgement has written."""
-    return [Path(file) for file in details_of(judgement).saved]
-
-
-def schedule_in_words(run: LockstepRun, effect: str) -> ScheduleDetails:
-    return ScheduleDetails(tuple(run.descriptions[event.number] for event in run.events), effect)
+def finding_of(group: Sequence[Reproduction], key: Hashable) -> Finding:
+    """Keep a reproduction only if no other one of its symptom needs fewer circumstances and is about as short."""
+    main = next((each for each in group if each.guards == key), group[0])
+    kept = [main]
+    for each in sorted(group, key=lambda each: (len(each.needs), each.length)):
+        is_caused_alike = each.symptom.kind not in VIOLATIONS or each.guards <= main.guards
+        alike = [other for other in kept if other.symptom[:3] == each.symptom[:3]]
+        if not alike or (is_caused_alike and not any(set(other.needs) <= set(each.needs) for other in alike)):
+            kept.append(each)
+    violations = [each for each in kept[1:] if each.symptom.kind != "deviation"]
+    deviations = [each for each in kept[1:] if each.symptom.kind == "deviation"]
+    return Finding(main, (*violations[:MAX_VARIANTS], *deviations))

@@ -5,13 +5,17 @@ forgotten, because the model holds the real network. Here this class is the netw
 its origin when a schedule is replayed or shrunk, and decide whether that delivery is still legal.
 """
 
-from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import NamedTuple
 
-from raftproof.adapter.protocol import LockstepEvent
+from raftproof.adapter.protocol import ClusterEvent
 from raftproof.model import Network
+from raftproof.oracle.errors import MalformedStepError
 from raftproof.oracle.steps import Message
+
+MessageId = str | int | None
+Link = tuple[str, str]
+"""A sender and a receiver."""
 
 
 class Origin(NamedTuple):
@@ -24,79 +28,80 @@ class Origin(NamedTuple):
     """Its position among the messages that this event sent to this receiver."""
 
 
-class SentMessage(NamedTuple):
-    """A message that a server has sent."""
-
-    origin: Origin
-    serial: int
-    """Its position among all messages of the run."""
-    message: Message
-
-    @property
-    def link(self) -> tuple[str, str]:
-        return self.message.sender, self.message.to
-
-    def delivery(self, number: int) -> LockstepEvent:
-        """Return the event with this number that delivers the message."""
-        source, to, position = self.origin
-        return LockstepEvent(number, "deliver", to, self.message.sender, source, position)
-
-
-def with_origins(source: int, messages: Iterable[Message], first_serial: int) -> Iterator[SentMessage]:
-    """Yield the messages that were sent during the event `source`, with their origins."""
-    count: Counter[str] = Counter()
-    for serial, message in enumerate(messages, first_serial):
-        yield SentMessage(Origin(source, message.to, count[message.to]), serial, message)
-        count[message.to] += 1
-
-
 class SentMessages:
     """All messages of a run.
 
-    `waiting` has the messages that were not delivered yet, in the order of sending. Messages that are set aside (late
-    or lost) move to `old`, as do delivered ones if the network may duplicate them.
+    Attributes:
+        waiting: The messages that were not delivered yet, in the order of sending.
+        old: Those that are set aside (late or lost), and the delivered ones if the network may duplicate them.
+        latest: The last message on each link.
+        delivered: The ids of the messages that have arrived.
     """
 
     def __init__(self, network: Network) -> None:
         self.network = network
-        self.waiting: list[SentMessage] = []
-        self.old: list[SentMessage] = []
-        self._sent: dict[Origin, SentMessage] = {}
-        self._delivered: set[Origin] = set()
-        self._next_serial: dict[tuple[str, str], int] = {}
-        """The lowest serial that may still arrive on each link of a FIFO network."""
+        self.waiting: list[Message] = []
+        self.old: list[Message] = []
+        self.latest: dict[Link, Message] = {}
+        self.delivered: set[MessageId] = set()
+        self._by_origin: dict[tuple[int, str, int], Message] = {}
+        self._origins: dict[MessageId, Origin] = {}
+        self._last_arrived: dict[Link, Origin] = {}
 
-    def send(self, source: int, messages: tuple[Message, ...]) -> None:
-        """Add the messages that were sent during the event `source`."""
-        for sent in with_origins(source, messages, len(self._sent)):
-            self._sent[sent.origin] = sent
-            self.waiting.append(sent)
+    def send(self, source: int, messages: Iterable[Message]) -> None:
+        """Add the messages that were sent during the event `source`. Raises MalformedStepError."""
+        for message in messages:
+            if message.id is None:
+                raise MalformedStepError("a sent message has no id")
+            if message.id in self._origins:
+                raise MalformedStepError(f"duplicate message id {message.id!r}")
+            position = 0
+            while (source, message.to, position) in self._by_origin:
+                position += 1
+            origin = Origin(source, message.to, position)
+            self._by_origin[origin] = message
+            self._origins[message.id] = origin
+            self.latest[message.sender, message.to] = message
+            self.waiting.append(message)
 
-    def find(self, event: LockstepEvent) -> SentMessage | None:
+    def origin_of(self, message: Message) -> Origin:
+        return self._origins[message.id]
+
+    def delivery(self, message: Message, number: int) -> ClusterEvent:
+        """Return the event with this number that delivers a message."""
+        source, to, position = self._origins[message.id]
+        return ClusterEvent(number, "deliver", to, message.sender, source, position, type(message).__name__)
+
+    def find(self, event: ClusterEvent) -> Message | None:
         """Return the message of a delivery, None if it does not exist or the network may not deliver it now."""
-        sent = self._sent.get(Origin(event.source, event.server, event.position))
-        return sent if sent is not None and self.may_arrive(sent) else None
+        message = self._by_origin.get((event.source, event.server, event.position))
+        return message if message is not None and self.may_arrive(message) else None
 
-    def may_arrive(self, sent: SentMessage) -> bool:
+    def may_arrive(self, message: Message) -> bool:
         if self.network is Network.DUPLICATING:
             return True
-        if self.network is Network.FIFO:
-            return sent.serial >= self._next_serial.get(sent.link, 0)
-        return sent.origin not in self._delivered
+        if self.network is Network.UNORDERED:
+            return message.id not in self.delivered
+        last = self._last_arrived.get((message.sender, message.to))
+        return last is None or self._origins[message.id] > last
 
-    def delivered(self, sent: SentMessage) -> None:
-        self._delivered.add(sent.origin)
-        self._next_serial[sent.link] = sent.serial + 1
-        if self.network is Network.FIFO:
+    def arrive(self, message: Message) -> None:
+        """Record the delivery of a message."""
+        self.delivered.add(message.id)
+        self._last_arrived[message.sender, message.to] = self._origins[message.id]
+        if self.network is Network.DUPLICATING:
+            self.set_aside(message)
+        else:
             self.waiting[:] = filter(self.may_arrive, self.waiting)
             self.old[:] = filter(self.may_arrive, self.old)
-        else:
-            self.set_aside(sent)
-            if self.network is Network.UNORDERED:
-                self.old.remove(sent)
 
-    def set_aside(self, sent: SentMessage) -> None:
+    def set_aside(self, message: Message) -> None:
         """Remove a message from `waiting`. It may still arrive: on a fifo network, until a later one does."""
-        if sent in self.waiting:
-            self.waiting.remove(sent)
-            self.old.append(sent)
+        for position, waiting in enumerate(self.waiting):
+            if waiting is message:
+                self.old.append(self.waiting.pop(position))
+                return
+
+    def set_all_aside(self) -> None:
+        self.old += self.waiting
+        self.waiting.clear()

@@ -50,9 +50,9 @@ class AdapterProcess:
         try:
             self._words = shlex.split(command) if isinstance(command, str) else list(command)
         except ValueError as error:
-            raise UsageError(f"invalid --adapter {command!r}: {error}") from error
+            raise UsageError(f"invalid command {command!r}: {error}") from error
         if not self._words:
-            raise UsageError("--adapter is empty: expected the command that starts an adapter")
+            raise UsageError("the command is empty: expected one that starts an adapter")
         self.name = shlex.join(self._words)
         if not 0 < timeout < MAX_RESPONSE_TIMEOUT_S:
             raise UsageError(f"the timeout must be more than 0 and below 1,000,000, not {timeout}")
@@ -68,14 +68,15 @@ class AdapterProcess:
         try:  # in its own session, so that its children can be killed too
             process = subprocess.Popen(self._words, stdin=pipe, stdout=pipe, stderr=pipe, start_new_session=True)
         except FileNotFoundError as error:
-            raise UsageError(f"--adapter: program {program!r} not found") from error
+            raise UsageError(f"cannot start the adapter: program {program!r} not found") from error
         except OSError as error:
-            raise UsageError(f"--adapter: cannot start {program!r}: {error.strerror}") from error
+            raise UsageError(f"cannot start the adapter {program!r}: {error.strerror}") from error
         assert process.stdin is not None
         assert process.stdout is not None
         assert process.stderr is not None
         self._process = process
         self._stdin = process.stdin
+        os.set_blocking(self._stdin.fileno(), False)
         self._stdout = process.stdout
         self._stderr = process.stderr
         self._unread = bytearray()
@@ -139,20 +140,16 @@ class AdapterProcess:
     def _exchange(self, request: bytes) -> bytes | None:
         """Write a request, return the next line; b"" at the end of the output, None on timeout.
 
-        It writes and reads in one loop, in pieces that cannot block: the timeout must also end an adapter that never
-        reads its input.
+        It writes and reads in one loop, and never blocks in either: the timeout must also end an adapter that does not
+        read its input.
         """
         stdin = self._stdin.fileno()
         stdout = self._stdout.fileno()
-        timeout = CpuTimeout(self._process.pid, self.timeout)
+        timeout = None  # most responses need none
         end = -1
         while end < 0 and len(self._unread) <= MAX_LINE_BYTES:
-            readable, writable, _ = select.select([stdout], [stdin] if request else [], [], timeout.interval)
-            if writable:
-                try:
-                    request = request[os.write(stdin, request[: select.PIPE_BUF]) :]
-                except BrokenPipeError:  # the adapter has ended; the end of its stdout shows it
-                    request = b""
+            request = request and unwritten_part(stdin, request)
+            readable, _, _ = select.select([stdout], [stdin] if request else [], [], self.timeout / TIME_CHECKS)
             if readable:
                 received = os.read(stdout, READ_BYTES)
                 if not received:
@@ -160,7 +157,10 @@ class AdapterProcess:
                 searched = len(self._unread)
                 self._unread += received
                 end = self._unread.find(b"\n", searched)
-            elif timeout.is_over():
+                continue
+            timeout = timeout or CpuTimeout(self._process.pid, self.timeout)
+            if timeout.is_over():
+                kill(self._process)  # it may be in an endless loop
                 return None
         line = bytes(self._unread[: end + 1] if end >= 0 else self._unread)
         del self._unread[: len(line)]
@@ -190,6 +190,16 @@ class AdapterProcess:
         self._reader.join(STDERR_TIMEOUT_S)
         self._stdout.close()
         self._stderr.close()
+
+
+def unwritten_part(pipe: int, data: bytes) -> bytes:
+    """Write as much as a pipe takes at once; return the rest."""
+    try:
+        return data[os.write(pipe, data) :]
+    except BlockingIOError:
+        return data
+    except BrokenPipeError:  # the adapter has ended; the end of its stdout shows it
+        return b""
 
 
 class CpuTimeout:

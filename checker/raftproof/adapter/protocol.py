@@ -1,12 +1,14 @@
-"""The protocol between raftproof and an adapter; docs/guides/lockstep.md describes it."""
+"""The protocol between raftproof and an adapter; docs/reference/adapter-protocol.md describes it."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from typing import Any, Literal, Protocol
+from collections.abc import Collection, Mapping
+from typing import Any, Literal, NamedTuple, Protocol
 
 import msgspec
 
 from raftproof.errors import RaftproofError
+from raftproof.model import Network
 from raftproof.oracle.steps import FORMAT, TraceHeader, TraceStep
+from raftproof.wording import counted
 
 OptionalKind = Literal["compact", "read", "transfer", "check_quorum", "change_voters"]
 """The requests that an adapter gets only if it has declared them."""
@@ -37,17 +39,39 @@ def single_entries(can: Collection[str]) -> ClusterOptions:
     return ClusterOptions(batch=1 if "batch" in can else None)
 
 
-def begin_request(
-    servers: Sequence[str], spares: Sequence[str], seed: int, options: ClusterOptions = NO_OPTIONS
-) -> dict[str, Any]:
-    """Return the request that begins a run. The `spares` are not among the initial members."""
-    request = {"do": "begin", "servers": [server for server in servers if server not in spares], "seed": seed}
-    if spares:
-        request["spares"] = list(spares)
-    return {**request, **msgspec.to_builtins(options)}
+class ClusterSetup(NamedTuple):
+    """The start of a run: the initial members, the `spares` that can join later, and the seed for the library."""
+
+    members: tuple[str, ...] = ("1", "2", "3")
+    spares: tuple[str, ...] = ()
+    options: ClusterOptions = NO_OPTIONS
+    seed: int = 1
+    network: Network | None = None
+    """The faults that messages may have. By default, those that the adapter names."""
+
+    @property
+    def servers(self) -> tuple[str, ...]:
+        return self.members + self.spares
+
+    def resized(self, members: int, spares: int = 0) -> "ClusterSetup":
+        """Return the setup with these numbers of servers, which are named from "1" on."""
+        names = tuple(str(number) for number in range(1, members + spares + 1))
+        return self._replace(members=names[:members], spares=names[members:])
+
+    def request(self) -> dict[str, Any]:
+        request = {"do": "begin", "servers": list(self.members), "seed": self.seed}
+        if self.spares:
+            request["spares"] = list(self.spares)
+        return {**request, **msgspec.to_builtins(self.options)}
+
+    def __str__(self) -> str:
+        text = counted(len(self.members), "server")
+        if self.spares:
+            text += f" and {counted(len(self.spares), 'spare')}"
+        return text + (", PreVote" if self.options.pre_vote else "")
 
 
-class LockstepEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+class ClusterEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
     """An event of a run. Its meaning does not depend on earlier events, so a schedule can be shrunk."""
 
     number: int
@@ -60,6 +84,11 @@ class LockstepEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkn
     sender: str | None = None
     source: int = BEGIN
     position: int = 0
+    message_type: str | None = None
+    """If shrinking has removed the source, a waiting message of this type on the same link stands in."""
+
+    data: str | None = None
+    """The value of a proposal or the name of a read, if a script has chosen it."""
 
     # A change makes `member` a voter or a learner, or removes it. A transfer is to `member`.
     member: str | None = None
@@ -77,31 +106,34 @@ class LockstepEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkn
 
     @property
     def value(self) -> str:
-        """The value that a proposal appends; it is unique in the run."""
-        return f"w{self.number}"
+        """The value that a proposal appends, or the name of a read. By default, it is unique in the run."""
+        return self.data or f"{'r' if self.do == 'read' else 'w'}{self.number}"
 
     def request(self, message_id: str | int | None = None) -> dict[str, Any]:
         """Return the request for the adapter. A delivery needs the adapter's id of its message."""
-        request: dict[str, Any] = {"do": self.do}
         if self.do == "deliver":
-            request["message"] = message_id
+            request: dict[str, Any] = {"do": self.do, "message": message_id}
         else:
-            request["server"] = self.server
-        if self.do == "propose":
-            request["value"] = self.value
-        if self.do == "change":
-            request |= {"member": self.member, "to": self.to}
-        if self.do == "change_voters":
-            request |= {"add": list(self.add), "remove": list(self.remove)}
-        if self.do == "transfer":
-            request["member"] = self.member
-        if self.do == "read":
-            request["read"] = f"r{self.number}"
+            request = {"do": self.do, "server": self.server, **self._arguments()}
         if self.hears_leader:
             request["hears_leader"] = True
         if self.crash_after is not None:
             request["crash_after"] = self.crash_after
         return request
+
+    def _arguments(self) -> dict[str, Any]:
+        match self.do:
+            case "propose":
+                return {"value": self.value}
+            case "read":
+                return {"read": self.value}
+            case "change":
+                return {"member": self.member, "to": self.to}
+            case "change_voters":
+                return {"add": list(self.add), "remove": list(self.remove)}
+            case "transfer":
+                return {"member": self.member}
+        return {}
 
 
 class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -123,6 +155,10 @@ class AdapterError(RaftproofError):
     """Raised when an adapter breaks the protocol. This says nothing about the implementation behind it."""
 
 
+class UnsupportedError(AdapterError):
+    """Raised when an adapter declines to begin a run with some setup."""
+
+
 class StoppedError(Exception):
     """Raised when an adapter ends, or closes its output, during a run. The text says which."""
 
@@ -135,7 +171,7 @@ class Adapter(Protocol):
     def ask(self, request: Mapping[str, Any]) -> Any:
         """Send a request; return the response as plain JSON values.
 
-        Raises StoppedError, AdapterError, and InconclusiveError after a timeout: the adapter may be slow or blocked.
+        Raises StoppedError, AdapterError, and NoResponseError after a timeout: the adapter may be slow or blocked.
         """
 
 
@@ -144,7 +180,7 @@ def ask_adapter(adapter: Adapter, request: Mapping[str, Any]) -> AdapterResponse
     said = adapter.ask(request)
     try:
         response = msgspec.convert(said, AdapterResponse)
-        fault = next(faults(response, request), None)
+        fault = fault_of(response, request)
     except (msgspec.ValidationError, RecursionError) as error:
         fault = str(error)
     if fault:
@@ -152,21 +188,37 @@ def ask_adapter(adapter: Adapter, request: Mapping[str, Any]) -> AdapterResponse
     return response
 
 
-def faults(response: AdapterResponse, request: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the missing, unexpected and wrong fields of a response."""
-    if [response.steps, response.error, response.unsupported].count(None) != 2:
-        yield 'expected exactly one of "steps", "error" and "unsupported"'
+def fault_of(response: AdapterResponse, request: Mapping[str, Any]) -> str:
+    """Return the first missing, unexpected or wrong field of a response; "" if there is none."""
+    if (response.steps is None) + (response.error is None) + (response.unsupported is None) != 2:
+        return 'expected exactly one of "steps", "error" and "unsupported"'
     header = response.header
     begins = request["do"] == "begin" and response.steps is not None
     if begins != (header is not None) or begins != (response.implementation is not None):
-        yield 'expected "peer" and "header" in the response to "begin", and only there'
-    elif header is not None and header.format != FORMAT:
-        yield f"the header's format is {header.format!r}, expected {FORMAT!r}"
-    elif header is not None and (list(header.servers) != request["servers"] or header.learners):
-        yield f"the header's servers are {', '.join(header.servers)}, not those of the request"
+        return 'expected "peer" and "header" in the response to "begin", and only there'
+    if header is not None and header.format != FORMAT:
+        return f"the header's format is {header.format!r}, expected {FORMAT!r}"
+    if header is not None and (list(header.servers) != request["servers"] or header.learners):
+        return f"the header's servers are {', '.join(header.servers)}, not those of the request"
+    return ""
 
 
 def shown(said: Any) -> str:
     """Return JSON values as text, shortened to 300 characters."""
     text = msgspec.json.encode(said, enc_hook=str).decode(errors="replace")
     return text if len(text) <= 300 else text[:300] + "..."
+
+
+def begin_run(adapter: Adapter, setup: ClusterSetup) -> AdapterResponse:
+    """Send "begin"; return a response with a header. Raises UnsupportedError, and AdapterError for other failures."""
+    try:
+        response = ask_adapter(adapter, setup.request())
+    except StoppedError as error:
+        raise AdapterError(str(error)) from error
+    if response.unsupported is not None:
+        raise UnsupportedError(f"{adapter.name} cannot begin a run with {setup}: {response.unsupported}")
+    if response.header is None:
+        raise AdapterError(f"{adapter.name} cannot begin a run with {setup}: {response.error}")
+    if setup.options.pre_vote and "pre_vote" not in response.can:
+        raise UnsupportedError(f'{adapter.name} cannot begin a run with PreVote: expected "pre_vote" in "can"')
+    return response

@@ -1,6 +1,6 @@
 """An adapter for the reference implementation: `python -m raftproof.adapter.reference`.
 
-It is also the template for adapters in Python: docs/guides/lockstep.md explains how to write one.
+It is also the template for adapters in Python: docs/guides/adapter.md explains how to write one.
 """
 
 import argparse
@@ -41,9 +41,10 @@ class ReferenceServer(Server):
     def start(self) -> None:
         self.server = self.raft.start(self.names.index(self.host.name), self.disk)
         self.machine = whole(self.disk.log)[: self.server.commit_index]
+        self.reads: frozenset[int] = frozenset()
 
     def crash(self) -> None:
-        del self.server, self.machine
+        del self.server, self.machine, self.reads
 
     def timeout(self) -> None:
         self._step(core.ElectionTimeout())
@@ -69,7 +70,9 @@ class ReferenceServer(Server):
             self._step(core.Compact(len(self.machine), saved(self.machine)))
 
     def read(self, name: str) -> None:
-        self._step(core.ReadRequest(int(name.removeprefix("r"))))
+        request_id = int(name.removeprefix("r"))
+        self.reads |= {request_id}
+        self._step(core.ReadRequest(request_id))
 
     def transfer(self, member: str) -> None:
         target = self.names.index(member)
@@ -89,7 +92,7 @@ class ReferenceServer(Server):
                     self.host.send(self.names[output.to], output.message)
                 case core.Apply() | core.Restore():
                     self.machine = applied_after(self.machine, [output])
-                case core.ReadReady():
+                case core.ReadReady() if output.request_id in self.reads:  # as in a driver, a client must wait
                     self.host.answer(f"r{output.request_id}", len(self.machine))
 
     # Observations

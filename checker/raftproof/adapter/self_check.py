@@ -1,34 +1,32 @@
-"""`--check-adapter`: short scripts that find the usual mistakes of an adapter.
+"""Test an adapter before its library: short scripts that find the usual mistakes.
 
-Many of these mistakes only hide behaviour from the validator, so random runs would be accepted.
+Many of these mistakes only hide behaviour from the validator, so all other runs would be accepted.
 """
 
-import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Literal, NamedTuple
+from typing import Any, Literal, NamedTuple
 
-from raftproof.adapter.cluster import LockstepRun
-from raftproof.adapter.network import SentMessage
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.descriptions import describe_event
 from raftproof.adapter.protocol import (
     Adapter,
     AdapterError,
+    ClusterEvent,
+    ClusterSetup,
     EventKind,
-    LockstepEvent,
     StoppedError,
     ask_adapter,
 )
-from raftproof.adapter.recovery import deliver_all, recovers
+from raftproof.adapter.recovery import recover
+from raftproof.adapter.reproductions import request_in_words
 from raftproof.adapter.schedules.events import MAX_CRASH_AFTER
-from raftproof.judgement import Details, Judgement, Violation
+from raftproof.adapter.schedules.macro_steps import complete, deliver_until_quiet
 from raftproof.model import Network
-from raftproof.oracle.errors import InconclusiveError, UnknownStateError
-from raftproof.oracle.steps import AppendEntries, TraceStep
-
-SERVERS = ["1", "2", "3"]
-SEED = 1
+from raftproof.oracle.errors import InconclusiveError, NoResponseError, UnknownStateError
+from raftproof.oracle.steps import AppendEntries, Message, PreVote, RequestVote, TraceStep
 
 ELECTION_ROUNDS = 5
 
@@ -49,28 +47,33 @@ def expect(condition: object, otherwise: str, error: type[Exception] = WrongAnsw
         raise error(otherwise)
 
 
-class ScriptedRun(LockstepRun):
-    """A run that raises WrongAnswerError for a rejected step, and InconclusiveError for an unsupported request."""
+class CheckedCluster(AdapterCluster):
+    """A cluster that raises WrongAnswerError for a violation, and InconclusiveError for an unsupported request."""
 
-    def execute(self, event: LockstepEvent) -> bool:
-        has_effect = super().execute(event)
-        found = self.rejection
-        if found is not None:
-            raise WrongAnswerError(f"{found.event}: breaks {found.rule}: {found.reason}")
+    def execute(self, event: ClusterEvent, extra: Mapping[str, Any] | None = None) -> bool:
+        is_executed = super().execute(event, extra)
+        if self.violation is not None:
+            last = self.executed[-1]
+            where = describe_event(last.event, last.message)
+            raise WrongAnswerError(f"{where}: breaks {self.violation.rule}: {self.violation.reason}")
         if event.do in self.unsupported:
             raise InconclusiveError(f"{event.do} is not supported: {self.unsupported[event.do]}")
-        return has_effect
+        return is_executed
 
     def steps_of(self, do: EventKind, server: str, crash_after: int | None = None) -> list[TraceStep]:
-        before = len(self.trace)
-        self.execute(LockstepEvent(self.next_number, do, server, crash_after=crash_after))
-        return self.trace[before:]
+        before = len(self.steps)
+        self.execute_at(do, server, crash_after=crash_after)
+        return self.steps[before:]
+
+    def expect_recovery(self, otherwise: str) -> None:
+        recover(self)
+        expect(self.violation is None, f"{otherwise}: {self.violation and self.violation.reason}")
 
 
 class WorkingCluster(NamedTuple):
-    """A run in which all servers have committed an entry."""
+    """A cluster in which all servers have committed an entry."""
 
-    run: ScriptedRun
+    cluster: CheckedCluster
     leader: str
     followers: list[str]
 
@@ -78,33 +81,34 @@ class WorkingCluster(NamedTuple):
 class ProposedEntry(NamedTuple):
     """A waiting message with a newly proposed entry, and the data of this entry."""
 
-    sent: SentMessage
+    message: Message
     data: str | None
 
 
 @dataclass
-class Scripts:
+class QuestionScripts:
     """The scripts of the questions. They raise InconclusiveError if they cannot reach the situation to ask about."""
 
     adapter: Adapter
-    network: Network | None
-    allow: Collection[str]
+    setup: ClusterSetup
+    has_spares: bool
 
-    def begin(self) -> ScriptedRun:
-        return ScriptedRun(self.adapter, SERVERS, SEED, self.network, allow=self.allow)
+    def begin(self, setup: ClusterSetup | None = None) -> CheckedCluster:
+        return CheckedCluster(self.adapter, setup or self.setup, "properties")
 
-    def committed(self) -> ScriptedRun:
-        run = self.begin()
-        expect(recovers(run) and run.leaders, "the servers do not elect a leader and all commit its entry")
-        return run
+    def committed(self) -> CheckedCluster:
+        cluster = self.begin()
+        cluster.expect_recovery("from the start")
+        expect(cluster.running_leaders(), "there is no leader")
+        return cluster
 
     def working(self) -> WorkingCluster:
         try:
-            run = self.committed()
+            cluster = self.committed()
         except FAILURES as error:
             raise InconclusiveError("it needs a cluster that commits an entry") from error
-        leader = run.leaders[0]
-        return WorkingCluster(run, leader, [server for server in SERVERS if server != leader])
+        leader = cluster.running_leaders()[0]
+        return WorkingCluster(cluster, leader, [server for server in cluster.servers if server != leader])
 
     def begin_again(self) -> None:
         self.empty()
@@ -113,101 +117,131 @@ class Scripts:
         self.empty()
 
     def empty(self) -> None:
-        response = ask_adapter(self.adapter, {"do": "begin", "servers": SERVERS, "seed": SEED})
+        response = ask_adapter(self.adapter, self.setup.request())
         expect(response.steps, f"no server starts: {response.error or response.unsupported}")
         for step in response.steps or ():
             if step.event == "start":
                 expect(not (step.state.term or step.state.last), f"{step.server} starts with a term or entries")
 
-    def specified(self) -> None:
-        for difference in self.working().run.validator.deviations.values():
-            expect(difference.is_allowed, str(difference))
-
     def deterministic(self) -> None:
-        first = self.working().run.descriptions.values()
-        second = self.working().run.descriptions.values()
+        first, second = (map(request_in_words, self.working().cluster.executed) for _ in range(2))
         for one, other in zip(first, second, strict=False):
             expect(one == other, f"first {one}; then {other}")
 
     def data(self) -> None:
-        run, leader, _ = self.working()
-        first = proposal(run, leader).data
-        second = proposal(run, leader).data
+        cluster, leader, _ = self.working()
+        first = proposal(cluster, leader).data
+        second = proposal(cluster, leader).data
         expect(first != second, f"two different values both have the data {first!r}")
 
     def heartbeat(self) -> None:
-        run, leader, followers = self.working()
-        receivers = {message.to for step in run.steps_of("heartbeat", leader) for message in step.sends}
+        cluster, leader, followers = self.working()
+        receivers = {message.to for step in cluster.steps_of("heartbeat", leader) for message in step.sends}
         expect(receivers >= set(followers), "the leader does not send to each follower")
+
+    def one_timer(self) -> None:
+        cluster, leader, (follower, _) = self.working()
+        term = cluster.states[leader].term
+        cluster.steps_of("heartbeat", leader)
+        expect(leader in cluster.running_leaders(), "a heartbeat timeout ends the leadership")
+        expect(not vote_requests(cluster.steps_of("heartbeat", follower)), "a heartbeat timeout starts an election")
+        for _ in range(ELECTION_ROUNDS):
+            receivers = [message.to for message in vote_requests(cluster.steps_of("timeout", follower))]
+            is_one_election = cluster.states[follower].term <= term + 1 and len(set(receivers)) == len(receivers)
+            expect(is_one_election, "one election timeout starts two elections")
+            term = max(term, cluster.states[follower].term)
 
     def new_leader(self) -> None:
         expect(replaces_leader(*self.working()), "the followers of an isolated leader elect no new one")
 
     def truncation(self) -> None:
-        run, leader, followers = self.working()
-        proposal(run, leader)
-        expect(replaces_leader(run, leader, followers), "it needs a second leader", InconclusiveError)
-        expect(recovers(run), "the old leader does not commit the entries of the new one")
+        cluster, leader, followers = self.working()
+        proposal(cluster, leader)
+        expect(replaces_leader(cluster, leader, followers), "it needs a second leader", InconclusiveError)
+        cluster.expect_recovery("after a change of the leader")
 
     def wrong_role(self) -> None:
-        run, leader, followers = self.working()
+        cluster, leader, followers = self.working()
         try:
-            run.steps_of("propose", followers[0])
-            run.steps_of("heartbeat", followers[0])
-            run.steps_of("timeout", leader)
+            cluster.steps_of("propose", followers[0])
+            cluster.steps_of("heartbeat", followers[0])
+            cluster.steps_of("timeout", leader)
         except InconclusiveError as error:
-            expect(not run.unsupported, str(error))
+            expect(not cluster.unsupported, str(error))
             raise
 
     def duplicate(self) -> None:
-        run, leader, _ = self.working()
-        expect(run.network is Network.DUPLICATING, f"the network is {run.network}", NotApplicableError)
-        sent = proposal(run, leader).sent
-        expect(run.execute(sent.delivery(run.next_number)), "the first delivery has no step", InconclusiveError)
-        expect(run.execute(sent.delivery(run.next_number)), f"no step for the second delivery of {sent.message}")
+        cluster, leader, _ = self.working()
+        expect(cluster.network is Network.DUPLICATING, f"the network is {cluster.network}", NotApplicableError)
+        message = proposal(cluster, leader).message
+        cluster.deliver(message)
+        expect(cluster.executed[-1].steps, "the first delivery has no step", InconclusiveError)
+        cluster.deliver(message)
+        expect(cluster.executed[-1].steps, f"no step for the second delivery of {message}")
 
     def volatile(self) -> None:
-        run, leader, _ = self.working()
-        run.steps_of("crash", leader)
-        run.steps_of("restart", leader)
-        expect(leader not in run.leaders, f"{leader} still leads after its restart")
+        cluster, leader, _ = self.working()
+        term = cluster.states[leader].term
+        reboot(cluster, leader)
+        leads_on = leader in cluster.running_leaders() and cluster.states[leader].term == term
+        expect(not leads_on, f"{leader} still leads after its restart")
 
     def durable(self) -> None:
-        run, _, followers = self.working()
+        cluster, _, followers = self.working()
         for server in followers:  # the validator knows their votes and acknowledgements
-            run.steps_of("crash", server)
-            run.steps_of("restart", server)
-        expect(recovers(run), "the restarted servers commit no new entry")
+            reboot(cluster, server)
+        cluster.expect_recovery("after the restart of the followers")
 
     def unsynced(self) -> None:
         for effects in range(MAX_CRASH_AFTER):
-            run, leader, _ = self.working()
-            expect(run.can_crash_within, 'the response to begin has no "can": ["crash_after"]', NotApplicableError)
-            last = run.states[leader].last
-            sent = sum(len(step.sends) for step in run.steps_of("propose", leader, effects))
-            run.steps_of("restart", leader)
-            written = int(run.states[leader].last > last)
+            cluster, leader, _ = self.working()
+            expect("crash_after" in cluster.can, 'the adapter does not declare "crash_after"', NotApplicableError)
+            last = cluster.states[leader].last
+            sent = sum(len(step.sends) for step in cluster.steps_of("propose", leader, effects))
+            cluster.steps_of("restart", leader)
+            written = int(cluster.states[leader].last > last)
             expect(
                 written + sent <= effects, f"crash_after {effects}: entries written: {written}, messages sent: {sent}"
             )
 
+    def spare(self) -> None:
+        expect(self.has_spares, "the members are fixed", NotApplicableError)
+        cluster = self.begin(self.setup.resized(len(self.setup.members), 1))
+        spare = cluster.servers[-1]
+        for _ in range(ELECTION_ROUNDS):
+            steps = cluster.steps_of("timeout", spare)
+            is_passive = cluster.states[spare].role == "follower" and not vote_requests(steps)
+            expect(is_passive, f"{spare} campaigns, although it has never been a member")
 
-def proposal(run: ScriptedRun, leader: str) -> ProposedEntry:
+
+def reboot(cluster: CheckedCluster, server: str) -> None:
+    try:
+        cluster.reboot(server)
+    except InconclusiveError as error:
+        expect(not cluster.unsupported, str(error), NotApplicableError)
+        raise
+
+
+def vote_requests(steps: list[TraceStep]) -> list[Message]:
+    return [message for step in steps for message in step.sends if isinstance(message, RequestVote | PreVote)]
+
+
+def proposal(cluster: CheckedCluster, leader: str) -> ProposedEntry:
     """Propose a value, and let the leader send it."""
-    deliver_all(run)
-    run.steps_of("propose", leader)
-    run.steps_of("heartbeat", leader)
-    for sent in run.messages.waiting:
-        if isinstance(sent.message, AppendEntries) and sent.message.entries:
-            return ProposedEntry(sent, sent.message.entries[-1].data)
+    complete(deliver_until_quiet(cluster, cluster.servers))
+    cluster.steps_of("propose", leader)
+    cluster.steps_of("heartbeat", leader)
+    for message in cluster.messages.waiting:
+        if isinstance(message, AppendEntries) and message.entries:
+            return ProposedEntry(message, message.entries[-1].data)
     raise InconclusiveError("the leader sends no entry after propose and heartbeat")
 
 
-def replaces_leader(run: ScriptedRun, leader: str, followers: list[str]) -> bool:
+def replaces_leader(cluster: CheckedCluster, leader: str, followers: list[str]) -> bool:
     for server in followers * ELECTION_ROUNDS:
-        run.steps_of("timeout", server)
-        deliver_all(run, isolated=leader)
-        if run.leaders[0] != leader:
+        cluster.steps_of("timeout", server)
+        complete(deliver_until_quiet(cluster, followers))
+        if cluster.running_leaders()[0] != leader:
             return True
     return False
 
@@ -215,76 +249,81 @@ def replaces_leader(run: ScriptedRun, leader: str, followers: list[str]) -> bool
 class Question(NamedTuple):
     """A question, and the advice for an adapter that fails it."""
 
-    script: Callable[[Scripts], object]
+    script: Callable[[QuestionScripts], object]
     text: str
     advice: str
 
 
 QUESTIONS = (
     Question(
-        Scripts.begin_again,
+        QuestionScripts.begin_again,
         "Does begin start an empty cluster each time?",
         "delete all servers, disks and messages; count terms and indexes from the end of the library's bootstrap",
     ),
     Question(
-        Scripts.committed,
+        QuestionScripts.committed,
         "Does a cluster without faults commit an entry?",
         "let the server finish all its work in each request; then report its state, its log and all messages",
     ),
     Question(
-        Scripts.specified,
-        "Are the steps without faults in the specification?",
-        "report the state after the step, and count indexes from 1; if the library itself differs, use --allow",
-    ),
-    Question(
-        Scripts.deterministic,
+        QuestionScripts.deterministic,
         "Do the same requests give the same steps?",
         "seed all random numbers in begin, replace clocks and threads, and sort messages by receiver",
     ),
     Question(
-        Scripts.data,
+        QuestionScripts.data,
         "Do different values have different data?",
         "report the proposed value, or its hash, as the data of the entry",
     ),
     Question(
-        Scripts.heartbeat,
+        QuestionScripts.heartbeat,
         "Does heartbeat reach all followers?",
         "advance the leader's clock by a whole heartbeat interval",
     ),
     Question(
-        Scripts.new_leader,
+        QuestionScripts.one_timer,
+        "Does a timeout fire only its own timer, once?",
+        "advance the clock only to the deadline of that timer; ignore a follower's heartbeat if there is one clock",
+    ),
+    Question(
+        QuestionScripts.new_leader,
         "Does timeout work after a server has heard a leader?",
         "advance the server's clock until its election timeout and the leader's lease have expired",
     ),
     Question(
-        Scripts.truncation,
+        QuestionScripts.truncation,
         "Are overwritten entries reported?",
         "compare the whole log with the last reported one: keep is the length of their common prefix",
     ),
     Question(
-        Scripts.wrong_role,
+        QuestionScripts.wrong_role,
         "Is a request for another role harmless?",
         'respond to a refusal such as "not leader" with "steps": [], not with error or unsupported',
     ),
     Question(
-        Scripts.duplicate,
+        QuestionScripts.duplicate,
         "Does a repeated message arrive?",
         "keep messages after their delivery and report each receive, or name the network unordered",
     ),
     Question(
-        Scripts.durable,
+        QuestionScripts.durable,
         "Does a restart keep term, vote and log?",
         "store all three on the server's disk, load them in restart, and connect the new server",
     ),
     Question(
-        Scripts.volatile,
+        QuestionScripts.volatile,
         "Does a crash forget the state in memory?",
         "delete the server in crash; in restart, create a new one from the disk alone",
     ),
     Question(
-        Scripts.unsynced,
+        QuestionScripts.unsynced,
         "Does a crash within a step forget unsynced data?",
         "drop all writes and messages after the first K, also for K = 0; the disk must be a copy of the data",
+    ),
+    Question(
+        QuestionScripts.spare,
+        "Does a spare wait until it is added?",
+        "start a spare as the library starts a server that joins: without members, or without its election timer",
     ),
 )
 
@@ -299,74 +338,21 @@ class QuestionResult:
     reason: str = ""
     advice: str = ""
 
-    def __str__(self) -> str:
-        texts = {
-            "yes": "yes",
-            "no": f"NO: {self.reason}\n    advice: {self.advice}",
-            "not_asked": f"NOT ASKED: {self.reason}",
-            "not_applicable": f"does not apply: {self.reason}",
-        }
-        return f"{self.question} {texts[self.answer]}"
 
-
-@dataclass(frozen=True)
-class AdapterCheckDetails(Details):
-    """The result of each question."""
-
-    questions: tuple[QuestionResult, ...]
-
-    def lines(self) -> Iterator[str]:
-        return (f"  {result}" for result in self.questions)
-
-
-class AdapterJudgement(Judgement):
-    """`checked` counts the passed questions, `details` has the result of each, `violation` the first failure."""
-
-    def _lines(self) -> Iterator[str]:
-        passed = f"{self.checked} of {len(QUESTIONS)} questions passed"
-        yield f"{self.verdict.upper()}: {self.subject}: {passed} ({self.seconds:.1f} s)"
-        yield from self.details.lines()
-
-
-def check_adapter(adapter: Adapter, network: Network | None = None, allow: Collection[str] = ()) -> Judgement:
-    """Ask all questions. The answer is reject if one fails, else inconclusive if one that applies could not be asked.
-
-    Raises AdapterError if the first response is invalid.
-    """
-    started = time.monotonic()
-    scripts = Scripts(adapter, network, allow)
-    try:
-        scripts.begin()
-    except InconclusiveError as error:  # each question would wait as long
-        why = f"{error}; does the adapter flush its output after each line?"
-        return Judgement(
-            adapter.name, 0, "questions", "the protocol", inconclusive_reason=why, seconds=time.monotonic() - started
-        )
-    results = []
-    rejection = None
-    why = ""
-    for number, (script, text, advice) in enumerate(QUESTIONS, 1):
+def check_adapter(adapter: Adapter, setup: ClusterSetup, has_spares: bool) -> Iterator[QuestionResult]:
+    """Ask all questions, with three servers. Raises NoResponseError: each question would wait as long."""
+    scripts = QuestionScripts(adapter, setup.resized(3), has_spares)
+    for script, text, advice in QUESTIONS:
         result = partial(QuestionResult, script.__name__, text)
         try:
             script(scripts)
-            results.append(result("yes"))
+        except NoResponseError:
+            raise
         except FAILURES as error:
-            results.append(result("no", str(error), advice))
-            rejection = rejection or Violation(f"question {number}", text, "Adapter", str(error))
+            yield result("no", str(error), advice)
         except InconclusiveError as error:
-            results.append(result("not_asked", str(error)))
-            why = why or str(error)
+            yield result("not_asked", str(error))
         except NotApplicableError as error:
-            results.append(result("not_applicable", str(error)))
-    passed = sum(each.answer == "yes" for each in results)
-    seconds = time.monotonic() - started
-    return AdapterJudgement(
-        adapter.name,
-        passed,
-        "questions",
-        "the protocol",
-        violation=rejection,
-        inconclusive_reason=why,
-        details=AdapterCheckDetails(tuple(results)),
-        seconds=seconds,
-    )
+            yield result("not_applicable", str(error))
+        else:
+            yield result("yes")

@@ -1,158 +1,136 @@
-"""Schedules that break a rule: repeat them, shrink them, and save them to files."""
+"""Shrink a schedule by further runs of the same adapter: fewer events, fewer faults, and fewer servers."""
 
-from collections.abc import Callable, Sequence
-from operator import attrgetter
-from pathlib import Path
-from typing import Any
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 
-import msgspec
+from msgspec.structs import replace
 
-from raftproof.adapter.cluster import LockstepRun
-from raftproof.adapter.protocol import NO_OPTIONS, AdapterError, ClusterOptions, LockstepEvent
+from raftproof.adapter.protocol import ClusterEvent
+from raftproof.adapter.replay import Schedule
 from raftproof.engine.shrinking import shrink
-from raftproof.errors import FormatError, UsageError
-from raftproof.files import read_file
-from raftproof.model import Network
-from raftproof.oracle.errors import InconclusiveError
-from raftproof.oracle.steps import TraceHeader, TraceStep
-from raftspec.properties import FORMER_NAMES
 
-FORMAT = "raftproof/lockstep/1"
+Attempt = Callable[[Schedule], Schedule | None]
+"""Replays a schedule. If it still shows the fault, returns the events that were possible, up to the fault."""
 
-Begin = Callable[[], LockstepRun]
-"""Begins a new run with empty disks."""
+MAX_WINDOW = 4
+"""An election with one voter, or a write with its acknowledgement, has three or four events."""
 
 
-def replay(begin: Begin, events: Sequence[LockstepEvent]) -> LockstepRun:
-    """Begin a run and repeat events up to the first rejection.
+class LimitReachedError(Exception):
+    """Raised by an `Attempt` that may make no more requests."""
 
-    A delivery whose message was not sent is replaced by another on the same link: once an event is removed, a later one
-    often sends the message instead.
-    """
-    run = begin()
-    for event in events:
-        if run.rejection is not None:
-            break
-        if event.do == "deliver" and run.messages.find(event) is None:
-            link = (event.sender, event.server)
-            sent = next((sent for sent in run.messages.waiting if sent.link == link), None)
-            if sent is None:
-                continue
-            event = sent.delivery(event.number)
-        run.execute(event)
-    return run
+
+def shrunk(schedule: Schedule, attempt: Attempt) -> Schedule:
+    """Return a schedule that no simplification improves, or the simplest so far when the limit is reached."""
+    shrinker = ScheduleShrinker(schedule, attempt)
+    with suppress(LimitReachedError):
+        shrinker.run()
+    return shrinker.best
 
 
 class ScheduleShrinker:
-    """Shrinks a schedule that breaks a rule, by further runs of the same adapter.
+    """Keeps the simplest schedule so far as `best`."""
 
-    `runs` and `requests` count them.
-    """
+    def __init__(self, schedule: Schedule, attempt: Attempt) -> None:
+        self.best = schedule
+        self._attempt = attempt
+        self._tried: set[Schedule] = set()
 
-    def __init__(self, begin: Begin, rule: str, max_requests: int, is_over: Callable[[], bool] = lambda: False) -> None:
-        self._is_over = is_over
-        self._begin = begin
-        self._rule = rule
-        self._max_requests = max_requests
-        self.runs = 0
-        self.requests = 0
+    def run(self) -> None:
+        before = None
+        while self.best != before:
+            before = self.best
+            self._improve_by(without_kinds)
+            for _ in shrink(self.best, lambda schedule: schedule.events, self._try_events):
+                pass
+            self._improve_by(simpler_setups)
+            self._improve_by(without_windows)
+            self._improve_by(simpler_events)
 
-    @property
-    def is_exhausted(self) -> bool:
-        """Whether the limit of requests or of time is reached."""
-        return self.requests >= self._max_requests or self._is_over()
+    def _try_events(self, events: Sequence[ClusterEvent]) -> Schedule | None:
+        return self.best if self._improves(self.best._replace(events=tuple(events))) else None
 
-    def shrink(self, events: Sequence[LockstepEvent]) -> LockstepRun | None:
-        """Return a run from which no event can be removed, or the shortest within the limits.
+    def _improve_by(self, candidates: Callable[[Schedule], Iterator[Schedule]]) -> None:
+        while any(map(self._improves, candidates(self.best))):
+            pass
 
-        None if the events do not break the rule again: the adapter is not deterministic.
-        """
-        run = self._repeat(events)
-        if run is not None:
-            for shorter in shrink(run, attrgetter("events"), self._repeat_within_limit):
-                run = shorter
-        return run
-
-    def _repeat_within_limit(self, events: Sequence[LockstepEvent]) -> LockstepRun | None:
-        return None if self.is_exhausted else self._repeat(events)
-
-    def _repeat(self, events: Sequence[LockstepEvent]) -> LockstepRun | None:
-        """Repeat events without the impossible ones; return the run if it breaks the rule."""
-        run = self._broken_run(events)
-        if run is not None and len(run.effective) < len(run.events):
-            # An event without a visible effect may still be needed, for example to advance a clock.
-            return self._broken_run(run.effective) or run
-        return run
-
-    def _broken_run(self, events: Sequence[LockstepEvent]) -> LockstepRun | None:
-        self.runs += 1
-        self.requests += 1 + len(events)
-        try:
-            run = replay(self._begin, events)
-        except (AdapterError, InconclusiveError):  # neither confirms nor refutes the violation
-            return None
-        return run if run.rejection is not None and run.rejection.rule == self._rule else None
+    def _improves(self, candidate: Schedule) -> bool:
+        if candidate in self._tried:
+            return False
+        self._tried.add(candidate)
+        result = self._attempt(candidate)
+        if result is None or complexity(result) >= complexity(self.best):
+            return False
+        self.best = result
+        return True
 
 
-class SavedSchedule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A schedule, the rule that an adapter broke in it, and the trace."""
-
-    format: str
-    servers: tuple[str, ...]
-    network: Network
-    seed: int
-    events: tuple[LockstepEvent, ...]
-    rule: str
-    reason: str
-    implementation: str = msgspec.field(name="peer")
-    header: TraceHeader
-    trace: tuple[TraceStep, ...]
-    spares: tuple[str, ...] = ()
-    options: ClusterOptions = NO_OPTIONS
-    requests: tuple[dict[str, Any], ...] = ()
-    """The input of this adapter, to repeat the schedule without raftproof. A replay uses only the `events`."""
+def complexity(schedule: Schedule) -> tuple[int, ...]:
+    setup = schedule.setup
+    faults = sum((event.crash_after is not None) + event.hears_leader for event in schedule.events)
+    return len(schedule.events), len(setup.servers), len(schedule.down or ()), setup.options.pre_vote, faults
 
 
-def schedule_of(run: LockstepRun) -> SavedSchedule:
-    found = run.rejection
-    assert found is not None
-    return SavedSchedule(
-        format=FORMAT,
-        servers=run.servers,
-        network=run.network,
-        seed=run.seed,
-        events=tuple(run.events),
-        rule=found.rule,
-        reason=found.reason,
-        implementation=run.implementation,
-        header=run.header,
-        trace=tuple(run.trace),
-        spares=run.spares,
-        options=run.options,
-        requests=tuple(run.asked),
+def without_kinds(schedule: Schedule) -> Iterator[Schedule]:
+    """Leave out all events of one kind, or of one server."""
+    events = schedule.events
+    for do in dict.fromkeys(event.do for event in events):
+        yield schedule._replace(events=tuple(event for event in events if event.do != do))
+    for server in dict.fromkeys(event.server for event in events):
+        yield schedule._replace(events=tuple(event for event in events if event.server != server))
+
+
+def without_windows(schedule: Schedule) -> Iterator[Schedule]:
+    """Leave out a few events in a row, at each position. Delta debugging tries only some positions."""
+    events = schedule.events
+    for size in range(MAX_WINDOW, 1, -1):
+        for start in range(len(events) - size + 1):
+            yield schedule._replace(events=events[:start] + events[start + size :])
+
+
+def simpler_events(schedule: Schedule) -> Iterator[Schedule]:
+    events = schedule.events
+    for position, event in enumerate(events):
+        if event.crash_after is not None or event.hears_leader:
+            plain = replace(event, crash_after=None, hears_leader=False)
+            yield schedule._replace(events=(*events[:position], plain, *events[position + 1 :]))
+
+
+def simpler_setups(schedule: Schedule) -> Iterator[Schedule]:
+    setup = schedule.setup
+    down = schedule.down or ()
+    if setup.options.pre_vote:
+        yield schedule._replace(setup=setup._replace(options=replace(setup.options, pre_vote=False)))
+    for server in down:
+        yield schedule._replace(down=tuple(other for other in down if other != server))
+    named = {name for event in schedule.events for name in (event.server, event.member, *event.add, *event.remove)}
+    unused = [server for server in setup.servers if server not in named]
+    # Two at once keep the parity of the cluster, on which its quorums depend.
+    for left_out in (unused, unused[-2:], *([server] for server in unused)):
+        if left_out and not set(setup.members) <= set(left_out):
+            yield without_servers(schedule, left_out)
+
+
+def without_servers(schedule: Schedule, left_out: Sequence[str]) -> Schedule:
+    """Return a schedule for a smaller cluster. Its servers are numbered anew."""
+    old = schedule.setup
+    kept = [server for server in old.servers if server not in left_out]
+    members = sum(server in old.members for server in kept)
+    setup = old.resized(members, len(kept) - members)
+    names = dict(zip(kept, setup.servers, strict=True))
+
+    def renamed(servers: Sequence[str]) -> tuple[str, ...]:
+        return tuple(names[server] for server in servers if server in names)
+
+    events = tuple(
+        replace(
+            event,
+            server=names[event.server],
+            sender=names.get(event.sender or ""),
+            member=names.get(event.member or ""),
+            add=renamed(event.add),
+            remove=renamed(event.remove),
+        )
+        for event in schedule.events
     )
-
-
-def write_schedule(saved: SavedSchedule, path: Path) -> None:
-    try:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(msgspec.json.format(msgspec.json.encode(saved), indent=1) + b"\n")
-    except OSError as error:
-        raise UsageError(f"cannot write {path}: {error.strerror}") from error
-
-
-def read_schedule(path: Path) -> SavedSchedule:
-    """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
-    try:
-        saved = msgspec.json.decode(read_file(path), type=SavedSchedule)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise FormatError(str(path), 0, f"invalid lockstep schedule: {error}") from error
-    if saved.format != FORMAT:
-        raise FormatError(str(path), 0, f"the format is {saved.format!r}, expected {FORMAT!r}")
-    known = (*saved.servers, *saved.spares, None)
-    for event in saved.events:
-        for name in (event.server, event.sender, event.member, *event.add, *event.remove):
-            if name not in known:
-                text = f"event {event.number} names server {name!r}, which is not in `servers`"
-                raise FormatError(str(path), 0, text)
-    return msgspec.structs.replace(saved, rule=FORMER_NAMES.get(saved.rule, saved.rule))
+    return Schedule(setup, events, None if schedule.down is None else renamed(schedule.down))

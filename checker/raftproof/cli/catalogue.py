@@ -50,9 +50,7 @@ USES = {
             "judge history", "judge.history.history", "Check that clients saw a linearizable or serializable store"
         ),
         Command("judge trace", "judge.trace.trace", "Check the recorded steps of a cluster against the specification"),
-        Command(
-            "judge lockstep", "judge.lockstep.lockstep", "Drive an implementation step by step, and judge each step"
-        ),
+        Command("judge adapter", "judge.adapter.adapter", "Drive an implementation through faults, and list its bugs"),
     ),
     "Run a key-value store with etcd's API": (
         Command("cluster", "cluster.command.cluster", "Run a cluster on this machine"),
@@ -76,7 +74,7 @@ GROUPS = {
     "judge": """Judge another implementation: does its behaviour follow Raft?
 
     Choose the command by what you have. For the requests and responses of clients, as Jepsen records them, use history.
-    For a log of the servers' steps, use trace. For the code itself, write a small adapter and use lockstep.
+    For a log of the servers' steps, use trace. For the code itself, write a small adapter and use adapter.
 
     Exit codes:
       0  accept: everything that was read is allowed
@@ -101,7 +99,8 @@ OTHER_WORDS = {
     "failures": "fault-tolerance",
     "history": "judge history",
     "trace": "judge trace",
-    "lockstep": "judge lockstep",
+    "adapter": "judge adapter",
+    "lockstep": "judge adapter",
     "restore": "snapshot restore",
     "inspect": "data inspect",
     "salvage": "data salvage",

@@ -1,6 +1,5 @@
 """`raftproof demo`: check, prove and judge, on one screen. `make run` runs it."""
 
-import sys
 import time
 from collections.abc import Callable, Sequence
 from operator import call
@@ -8,14 +7,15 @@ from typing import NamedTuple
 
 import typer
 
-from raftproof.adapter import reference as reference_adapter
-from raftproof.adapter.scripts.api import judge_script
+from raftproof.adapter.api import judge_adapter
+from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.cli import options as o
 from raftproof.cli.exits import EXIT_CODES, INCONCLUSIVE, SUCCESS, VIOLATED
 from raftproof.cli.progress import status_on_stderr
 from raftproof.engine import PropertyResult, check
 from raftproof.prove import TheoremResult, prove_quorums, prove_raft, verdict_of
 from raftproof.raft import Bounds, raft_properties, raft_system
+from raftproof.raft.rules import variant_named
 from raftproof.report.wrapping import wrapped
 from raftproof.tasks import tasks_on
 
@@ -119,15 +119,13 @@ def verdict_lines(results: Sequence[PropertyResult | TheoremResult], rows: Seque
 
 
 def judge_faulty_raft() -> Section:
-    adapter = [sys.executable, "-m", reference_adapter.__name__, "--mutant", FAULTY_RAFT]
-    judgement = judge_script(adapter, "figure-8")
-    violation = judgement.violation
-    if violation is None:
+    judgement = judge_adapter(ReferenceAdapter(variant_named(FAULTY_RAFT)), only=["scripts"], servers=5, fail_fast=True)
+    if judgement.violation is None:
         exit_code = INCONCLUSIVE if judgement.verdict == "inconclusive" else VIOLATED
         return Section(wrapped(f"{judgement.verdict.upper()}: the oracle has not found the bug", INDENT), exit_code)
+    found = judgement.findings[0].main
     lines = [f"{INDENT}REJECT, as expected: in the schedule of the paper's Figure 8, it loses committed entries"]
-    for deviation in judgement.unsafe:
-        cause = deviation.first
-        lines += wrapped(f"{cause.where}, {cause.rule}: {cause.reason}", f"{INDENT}cause   ")
-    lines += wrapped(f"{violation.where}, {violation.rule}: {violation.reason}", f"{INDENT}effect  ")
+    for request, deviation in found.causes:
+        lines += wrapped(f"request {request}, {deviation.first.rule}: {deviation.first.reason}", f"{INDENT}cause   ")
+    lines += wrapped(f"request {found.length}, {found.violation.rule}: {found.violation.reason}", f"{INDENT}effect  ")
     return Section(lines, SUCCESS)

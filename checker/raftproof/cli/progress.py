@@ -32,6 +32,14 @@ class StatusLine:
             self._printed_at = time.monotonic()
             print(line, file=sys.stderr, flush=True)
 
+    def announce(self, text: str) -> None:
+        """Print a line that stays."""
+        line = f"{self._title}: {text}"
+        if self._live:
+            self._live.console.print(Text(line))
+        else:
+            print(line, file=sys.stderr, flush=True)
+
 
 @contextmanager
 def status_on_stderr(title: str, may_redraw: bool = True) -> Iterator[StatusLine]:

@@ -77,14 +77,30 @@ class Sheet:
         row_ys = [self._y]
         self._y += LINE_HEIGHT
         for number, step in enumerate(narration.steps, narration.skipped + 1):
+            self._add_heading(step.heading)
             row_ys.append(self._y)
             self._add_step(number, step)
         row_ys.append(self._y - LINE_HEIGHT // 2)
+        self._shade_loop(row_ys)
         self._add_diagram(row_ys)
         self._add_logs()
         self._add_verdict()
         self.width = self._text_x + TEXT_WIDTH
         self.height = self._y + BASELINE
+
+    def _add_heading(self, heading: str) -> None:
+        if heading:
+            y = self._y - LINE_HEIGHT + BASELINE
+            self.elements.append(f'<line class="t0" x2="100%" y1="{y}" y2="{y}" stroke="currentColor"/>')
+            self._add_paragraph(heading, "ink", is_bold=True)
+            self._y += ROW_HEIGHT - LINE_HEIGHT
+
+    def _shade_loop(self, row_ys: list[int]) -> None:
+        rows = [row for row, step in enumerate(self._narration.steps, 1) if step.repeats]
+        if rows:
+            top = row_ys[rows[0]] - ROW_HEIGHT - LINE_HEIGHT + BASELINE
+            box = f'y="{top}" width="100%" height="{row_ys[-1] - top - BASELINE}"'
+            self.elements.insert(0, f'<rect class="bad" {box} fill="currentColor" opacity=".07"/>')
 
     def _add_step(self, number: int, step: NarratedStep) -> None:
         is_key = step.is_key or bool(step.notes)

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from raftproof.adapter.explore.library import Library, LibraryState
-from raftproof.adapter.explore.views import View
+from raftproof.adapter.explore.views import ServerView
 
 MAX_SHOWN_FIELDS = 3
 MAX_SHOWN_CHARACTERS = 40
@@ -16,7 +16,7 @@ TOP = "at the top"
 
 def multiplying_fields(library: Library) -> tuple[str, ...]:
     """Return the fields in which states with the same view differ most often. They make a search large."""
-    latest: dict[View, LibraryState] = {}
+    latest: dict[ServerView, LibraryState] = {}
     pairs = []
     for state in library.states.values():
         if state.view in latest:
@@ -27,6 +27,12 @@ def multiplying_fields(library: Library) -> tuple[str, ...]:
         one, other = (library.dump(state.server, state.history) for state in pair)
         counts.update(sorted({name for name, _, _ in differing_fields(one, other, TOP)} - {TOP}))
     return tuple(name for name, _ in counts.most_common(MAX_SHOWN_FIELDS))
+
+
+def growing_fields(library: Library, *states: LibraryState) -> tuple[str, ...]:
+    """Return the fields in which two states of a server differ."""
+    one, other = (library.dump(state.server, state.history) for state in states)
+    return tuple(sorted({name for name, _, _ in differing_fields(one, other, TOP)} - {TOP})[:MAX_SHOWN_FIELDS])
 
 
 def field_lines(one: Any, other: Any) -> list[str]:

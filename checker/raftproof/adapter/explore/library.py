@@ -11,12 +11,12 @@ from typing import Any, NamedTuple
 import msgspec
 
 from raftproof.adapter.descriptions import describe_input
-from raftproof.adapter.explore.views import View, Viewer
+from raftproof.adapter.explore.views import ServerView, Viewer
 from raftproof.adapter.protocol import (
     Adapter,
     AdapterError,
     AdapterResponse,
-    LockstepEvent,
+    ClusterEvent,
     StoppedError,
     shown,
 )
@@ -42,10 +42,10 @@ class RunResponse(msgspec.Struct, forbid_unknown_fields=True):
 
 
 @dataclass(eq=False, slots=True)
-class Move:
+class LibraryInput:
     """An input, followed by a restart if the server crashes. `message` is the one that it delivers."""
 
-    event: LockstepEvent
+    event: ClusterEvent
     message: Message | None
     requests: tuple[Request, ...]
 
@@ -54,30 +54,30 @@ class Move:
 
 
 @dataclass(eq=False, slots=True)
-class Report:
+class ReportedSteps:
     """The steps with which the adapter has responded to a move."""
 
     steps: tuple[TraceStep, ...]
     sends: tuple[Message, ...]
 
 
-class Reply(NamedTuple):
+class LibraryResponse(NamedTuple):
     """The adapter's response to a move: a hash and a report, or the library's `error`."""
 
     hash: str
-    report: Report | None
+    report: ReportedSteps | None
     error: str = ""
 
 
 @dataclass(eq=False, slots=True, repr=False)
 class LibraryState:
-    """All states of a server with one hash. `history` is the first way to it that was found."""
+    """All states of a server with one hash. `history` is the first input sequence that led to it."""
 
     server: str
     hash: str
-    view: View
-    history: tuple[Move, ...]
-    outcomes: dict[Move, "Outcome | None"] = field(default_factory=dict)
+    view: ServerView
+    history: tuple[LibraryInput, ...]
+    outcomes: dict[LibraryInput, "Outcome | None"] = field(default_factory=dict)
     """The result of each move that was asked; None if the adapter does not support it."""
 
 
@@ -85,15 +85,15 @@ class Outcome(NamedTuple):
     """The result of a move. If the library fails, there is only an `error`."""
 
     state: LibraryState | None
-    report: Report | None
+    report: ReportedSteps | None
     error: str = ""
 
     @property
-    def reply(self) -> Reply:
-        return Reply(self.state.hash if self.state else "", self.report, self.error)
+    def reply(self) -> LibraryResponse:
+        return LibraryResponse(self.state.hash if self.state else "", self.report, self.error)
 
 
-class DoubtError(Exception):
+class UnsoundHashError(Exception):
     """The hashes cannot be trusted. `summary` is a short reason, `lines` explain it."""
 
     def __init__(self, summary: str, lines: Sequence[str]) -> None:
@@ -102,13 +102,18 @@ class DoubtError(Exception):
         self.lines = tuple(lines)
 
 
+class StepLimitError(Exception):
+    """The search has asked the library for as many steps as it may."""
+
+
 class Library:
     """The states that an adapter has shown since its response `begun` to "begin".
 
-    Methods raise AdapterError, MalformedStepError and DoubtError; InconclusiveError if the adapter does not respond.
+    Methods raise AdapterError, MalformedStepError, UnsoundHashError and NoResponseError.
 
     Attributes:
         calls: The number of moves that the search has asked for.
+        max_calls: Beyond it, `outcome` raises StepLimitError.
         unsupported: The kinds of requests that the adapter does not support, with its reasons.
         on_new_state: Is called with each new state.
     """
@@ -123,34 +128,39 @@ class Library:
         self.viewer = Viewer(names, len(self.header.servers), self.reports_applied)
         self.states: dict[tuple[str, str], LibraryState] = {}
         self.calls = 0
+        self.max_calls: int | None = None
         self.unsupported: dict[str, str] = {}
         self.on_new_state: Callable[[LibraryState], None] = lambda _: None
-        self._reports: dict[bytes, Report] = {}
+        self._reports: dict[bytes, ReportedSteps] = {}
         self._messages: dict[str | int | None, Message] = {}
-        self._views: dict[View, View] = {}
+        self._views: dict[ServerView, ServerView] = {}
         self.move = cache(self._new_move)
         self.empty_disk = cache(self._new_empty_disk)
-        self._views_after: dict[tuple[int, Report], tuple[View, ...]] = {}
+        self._views_after: dict[tuple[int, ReportedSteps], tuple[ServerView, ...]] = {}
 
-    def _new_move(self, event: LockstepEvent, message_id: str | int | None = None) -> Move:
+    def _new_move(self, event: ClusterEvent, message_id: str | int | None = None) -> LibraryInput:
         request = event.request(message_id)
         request.pop("server", None)
         crashes = event.do == "crash" or event.crash_after is not None
-        return Move(event, self._messages.get(message_id), (request, {"do": "restart"}) if crashes else (request,))
+        return LibraryInput(
+            event, self._messages.get(message_id), (request, {"do": "restart"}) if crashes else (request,)
+        )
 
     def _new_empty_disk(self, pid: int) -> LibraryState:
         """Return the state before the first start."""
         return LibraryState(self.names[pid], "", self.viewer.empty(pid), ())
 
-    def outcome(self, state: LibraryState, move: Move) -> Outcome | None:
+    def outcome(self, state: LibraryState, move: LibraryInput) -> Outcome | None:
         """Return the result of a move; None if the adapter does not support it."""
         if move not in state.outcomes:
+            if self.calls == self.max_calls:
+                raise StepLimitError
             self.calls += 1
             reply = next(self.replies(state.server, state.history, [move]), None)
             state.outcomes[move] = reply and self._outcome_of(state, move, reply)
         return state.outcomes[move]
 
-    def _outcome_of(self, before: LibraryState, move: Move, reply: Reply) -> Outcome:
+    def _outcome_of(self, before: LibraryState, move: LibraryInput, reply: LibraryResponse) -> Outcome:
         if reply.report is None:
             return Outcome(None, None, reply.error)
         view = self.views_after(before.view, reply.report)[-1]
@@ -164,7 +174,7 @@ class Library:
             raise too_coarse(state.server, state.history, (*before.history, move), [finding])
         return Outcome(state, reply.report)
 
-    def views_after(self, view: View, report: Report) -> tuple[View, ...]:
+    def views_after(self, view: ServerView, report: ReportedSteps) -> tuple[ServerView, ...]:
         """Return a view, followed by the view after each step of a report."""
         key = (id(view), report)
         if key not in self._views_after:
@@ -177,7 +187,9 @@ class Library:
 
     # Requests
 
-    def replies(self, server: str, history: Sequence[Move], moves: Sequence[Move]) -> Iterator[Reply]:
+    def replies(
+        self, server: str, history: Sequence[LibraryInput], moves: Sequence[LibraryInput]
+    ) -> Iterator[LibraryResponse]:
         """Run a new server through a history and more moves. Yield the replies to these, up to a failure."""
         results = iter(self._run(server, history, moves))
         for move in moves:
@@ -188,16 +200,18 @@ class Library:
                     self.unsupported[request["do"]] = result.unsupported
                     return
                 if result.error is not None:
-                    yield Reply("", None, result.error)
+                    yield LibraryResponse("", None, result.error)
                     return
                 steps += result.steps or ()
-            yield Reply(result.hash or "", self._report(steps))
+            yield LibraryResponse(result.hash or "", self._report(steps))
 
-    def dump(self, server: str, history: Sequence[Move]) -> Any:
+    def dump(self, server: str, history: Sequence[LibraryInput]) -> Any:
         """Return the whole state after a history, as JSON values; None if the adapter shows none."""
         return self._run(server, history[:-1], history[-1:], dump=True)[-1].dump
 
-    def _run(self, server: str, history: Sequence[Move], moves: Sequence[Move], **more: Any) -> list[RunResult]:
+    def _run(
+        self, server: str, history: Sequence[LibraryInput], moves: Sequence[LibraryInput], **more: Any
+    ) -> list[RunResult]:
         inputs = [request for move in moves for request in move.requests]
         earlier = [request for move in history for request in move.requests]
         request = {"do": "run", "server": server, "history": earlier, "inputs": inputs, **more}
@@ -214,7 +228,7 @@ class Library:
             raise AdapterError(f"{self._adapter.name}: invalid response {shown(said)} to {shown(request)}: {fault}")
         return results
 
-    def _report(self, said: list[Any]) -> Report:
+    def _report(self, said: list[Any]) -> ReportedSteps:
         text = msgspec.json.encode(said, order="sorted")
         if text not in self._reports:
             try:
@@ -228,7 +242,7 @@ class Library:
                         f'{self._adapter.name}: invalid id {message.id!r} of {message}: in "run", expected the same id '
                         "for equal messages, and only for them"
                     )
-            self._reports[text] = Report(steps, sends)
+            self._reports[text] = ReportedSteps(steps, sends)
         return self._reports[text]
 
 
@@ -243,15 +257,17 @@ def fault_of(results: Sequence[RunResult], inputs: int) -> str:
     return "" if len(results) == inputs or ends_early else f"expected {inputs} results, not {len(results)}"
 
 
-def too_coarse(server: str, one: Sequence[Move], other: Sequence[Move], findings: Sequence[str]) -> DoubtError:
+def too_coarse(
+    server: str, one: Sequence[LibraryInput], other: Sequence[LibraryInput], findings: Sequence[str]
+) -> UnsoundHashError:
     """Return the error for two histories with the same hash, which are different states."""
     lines = [f"After each of these two histories, server {server} has the same hash."]
     lines += history_lines("First history:", one) + history_lines("Second history:", other)
     advice = "So the hash leaves out a field that matters. Add it to the adapter's dump."
-    return DoubtError("equal hashes have different futures", [*lines, *findings, advice])
+    return UnsoundHashError("equal hashes have different futures", [*lines, *findings, advice])
 
 
-def history_lines(title: str, history: Sequence[Move]) -> list[str]:
+def history_lines(title: str, history: Sequence[LibraryInput]) -> list[str]:
     """Return a history as numbered lines, without the first start."""
     return (
         [title, *(f"{number:3}. {move}" for number, move in enumerate(history[1:], 1))]

@@ -1,6 +1,6 @@
 """A server of a library as a process of the model. Each of its steps is judged as in a trace.
 
-The inputs are events of lockstep, without a server. The number of a proposal or a read is that of its value.
+The inputs are events of a schedule, without a server. The number of a proposal or a read is that of its value.
 """
 
 from collections.abc import Collection, Iterator, Sequence
@@ -11,10 +11,10 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from raftimpl.core import types as core
-from raftproof.adapter.cluster import mismatches
-from raftproof.adapter.explore.library import DoubtError, Library, LibraryState, Move, Report
-from raftproof.adapter.explore.views import View
-from raftproof.adapter.protocol import AdapterError, EventKind, LockstepEvent, Membership
+from raftproof.adapter.cluster import mismatch
+from raftproof.adapter.explore.library import Library, LibraryInput, LibraryState, ReportedSteps, UnsoundHashError
+from raftproof.adapter.explore.views import ServerView
+from raftproof.adapter.protocol import AdapterError, ClusterEvent, EventKind, Membership
 from raftproof.engine.protocol import SearchAborted
 from raftproof.model import DEFER, Deferral, Deliver, Network, Send, Step
 from raftproof.oracle import steps as msg
@@ -28,19 +28,21 @@ from raftproof.raft.properties.views import is_leader
 from raftproof.raft.system import NOTHING, ActionLabel, AppliedAt, Committed, ModelReadAnswer
 from raftspec import properties
 
-LibraryInput = LockstepEvent | CrashWithin | Deliver
+ModelInput = ClusterEvent | CrashWithin | Deliver
 
 CLIENT_REQUESTS = ("propose", "read")
 
 FIRST_WRITES = 10_000
 """Plus a term: the number of the write that stands in for a no-op. It is above the numbers of all other writes."""
 
+ENDLESS_HIDDEN_STEPS = 12
+
 MAX_WRITES = 4
 """A crash within a step comes after at most this many writes, and a message to each other server."""
 
 
-def event(do: EventKind, number: int = 0, member: str | None = None, to: Membership | None = None) -> LockstepEvent:
-    return LockstepEvent(number, do, "", member=member, to=to)
+def event(do: EventKind, number: int = 0, member: str | None = None, to: Membership | None = None) -> ClusterEvent:
+    return ClusterEvent(number, do, "", member=member, to=to)
 
 
 START = event("restart")
@@ -48,22 +50,27 @@ DELIVERY = event("deliver")
 NO_MONITOR_STATE = MonitorState()
 
 
-class Way(NamedTuple):
+class ParentPointer(NamedTuple):
     """The step that first led to a node or sent a message. Without a node `before`, it is the start of the server."""
 
     pid: int
     before: "LibraryNode | None"
-    input: LibraryInput | None
+    input: ModelInput | None
 
 
 @dataclass(eq=False, slots=True, repr=False)
 class LibraryNode:
-    """A state of a library's server, with the judge's memory of it. Equal nodes are one object."""
+    """A state of a library's server, with the monitor state of the validator. Equal nodes are one object.
+
+    `hidden_steps` counts the steps that have changed only its hash. Without a bound on them, it is that of the first
+    input sequence that led here.
+    """
 
     state: LibraryState
-    past: MonitorState
+    monitor: MonitorState
     crash_after: int | None
-    way: Way
+    parent: ParentPointer
+    hidden_steps: int = 0
 
     def __repr__(self) -> str:
         return f"server {self.state.server} with the hash {self.state.hash[:8]}"
@@ -81,7 +88,7 @@ class LibraryMessage:
     hears_leader: bool
     forwards: EventKind | None
     """The kind of the client's request that it forwards to a leader, if it does."""
-    way: Way
+    parent: ParentPointer
     position: int
     """Its position among the messages that its first step sent to the same receiver."""
 
@@ -89,7 +96,7 @@ class LibraryMessage:
         return str(self.shown)
 
 
-class Circumstances(NamedTuple):
+class StepContext(NamedTuple):
     """The facts about a move that its steps do not show."""
 
     forwarded: EventKind | None = None
@@ -98,10 +105,10 @@ class Circumstances(NamedTuple):
     """Whether doing it twice is more than doing it once: the state has changed, or the network counts copies."""
 
 
-class Judged(NamedTuple):
-    """A report after its judgement: the past, the content of each sent message, and the facts for the constraint."""
+class ValidatedInput(NamedTuple):
+    """The monitor state after some steps, the content of each sent message, and the facts for the constraint."""
 
-    past: MonitorState
+    monitor: MonitorState
     contents: tuple[Content, ...]
     outputs: tuple[ActionLabel, ...]
 
@@ -110,29 +117,45 @@ class ViolationError(Exception):
     """A step violates a property of a single server. The text begins with its name."""
 
 
-class LibrarySteps:
-    """The steps of all servers of a library, within bounds. `failure` is the exception that has aborted a search."""
+class EndlessStateError(Exception):
+    """A server gets ever new hashes by steps without a visible effect. `states` are those around the last of them."""
 
-    def __init__(self, library: Library, bounds: Bounds, allow: Collection[str]) -> None:
+    def __init__(self, *states: LibraryState) -> None:
+        super().__init__("the state of a server grows without end")
+        self.states = states
+
+
+class LibrarySteps:
+    """The steps of all servers of a library, within bounds. `failure` is the exception that has aborted a search.
+
+    A *hidden* step changes a server's hash, but nothing that the specification or a bound sees. If a library numbers
+    its messages, they never end. `max_hidden_steps` limits them for each server; without it, EndlessStateError aborts
+    the search after `ENDLESS_HIDDEN_STEPS`.
+    """
+
+    def __init__(
+        self, library: Library, bounds: Bounds, allow: Collection[str], max_hidden_steps: int | None = None
+    ) -> None:
+        self._max_hidden_steps = max_hidden_steps
         self.library = library
         self.bounds = bounds
-        self.judge = ServerValidator(library.header, library.names[bounds.servers :], allow)
+        self.validator = ServerValidator(library.header, library.names[bounds.servers :], allow)
         self.failure: Exception | None = None
-        self._nodes: dict[tuple[LibraryState, int, int | None], LibraryNode] = {}
+        self._nodes: dict[tuple[LibraryState, int, int | None, int], LibraryNode] = {}
         self._messages: dict[tuple[str | int | None, Content, bool, EventKind | None], LibraryMessage] = {}
-        self._pasts: dict[MonitorState, MonitorState] = {}
-        # Views, pasts and contents are one object for each value, so their ids serve as keys.
-        self._judged: dict[tuple[int, int, Move, Report, int, Circumstances], Judged] = {}
+        self._monitors: dict[MonitorState, MonitorState] = {}
+        # Views, monitor states and contents are one object for each value, so their ids serve as keys.
+        self._validated: dict[tuple[int, int, LibraryInput, ReportedSteps, int, StepContext], ValidatedInput] = {}
         self._counts_copies = bounds.network is not Network.DUPLICATING
         self._tells_hearing = bounds.pre_vote and "hears_leader" in library.can
 
     def start(self, pid: int) -> Step:
-        before = LibraryNode(self.library.empty_disk(pid), NO_MONITOR_STATE, None, Way(pid, None, None))
+        before = LibraryNode(self.library.empty_disk(pid), NO_MONITOR_STATE, None, ParentPointer(pid, None, None))
         try:
-            step = self._step(before, START, before.way)
+            step = self._step(before, START, before.parent)
         except ViolationError as error:
             raise AdapterError(f"server {before.state.server} cannot start with an empty disk: {error}") from error
-        except DoubtError as error:
+        except UnsoundHashError as error:
             self.failure = error
             raise SearchAborted(error) from error
         if not isinstance(step, Step):
@@ -141,7 +164,7 @@ class LibrarySteps:
 
     # Inputs
 
-    def inputs(self, node: LibraryNode) -> Iterator[LibraryInput]:
+    def inputs(self, node: LibraryNode) -> Iterator[ModelInput]:
         """Yield the timeouts, requests and crashes; the constraint limits their number."""
         bounds = self.bounds
         server = node.state.view.node.server
@@ -165,7 +188,7 @@ class LibrarySteps:
     def _may_campaign(self, pid: int, term: int) -> bool:
         return term <= self.bounds.terms and self.bounds.candidates.get(term, pid) == pid
 
-    def _inputs_of_leader(self, leader: core.ServerState) -> Iterator[LockstepEvent]:
+    def _inputs_of_leader(self, leader: core.ServerState) -> Iterator[ClusterEvent]:
         bounds = self.bounds
         members = members_in(leader.log.entries, bounds)
         # The bounds count on a no-op in each term. Where the library appends none, a free write stands in for it.
@@ -179,7 +202,7 @@ class LibrarySteps:
         if bounds.joint:
             yield from self._joint_changes(members)
 
-    def _joint_changes(self, members: core.Configuration) -> Iterator[LockstepEvent]:
+    def _joint_changes(self, members: core.Configuration) -> Iterator[ClusterEvent]:
         """Yield the requests that enter joint consensus, or the heartbeat by which a library may leave it."""
         if members.outgoing:
             yield from () if self.bounds.heartbeats else [event("heartbeat")]
@@ -209,20 +232,24 @@ class LibrarySteps:
 
     # Steps
 
-    def step(self, node: LibraryNode, input: LibraryInput) -> Step | Deferral:
+    def step(self, node: LibraryNode, input: ModelInput) -> Step | Deferral:
         """Return a step, or DEFER if the bounds exclude it. Raises ViolationError and SearchAborted."""
-        way = Way(node.way.pid, node, input)
+        parent = ParentPointer(node.parent.pid, node, input)
         if isinstance(input, CrashWithin):
-            return Step(self._node(node.state, node.past, way, input.outputs), (), (ActionLabel(crashes=1),))
+            return Step(
+                self._node(node.state, node.monitor, parent, node.hidden_steps, input.outputs),
+                (),
+                (ActionLabel(crashes=1),),
+            )
         try:
-            return self._step(node, input, way)
+            return self._step(node, input, parent)
         except ViolationError:
             raise
         except Exception as error:
             self.failure = error
             raise SearchAborted(error) from error
 
-    def move_of(self, node: LibraryNode, input: LockstepEvent | Deliver) -> Move:
+    def move_of(self, node: LibraryNode, input: ClusterEvent | Deliver) -> LibraryInput:
         if not isinstance(input, Deliver):
             crash_after = None if input.do == "crash" else node.crash_after
             return self.library.move(input if crash_after is None else replace(input, crash_after=crash_after))
@@ -232,7 +259,7 @@ class LibrarySteps:
             delivery = replace(DELIVERY, hears_leader=message.hears_leader, crash_after=node.crash_after)
         return self.library.move(delivery, message.shown.id)
 
-    def _step(self, node: LibraryNode, input: LockstepEvent | Deliver, way: Way) -> Step | Deferral:
+    def _step(self, node: LibraryNode, input: ClusterEvent | Deliver, parent: ParentPointer) -> Step | Deferral:
         move = self.move_of(node, input)
         outcome = self.library.outcome(node.state, move)
         if outcome is None:
@@ -250,15 +277,21 @@ class LibrarySteps:
         received: LibraryMessage | None = input.message if isinstance(input, Deliver) else None  # type: ignore[assignment]
         content = received.content if received else None
         forwarded = received.forwards if received else None
-        circumstances = Circumstances(forwarded, state is not node.state or self._counts_copies)
-        key = (id(node.past), id(node.state.view), move, report, id(content), circumstances)
-        if key not in self._judged:
-            self._judged[key] = self._judge(node, move, report, content, circumstances)
-        past, contents, outputs = self._judged[key]
-        forwards = None if is_leader(was) else move.event.do if move.event.do in CLIENT_REQUESTS else forwarded
-        return Step(self._node(state, past, way), self._sends(report.sends, contents, way, forwards), outputs)
+        context = StepContext(forwarded, state is not node.state or self._counts_copies)
+        key = (id(node.monitor), id(node.state.view), move, report, id(content), context)
+        if key not in self._validated:
+            self._validated[key] = self._judge(node, move, report, content, context)
+        monitor, contents, outputs = self._validated[key]
+        is_hidden = state is not node.state and state.view is node.state.view and monitor is node.monitor
+        hidden_steps = node.hidden_steps + (is_hidden and not outputs)
+        if self._max_hidden_steps is None and hidden_steps > ENDLESS_HIDDEN_STEPS:
+            raise EndlessStateError(node.state, state)
+        if self._max_hidden_steps is not None and hidden_steps > self._max_hidden_steps:
+            return DEFER
+        sends = self._sends(report.sends, contents, parent, forwarded_request(was, move, forwarded))
+        return Step(self._node(state, monitor, parent, hidden_steps), sends, outputs)
 
-    def _is_beyond_terms(self, before: core.ServerState, report: Report) -> bool:
+    def _is_beyond_terms(self, before: core.ServerState, report: ReportedSteps) -> bool:
         for step in report.steps:
             state = step.state
             if state.term > self.bounds.terms:
@@ -272,34 +305,47 @@ class LibrarySteps:
         return False
 
     def _judge(
-        self, node: LibraryNode, move: Move, report: Report, content: Content, circumstances: Circumstances
-    ) -> Judged:
+        self, node: LibraryNode, move: LibraryInput, report: ReportedSteps, content: Content, context: StepContext
+    ) -> ValidatedInput:
         view = node.state.view
         require_matching(node.state.server, move, report)
         try:
-            past, contents = self.judge.judge(node.past, view.log, report.steps, content)
+            monitor, contents = self.validator.judge(node.monitor, view.log, report.steps, content)
         except StepViolation as refusal:
             is_property = refusal.action in properties.CATALOGUE
             name = refusal.action if is_property else properties.REFINES_THE_SPECIFICATION.name
             raise ViolationError(f"{name}: {refusal.reason}") from None
         except UnknownStateError as error:
             raise ViolationError(f"{properties.REFINES_THE_SPECIFICATION.name}: {error}") from None
-        label = notice_of(move, report.steps, self.library.views_after(view, report), circumstances)
-        return Judged(self._pasts.setdefault(past, past), contents, () if label == NOTHING else (label,))
+        label = label_of(move, report.steps, self.library.views_after(view, report), context)
+        return ValidatedInput(
+            self._monitors.setdefault(monitor, monitor), contents, () if label == NOTHING else (label,)
+        )
 
-    def _node(self, state: LibraryState, past: MonitorState, way: Way, crash_after: int | None = None) -> LibraryNode:
-        key = (state, id(past), crash_after)
+    def _node(
+        self,
+        state: LibraryState,
+        monitor: MonitorState,
+        parent: ParentPointer,
+        hidden_steps: int,
+        crash_after: int | None = None,
+    ) -> LibraryNode:
+        key = (state, id(monitor), crash_after, 0 if self._max_hidden_steps is None else hidden_steps)
         if key not in self._nodes:
-            self._nodes[key] = LibraryNode(state, past, crash_after, way)
+            self._nodes[key] = LibraryNode(state, monitor, crash_after, parent, hidden_steps)
         return self._nodes[key]
 
     def _sends(
-        self, messages: Sequence[msg.Message], contents: Sequence[Content], way: Way, request: EventKind | None
+        self,
+        messages: Sequence[msg.Message],
+        contents: Sequence[Content],
+        parent: ParentPointer,
+        request: EventKind | None,
     ) -> tuple[Send, ...]:
         sends: list[Send] = []
         for shown, content in zip(messages, contents, strict=True):
             to = self.library.viewer.pid(shown.to)
-            if self._is_cut(way.pid, to, shown):
+            if self._is_cut(parent.pid, to, shown):
                 continue
             is_twice = self._tells_hearing and isinstance(shown, msg.RequestVote | msg.PreVote)
             forwards = request if isinstance(shown, msg.Other) else None
@@ -307,7 +353,7 @@ class LibrarySteps:
                 key = (shown.id, content, hears_leader, forwards)
                 if key not in self._messages:
                     position = sum(sent.to == to for sent in sends)
-                    self._messages[key] = LibraryMessage(shown, content, hears_leader, forwards, way, position)
+                    self._messages[key] = LibraryMessage(shown, content, hears_leader, forwards, parent, position)
                 sends.append(Send(to, self._messages[key]))
         return tuple(sends)
 
@@ -322,11 +368,19 @@ class LibrarySteps:
         return not (isinstance(message, msg.RequestVote) and self.bounds.candidates.get(message.term + 1) == to)
 
 
-def has_output(report: Report) -> bool:
+def forwarded_request(before: ModelNode, move: LibraryInput, received: EventKind | None) -> EventKind | None:
+    if is_leader(before):
+        return None  # a leader handles the request itself
+    if move.event.do in CLIENT_REQUESTS:
+        return move.event.do
+    return received  # it passes on another server's request
+
+
+def has_output(report: ReportedSteps) -> bool:
     return any(step.sends or step.log or step.applied or step.answers for step in report.steps)
 
 
-def only_forwards(move: Move, before: ModelNode, report: Report) -> bool:
+def only_forwards(move: LibraryInput, before: ModelNode, report: ReportedSteps) -> bool:
     """Return whether a server passes a client's request on, and does nothing else that the specification knows."""
     if move.event.do not in CLIENT_REQUESTS or is_leader(before) or not report.sends:
         return False
@@ -334,27 +388,27 @@ def only_forwards(move: Move, before: ModelNode, report: Report) -> bool:
     return is_quiet and all(isinstance(sent, msg.Other) for sent in report.sends)
 
 
-def require_matching(server: str, move: Move, report: Report) -> None:
+def require_matching(server: str, move: LibraryInput, report: ReportedSteps) -> None:
     """Raise MalformedStepError unless the steps of a report belong to its move."""
     steps = report.steps
     asked = replace(move.event, number=move.event.number or 1, server=server)  # the number 0 would mean "begin"
     start = len(steps)
-    faults: list[str] = []
+    fault = ""
     if len(move.requests) > 1:
         start = next((position for position, step in enumerate(steps) if step.event == "start"), start)
-        faults += mismatches(LockstepEvent(1, "restart", server), steps[start:], None)
-    faults += mismatches(asked, steps[:start], move.message)
-    if faults:
-        raise MalformedStepError(f"invalid steps of server {server}, which {move}: {faults[0]}")
+        fault = mismatch(ClusterEvent(1, "restart", server), steps[start:], None)
+    fault = fault or mismatch(asked, steps[:start], move.message)
+    if fault:
+        raise MalformedStepError(f"invalid steps of server {server}, which {move}: {fault}")
 
 
-def notice_of(
-    move: Move, steps: Sequence[msg.TraceStep], views: Sequence[View], circumstances: Circumstances
+def label_of(
+    move: LibraryInput, steps: Sequence[msg.TraceStep], views: Sequence[ServerView], context: StepContext
 ) -> ActionLabel:
     """Return the facts about a move that the bounds count and the history records. `views` begin before its steps."""
     do = move.event.do
     before = views[0].node
-    forwarded, leaves_a_trace = circumstances
+    forwarded, leaves_a_trace = context
     is_write = do == "propose" and move.event.number < FIRST_WRITES
     appends = any(view.node.server.log.last_index > before.server.log.last_index for view in views)
     members = before.server.log.configuration_at(before.server.log.last_index)

@@ -10,16 +10,16 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftproof.adapter.explore.process import (
-    Circumstances,
-    LibraryInput,
     LibraryMessage,
     LibraryNode,
     LibrarySteps,
+    ModelInput,
+    ParentPointer,
+    StepContext,
     ViolationError,
-    Way,
-    notice_of,
+    label_of,
 )
-from raftproof.adapter.protocol import LockstepEvent
+from raftproof.adapter.protocol import ClusterEvent
 from raftproof.engine.symmetry import AsymmetryError, Permutation
 from raftproof.model import FORBID, Deferral, Deliver, Property, Step, System, sometimes
 from raftproof.oracle import steps as msg
@@ -47,10 +47,10 @@ class LibraryProcess:
     def initial(self, pid: int) -> Step:
         return self._steps.start(pid)
 
-    def inputs(self, node: LibraryNode) -> Iterator[LibraryInput]:
+    def inputs(self, node: LibraryNode) -> Iterator[ModelInput]:
         return self._steps.inputs(node)
 
-    def step(self, node: LibraryNode, input: LibraryInput) -> Step | Deferral:
+    def step(self, node: LibraryNode, input: ModelInput) -> Step | Deferral:
         return self._steps.step(node, input)
 
 
@@ -61,7 +61,7 @@ def library_system(steps: LibrarySteps) -> System:
         processes=[LibraryProcess(steps)] * bounds.servers + [LibraryProcess(steps)] * bounds.spares,
         network=bounds.network,
         lossy=bounds.lossy,
-        constraint=LibraryObserver(steps),
+        constraint=LibraryConstraint(steps),
         permute=Renaming(steps).permute if is_symmetric else None,
         abstraction_key=lambda before, node: abstraction_key(before, node_of(node)),
         audit=False,
@@ -69,7 +69,7 @@ def library_system(steps: LibrarySteps) -> System:
     )
 
 
-class LibraryObserver(BoundsConstraint):
+class LibraryConstraint(BoundsConstraint):
     """The constraint of our own Raft. Each step brings its label as its output."""
 
     def __init__(self, steps: LibrarySteps) -> None:
@@ -83,9 +83,7 @@ class LibraryObserver(BoundsConstraint):
         """Of a step that fails, only the input is known. A message may always arrive."""
         if isinstance(input, Deliver):
             return False
-        label = notice_of(
-            self._steps.move_of(before, input), (), [before.state.view], Circumstances(leaves_a_trace=False)
-        )
+        label = label_of(self._steps.move_of(before, input), (), [before.state.view], StepContext(leaves_a_trace=False))
         label = replace(label, writes=int(label.command is not None))
         log = before.state.view.node.server.log
         members = log.configuration_at(log.last_index)
@@ -115,11 +113,11 @@ class Renaming:
                 return self._message(value, permutation)
             case Deliver(sender, message):
                 return Deliver(permutation[sender], self.permute(message, permutation))
-            case LockstepEvent(member=str(member)):
+            case ClusterEvent(member=str(member)):
                 return replace(value, member=self._renamed([member], permutation)[0])
-            case LockstepEvent(do="change_voters", add=add, remove=remove):
+            case ClusterEvent(do="change_voters", add=add, remove=remove):
                 return replace(value, add=self._renamed(add, permutation), remove=self._renamed(remove, permutation))
-            case LockstepEvent() | CrashWithin():
+            case ClusterEvent() | CrashWithin():
                 return value
         return permute_raft(value, permutation)
 
@@ -127,27 +125,27 @@ class Renaming:
         return tuple(self._names[pid] for pid in sorted(permutation[self._names.index(name)] for name in names))
 
     def _compute_node(self, node: LibraryNode, permutation: Permutation) -> LibraryNode:
-        permuted: Any = self._again(node.way, permutation).state
+        permuted: Any = self._again(node.parent, permutation).state
         if node_of(permuted) != permute_node(node_of(node), permutation):
             raise AsymmetryError(f"{node} reports another state under other names")
         return permuted  # type: ignore[no-any-return]
 
     def _compute_message(self, message: LibraryMessage, permutation: Permutation) -> Any:
         receiver = permutation[self._names.index(message.shown.to)]
-        sent = [each for to, each in self._again(message.way, permutation).sends if to == receiver]
+        sent = [each for to, each in self._again(message.parent, permutation).sends if to == receiver]
         if message.position >= len(sent):
             raise AsymmetryError(f"{message} is not sent under other names")
         return sent[message.position]
 
-    def _again(self, way: Way, permutation: Permutation) -> Step:
-        if way.before is None:
-            return self._steps.start(permutation[way.pid])
+    def _again(self, parent: ParentPointer, permutation: Permutation) -> Step:
+        if parent.before is None:
+            return self._steps.start(permutation[parent.pid])
         try:
-            step = self._steps.step(self._node(way.before, permutation), self.permute(way.input, permutation))
+            step = self._steps.step(self._node(parent.before, permutation), self.permute(parent.input, permutation))
         except ViolationError as error:
-            raise AsymmetryError(f"{way.before} fails only under other names") from error
+            raise AsymmetryError(f"{parent.before} fails only under other names") from error
         if not isinstance(step, Step):
-            raise AsymmetryError(f"{way.before} has other steps under other names")
+            raise AsymmetryError(f"{parent.before} has other steps under other names")
         return step
 
 

@@ -12,18 +12,18 @@ not share their parameters: the simulator knows nothing of Raft and draws one pr
 request is a round trip to another process, so faults aim at leaders and stale logs, and change within a run.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from itertools import permutations
-from typing import Literal, NamedTuple, get_args
+from typing import Literal, NamedTuple
 
 from msgspec.structs import replace
 
-from raftproof.adapter.cluster import LockstepRun
-from raftproof.adapter.network import SentMessage
-from raftproof.adapter.protocol import EventKind, LockstepEvent, Membership, OptionalKind
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.protocol import ClusterEvent, EventKind, OptionalKind
+from raftproof.adapter.schedules.random_steps import changes
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.model import Network
-from raftproof.oracle.steps import PreVote, RequestVote
+from raftproof.oracle.steps import Message, PreVote, RequestVote
 from raftspec.quorum import majority
 
 # The length of a phase, in events.
@@ -63,6 +63,8 @@ MAX_WAITING = 60
 SAME_CUT_CHANCE = 0.5
 """Probability that the next phase cuts the same links."""
 
+EVENTS_BETWEEN_YIELDS = 10
+
 MAX_LEADERLESS_TRIES = 4
 """A phase ends after this many undeliverable messages or new elections without a leader."""
 
@@ -76,7 +78,7 @@ CUTS: tuple[Cut, ...] = ("none", "none", "partition", "partition", "inbound", "o
 class FaultPhase:
     """The random parameters of a phase that begins after `now` events. Chances are those of the next event."""
 
-    def __init__(self, rng: Rng, run: LockstepRun, now: int) -> None:
+    def __init__(self, rng: Rng, cluster: AdapterCluster, now: int) -> None:
         self.until = now + SHORTEST_PHASE + rng.below(LONGEST_PHASE - SHORTEST_PHASE)
         """The number of the first event of the next phase."""
 
@@ -91,21 +93,21 @@ class FaultPhase:
         self.draws = rng.one_of((1, 2, 6, 20))
         """Of this many random waiting messages, the newest or the oldest is delivered. 1 gives a random order."""
 
-        self.crash_within_chance = rng.one_of((0.0, 0.0, 0.02, 0.1)) if run.can_crash_within else 0.0
+        self.crash_within_chance = rng.one_of((0.0, 0.0, 0.02, 0.1)) if "crash_after" in cluster.can else 0.0
         self.crash_chance = rng.one_of((0.0, 0.0, 0.005, 0.02, 0.1))
         self.restart_chance = rng.one_of((0.05, 0.1, 0.3))
 
         self.rates = {kind: rate * rng.one_of((0.0, 0.3, 1.0, 3.0)) for kind, rate in INPUT_RATES.items()}
-        self.favourite = favourite(rng, run)
+        self.favourite = favourite(rng, cluster)
         """The server with the most election timeouts."""
         self.others_rate = rng.one_of((0.02, 0.3, 1.0))
         """The frequency of election timeouts at the other servers, relative to the favourite."""
 
-        self.cut = cut_links(rng, run, rng.one_of(CUTS))
+        self.cut = cut_links(rng, cluster, rng.one_of(CUTS))
         self.holds_messages = rng.chance(0.5)
         """Whether messages on cut links keep waiting; otherwise they are set aside."""
 
-        self.optional_chance = rng.one_of((0.0, 0.1, 0.4)) if run.can & OPTIONAL_RATES.keys() else 0.0
+        self.optional_chance = rng.one_of((0.0, 0.1, 0.4)) if cluster.can & OPTIONAL_RATES.keys() else 0.0
         """The chance that an input is one of those that an adapter must declare."""
 
 
@@ -117,26 +119,26 @@ class WeightedInput(NamedTuple):
     rate: float
 
 
-def favourite(rng: Rng, run: LockstepRun) -> str:
+def favourite(rng: Rng, cluster: AdapterCluster) -> str:
     """Draw a server: often the one with the longest log among those without an entry of the latest term.
 
     Such a server is the one that a wrong comparison of logs would elect.
     """
-    latest = max(log[-1:] for log in run.logs.values())
-    behind = [server for server in run.servers if run.logs[server][-1:] != latest]
+    last_terms = {server: log[-1].term if log else 0 for server, log in cluster.logs.items()}
+    behind = [server for server, term in last_terms.items() if term < max(last_terms.values())]
     if behind and rng.chance(0.5):
-        return max(behind, key=lambda server: len(run.logs[server]))
-    return rng.one_of(run.servers)
+        return max(behind, key=lambda server: len(cluster.logs[server]))
+    return rng.one_of(cluster.servers)
 
 
-def cut_links(rng: Rng, run: LockstepRun, kind: Cut) -> frozenset[tuple[str, str]]:
+def cut_links(rng: Rng, cluster: AdapterCluster, kind: Cut) -> frozenset[tuple[str, str]]:
     """Draw the links to cut: all of a few servers, those to them, those from them, or any.
 
     Half of the time, the server is a leader.
     """
-    leaders = run.leaders
-    links = list(permutations(run.servers, 2))
-    some = {server for server in run.servers if rng.chance(0.3)}
+    leaders = cluster.running_leaders()
+    links = list(permutations(cluster.servers, 2))
+    some = {server for server in cluster.servers if rng.chance(0.3)}
     if leaders and rng.chance(0.5):
         some = {rng.one_of(leaders)}
     match kind:
@@ -151,22 +153,31 @@ def cut_links(rng: Rng, run: LockstepRun, kind: Cut) -> frozenset[tuple[str, str
     return frozenset()
 
 
-class LockstepScheduler:
+def random_events(cluster: AdapterCluster, seed: int) -> Iterator[None]:
+    """Execute random events without end; yield after each few."""
+    scheduler = EventScheduler(cluster, seed)
+    while True:
+        for _ in range(EVENTS_BETWEEN_YIELDS):
+            cluster.execute(scheduler.next())
+        yield
+
+
+class EventScheduler:
     """Chooses the events of a run."""
 
-    def __init__(self, run: LockstepRun, seed: int) -> None:
-        self._run = run
+    def __init__(self, cluster: AdapterCluster, seed: int) -> None:
+        self._cluster = cluster
         self._rng = Rng(seed)
-        self._now = run.next_number - 1
+        self._now = cluster.next_number - 1
         self._leaderless_tries = 0
-        self._phase = FaultPhase(self._rng, run, self._now)
+        self._phase = FaultPhase(self._rng, cluster, self._now)
 
-    def next(self) -> LockstepEvent:
+    def next(self) -> ClusterEvent:
         """Return the next event. It may have no effect."""
         self._now += 1
         if self._now >= self._phase.until or self._leaderless_tries > MAX_LEADERLESS_TRIES:
             self._begin_phase()
-        messages = self._run.messages
+        messages = self._cluster.messages
         while len(messages.waiting) > MAX_WAITING:
             messages.set_aside(messages.waiting[0])
         crash = self._crash()
@@ -179,60 +190,67 @@ class LockstepScheduler:
             event = replace(event, crash_after=1 + self._rng.below(MAX_CRASH_AFTER - 1))
         return event
 
-    def _is_vote_request(self, event: LockstepEvent) -> bool:
-        sent = self._run.messages.find(event) if self._run.options.pre_vote and event.do == "deliver" else None
-        return sent is not None and isinstance(sent.message, RequestVote | PreVote)
+    def _is_vote_request(self, event: ClusterEvent) -> bool:
+        sent = (
+            self._cluster.messages.find(event)
+            if self._cluster.setup.options.pre_vote and event.do == "deliver"
+            else None
+        )
+        return sent is not None and isinstance(sent, RequestVote | PreVote)
 
     def _begin_phase(self) -> None:
         before = self._phase
         # A cut that may have prevented an election is not kept.
         keeps_cut = self._leaderless_tries == 0 and self._rng.chance(SAME_CUT_CHANCE)
-        self._phase = FaultPhase(self._rng, self._run, self._now)
+        self._phase = FaultPhase(self._rng, self._cluster, self._now)
         self._leaderless_tries = 0
         if keeps_cut:
             self._phase.cut = before.cut
             self._phase.holds_messages = before.holds_messages
 
-    def _crash(self) -> LockstepEvent | None:
+    def _crash(self) -> ClusterEvent | None:
         """Maybe crash or restart a server; half of the crashes hit a leader."""
         rng = self._rng
-        run = self._run
-        up = run.up
-        down = sorted(run.down, key=run.servers.index)
+        cluster = self._cluster
+        up = cluster.running
+        down = sorted(cluster.crashed, key=cluster.servers.index)
         if down and (not up or rng.chance(self._phase.restart_chance)):
-            return LockstepEvent(self._now, "restart", rng.one_of(down))
-        factor = 1.0 if len(up) > majority(len(run.servers)) else MAJORITY_LOSS_FACTOR
+            return ClusterEvent(self._now, "restart", rng.one_of(down))
+        factor = 1.0 if len(up) > majority(len(cluster.servers)) else MAJORITY_LOSS_FACTOR
         if rng.chance(self._phase.crash_chance * factor):
-            leaders = run.leaders
+            leaders = cluster.running_leaders()
             targets = leaders if leaders and rng.chance(0.5) else up
-            return LockstepEvent(self._now, "crash", rng.one_of(targets))
+            return ClusterEvent(self._now, "crash", rng.one_of(targets))
         return None
 
-    def _repeat(self) -> LockstepEvent | None:
+    def _repeat(self) -> ClusterEvent | None:
         """Maybe deliver an old message: a duplicate, or one that was set aside."""
-        old = self._run.messages.old
+        old = self._cluster.messages.old
         rng = self._rng
         if old and rng.chance(self._phase.repeat_chance):
             sent = old[max(rng.below(len(old)) for _ in range(OLD_MESSAGE_DRAWS))]
-            return sent.delivery(self._now) if self._arrives(sent) else None
+            return self._delivery(sent) if self._arrives(sent) else None
         return None
 
-    def _deliver(self) -> LockstepEvent | None:
+    def _deliver(self) -> ClusterEvent | None:
         """Maybe deliver a waiting message."""
-        leaders = self._run.leaders
+        leaders = self._cluster.running_leaders()
         if self._rng.chance(self._phase.input_chance * (1.0 if leaders else self._phase.leaderless_factor)):
             return None
         sent = self._draw()
         if sent is None and not leaders:
             self._leaderless_tries += 1
-        return None if sent is None else sent.delivery(self._now)
+        return None if sent is None else self._delivery(sent)
 
-    def _arrives(self, sent: SentMessage) -> bool:
-        return sent.message.to in self._run.up and sent.link not in self._phase.cut
+    def _delivery(self, message: Message) -> ClusterEvent:
+        return self._cluster.messages.delivery(message, self._now)
 
-    def _draw(self) -> SentMessage | None:
+    def _arrives(self, sent: Message) -> bool:
+        return sent.to not in self._cluster.crashed and (sent.sender, sent.to) not in self._phase.cut
+
+    def _draw(self) -> Message | None:
         """Draw a waiting message that can be delivered; some are set aside on the way."""
-        messages = self._run.messages
+        messages = self._cluster.messages
         rng = self._rng
         for _ in range(len(messages.waiting)):
             if not messages.waiting:
@@ -240,7 +258,7 @@ class LockstepScheduler:
             drawn = [rng.below(len(messages.waiting)) for _ in range(self._phase.draws)]
             sent = messages.waiting[max(drawn) if self._phase.prefers_newest else min(drawn)]
             if messages.network is Network.FIFO:
-                sent = next(other for other in messages.waiting if other.link == sent.link)
+                sent = next(other for other in messages.waiting if (other.sender, other.to) == (sent.sender, sent.to))
             if rng.chance(self._phase.loss_chance):
                 messages.set_aside(sent)
             elif self._arrives(sent):
@@ -249,44 +267,48 @@ class LockstepScheduler:
                 messages.set_aside(sent)
         return None
 
-    def _input(self) -> LockstepEvent:
+    def _input(self) -> ClusterEvent:
         """Draw an input other than a message, mostly one that fits the role of the server."""
         rng = self._rng
-        run = self._run
-        up = run.up
-        if run.spares and run.leaders and rng.chance(CHANGE_CHANCE):
-            member = rng.one_of(run.servers)
-            to = rng.one_of(get_args(Membership))
-            return LockstepEvent(self._now, "change", run.leaders[0], member=member, to=to)
+        cluster = self._cluster
+        up = cluster.running
+        if cluster.setup.spares and cluster.running_leaders() and rng.chance(CHANGE_CHANCE):
+            leader = cluster.running_leaders()[0]
+            configurations = cluster.configurations(cluster.logs[leader])
+            if possible := list(changes(configurations, cluster.servers, "learners" in cluster.can)):
+                member, to = rng.one_of(possible)
+                return ClusterEvent(self._now, "change", leader, member=member, to=to)
         if self._phase.optional_chance and rng.chance(self._phase.optional_chance):
             return self._optional_input()
         if rng.chance(RANDOM_INPUT_CHANCE):
-            return LockstepEvent(self._now, rng.one_of(tuple(INPUT_RATES)), rng.one_of(up))
+            return ClusterEvent(self._now, rng.one_of(tuple(INPUT_RATES)), rng.one_of(up))
         choices = self._fitting_inputs()
         rates = [choice.rate for choice in choices]
         if not any(rates):
-            return LockstepEvent(self._now, "heartbeat", rng.one_of(up))
+            return ClusterEvent(self._now, "heartbeat", rng.one_of(up))
         chosen = choices[rng.weighted(rates)]
-        if chosen.kind == "timeout" and not run.leaders:
+        if chosen.kind == "timeout" and not cluster.running_leaders():
             self._leaderless_tries += 1
-        return LockstepEvent(self._now, chosen.kind, chosen.server)
+        return ClusterEvent(self._now, chosen.kind, chosen.server)
 
-    def _optional_input(self) -> LockstepEvent:
+    def _optional_input(self) -> ClusterEvent:
         """Draw one of the inputs that the adapter has declared, mostly for a leader."""
         rng = self._rng
-        run = self._run
-        kinds = [kind for kind in OPTIONAL_RATES if kind in run.can]
+        cluster = self._cluster
+        kinds = [kind for kind in OPTIONAL_RATES if kind in cluster.can]
         kind = kinds[rng.weighted([OPTIONAL_RATES[kind] for kind in kinds])]
-        server = rng.one_of(run.leaders if run.leaders and rng.chance(0.7) else run.up)
-        member = rng.one_of(run.servers) if kind == "transfer" else None
-        return LockstepEvent(self._now, kind, server, member=member)
+        server = rng.one_of(
+            cluster.running_leaders() if cluster.running_leaders() and rng.chance(0.7) else cluster.running
+        )
+        member = rng.one_of(cluster.servers) if kind == "transfer" else None
+        return ClusterEvent(self._now, kind, server, member=member)
 
     def _fitting_inputs(self) -> list[WeightedInput]:
         """Return proposals and heartbeats for the leaders, and election timeouts for the other running servers."""
         phase = self._phase
         inputs = []
-        for server in self._run.up:
-            if self._run.states[server].role == "leader":
+        for server in self._cluster.running:
+            if self._cluster.states[server].role == "leader":
                 inputs.append(WeightedInput("propose", server, phase.rates["propose"]))
                 inputs.append(WeightedInput("heartbeat", server, phase.rates["heartbeat"]))
             else:

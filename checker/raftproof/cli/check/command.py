@@ -1,7 +1,7 @@
 """`raftproof check`: explore every behaviour of small clusters."""
 
 import sys
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import redirect_stdout
 from dataclasses import asdict, dataclass, replace
 from functools import partial
@@ -11,13 +11,9 @@ from typing import Annotated, Any, NamedTuple
 import typer
 
 from raftproof import engine
-from raftproof.adapter.explore.api import LibraryCheck, property_names
-from raftproof.adapter.explore.capabilities import capabilities_of_command, fitted_suite, require_capable
-from raftproof.adapter.process import RESPONSE_TIMEOUT_S
 from raftproof.budget import SearchLimits, default_memory
 from raftproof.cli import options as o
 from raftproof.cli.bounds import has_bounds, parse_bounds, refuse_for_model, with_bounds
-from raftproof.cli.check.library import library_report, library_total
 from raftproof.cli.check.models import arcs_in, model_report
 from raftproof.cli.check.report import result_report
 from raftproof.cli.check.suite import exploration_documents, exploration_line, suite_as_commands, suite_title
@@ -30,7 +26,6 @@ from raftproof.errors import UsageError
 from raftproof.files import require_directory, require_writable, write_file
 from raftproof.model import Property, System
 from raftproof.model.files import blaming, load_model
-from raftproof.oracle.trace.guards import allowed_guards
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.coverage.source import DIFFERS
@@ -38,9 +33,9 @@ from raftproof.raft.labels import RaftLabels
 from raftproof.raft.properties import on_request, raft_properties
 from raftproof.raft.rules import code_of, variant_name, variant_named
 from raftproof.raft.selection import select_explorations, select_properties, suite_property_names
-from raftproof.raft.suite import BY_HAND, Exploration
+from raftproof.raft.suite import Exploration
 from raftproof.raft.suite.results import SuiteResults, collect_results
-from raftproof.raft.suite.runs import run_explorations, run_suite
+from raftproof.raft.suite.runs import run_suite
 from raftproof.raft.system import raft_system
 from raftproof.report import dot, graphml
 from raftproof.tasks import Tasks, require_valid_workers, tasks_on
@@ -53,12 +48,6 @@ GRAPH_WRITERS = {".graphml": graphml, ".dot": dot, ".gv": dot}
 FOR_MODELS = {"model", "only", "mode", "symmetry", "workers", "json", "save", *asdict(SearchLimits())}
 
 SEARCH = o.OptionGroup("Search")
-
-LIBRARY = o.OptionGroup("Another library")
-
-ADAPTER = LIBRARY.option("COMMAND", "Check the library behind this adapter; see docs/guides/check-library.md.")
-ALLOW = LIBRARY.option("GUARD", "Go on after a step that deviates from this unsafe guard. May be repeated.")
-TIMEOUT = LIBRARY.option("SECONDS", "Timeout for one response. Time without a CPU does not count. [default: 60]")
 
 CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other.")
 MODE = SEARCH.option(
@@ -116,9 +105,6 @@ def check(
     cut: Annotated[str | None, CUT] = None,
     rules: o.RulesOption = None,
     mutant: o.MutantOption = None,
-    adapter: Annotated[str | None, ADAPTER] = None,
-    allow: Annotated[list[str] | None, ALLOW] = None,
-    timeout: Annotated[float | None, TIMEOUT] = None,
     only: o.PropertyOption = None,
     exploration: Annotated[list[str] | None, EXPLORATION] = None,
     mode: Annotated[str | None, MODE] = None,
@@ -148,8 +134,7 @@ def check(
     bounds, and the rules that never ran. Liveness and availability are then checked only with --property.
     After a step that the specification forbids, the search continues, also beyond the bounds, for a violated property.
 
-    With --adapter, explorations run on another library, in any language, within its adapter's capabilities.
-    With MODEL, a model of your own is explored instead of Raft.
+    With MODEL, a model of your own is explored instead of Raft. For another library, use `raftproof judge adapter`.
 
     Exit codes:
       0  holds
@@ -162,7 +147,6 @@ def check(
     Examples:
       raftproof check
       raftproof check --rules my_rules:MyRaft
-      raftproof check --adapter ./adapter
       raftproof check examples/peterson.py
       raftproof check --mutant vote-for-whoever-asks-first --property leader-completeness --save found
       raftproof check --servers 5 --terms 1 --writes 0 --crashes 0
@@ -187,13 +171,7 @@ def check(
     )
     if model is not None:
         return check_model(context, model, options)
-    of_our_own = {"--rules": rules, "--mutant": mutant, "--ray": ray, "--exploration": exploration}
     of_one = {"--graph": graph, "--cases": cases, "--checkpoint": checkpoint}
-    if adapter is not None:
-        refuse_given(of_our_own | of_one, "cannot be combined with --adapter")
-        library = library_check(adapter, allow, timeout, options)
-        return check_library(library, bounds if has_bounds(context) else None, options, list_only)
-    refuse_given({"--allow": allow, "--timeout": timeout}, "is for another library: give --adapter")
     if has_bounds(context) and not list_only:
         refuse_given({"--exploration": exploration}, "cannot be combined with bounds: it has its own")
         graph_options = GraphOptions(graph, graph_max_states) if graph else None
@@ -261,47 +239,6 @@ def watch_suite(
         )
     echo()
     return results
-
-
-def library_check(
-    command: str, allow: Sequence[str] | None, timeout: float | None, options: CheckOptions
-) -> LibraryCheck:
-    """Return the parts of a library's explorations that do not depend on their bounds."""
-    allowed = tuple(allowed_guards(allow or ()))
-    seconds = RESPONSE_TIMEOUT_S if timeout is None else timeout
-    return LibraryCheck(
-        command, Bounds(), property_names(Bounds(), options.only), options.mode, options.symmetry, allowed, seconds
-    )
-
-
-def check_library(library: LibraryCheck, bounds: Bounds | None, options: CheckOptions, list_only: bool) -> int:
-    """Explore a library within bounds, or by the suite, and print the result; return the exit code."""
-    capabilities = capabilities_of_command(library.command, library.timeout)
-    suite = fitted_suite(BY_HAND, capabilities)
-    if list_only:
-        typer.echo(suite_as_commands(suite.explorations, ["--adapter", library.command]))
-        return SUCCESS
-
-    def problem_within(bounds: Bounds, must_reach: Collection[str] | None) -> LibraryCheck:
-        return replace(library, bounds=bounds, properties=property_names(bounds, options.only, must_reach))
-
-    def run(tasks: Tasks) -> Iterator[tuple[Exploration, Result | None]]:
-        return run_explorations(
-            suite.explorations, tasks, lambda part: problem_within(part.bounds, part.must_reach), options.limits
-        )
-
-    if bounds is None:
-        results = watch_suite(suite.explorations, run, options)
-        result = library_total(results.overall, results.by_name)
-        report = library_report(result, results.violated_bounds, capabilities, suite, library.command, options.save)
-        report.document["explorations"] = exploration_documents(results)
-    else:
-        require_capable(capabilities, bounds)
-        with progress_on_stderr("check") as progress:
-            result = problem_within(bounds, None).check(progress=progress, **asdict(options.limits))
-        report = library_report(result, bounds, capabilities, None, library.command, options.save)
-    print_report(report, options.json)
-    return EXIT_CODES[result.verdict]
 
 
 def check_bounds(

@@ -15,15 +15,14 @@ from raftproof.wording import counted
 NAME_WIDTH = max(len(exploration.name) for exploration in SUITE)
 
 
-def suite_as_commands(suite: Sequence[Exploration], options: Sequence[str] = ()) -> str:
-    """Return a shell script with one command for each exploration, with these further options."""
-    command = shlex.join(["raftproof", "check", *options])
+def suite_as_commands(suite: Sequence[Exploration]) -> str:
+    """Return a shell script with one command for each exploration."""
     lines = []
     for exploration in suite:
         also = "".join(f", also --property {shlex.quote(name)}" for name in exploration.also)
         lines.append(f"# {exploration.name}{also}")
         by_name = shlex.join(["--exploration", exploration.name])
-        lines.append(f"{command} {by_name if exploration.tour else exploration.bounds.as_options()}")
+        lines.append(f"raftproof check {by_name if exploration.tour else exploration.bounds.as_options()}")
     return "\n".join(lines)
 
 
@@ -55,9 +54,6 @@ def exploration_documents(results: SuiteResults) -> list[dict[str, Any]]:
     for name, result in results.by_name.items():
         document = None
         if result:
-            # A library's counterexample has no steps of its own. The document of the whole suite has its schedule.
-            found = result.counterexample
-            named = {"violated": found.violated} if found and not found.states else None
-            document = result_document(without_difference_property(result), RaftLabels(), named)
+            document = result_document(without_difference_property(result), RaftLabels())
         documents.append({"name": name, "result": document})
     return documents

@@ -33,8 +33,8 @@ DEFAULT_BOUNDS: dict[str, Any] = {"crashes": 1}
 
 PAGE = o.OptionGroup("Page")
 
-FILE = typer.Argument(metavar="[FILE]", help="A counterexample, a schedule of `judge lockstep`, a trace, or MODEL.py.")
-ADAPTER = o.SUBJECT.option("COMMAND", "Use the library behind this adapter; see docs/guides/check-library.md.")
+FILE = typer.Argument(metavar="[FILE]", help="A counterexample, a schedule of `judge adapter`, a trace, or MODEL.py.")
+ADAPTER = o.SUBJECT.option("COMMAND", "Use the library behind this adapter; see docs/guides/adapter.md.")
 AT = PAGE.option("ADDRESS", "Begin at this address of the page (after #), or at this step of a trace.")
 HTML = PAGE.option("FILE", "Write the behaviour as an HTML file, and start no server.", "--html")
 

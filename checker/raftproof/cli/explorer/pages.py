@@ -6,10 +6,10 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from raftproof.adapter.explore.capabilities import capabilities_of, require_capable
+from raftproof.adapter.capabilities import capabilities_of
+from raftproof.adapter.explore.bounds import in_words, require_capable
 from raftproof.adapter.protocol import Adapter
-from raftproof.adapter.shrinking import read_schedule
-from raftproof.cli.check.library import in_words
+from raftproof.adapter.saved import read_schedule
 from raftproof.errors import UsageError
 from raftproof.files import read_file
 from raftproof.lines import open_lines

@@ -1,4 +1,4 @@
-"""The options that `judge trace` and `judge lockstep` share."""
+"""The options that `judge trace` and `judge adapter` share."""
 
 from typing import Annotated
 
@@ -22,4 +22,3 @@ AllowOption = Annotated[
         "as Timeout, stands for its harmless guards.",
     ),
 ]
-StrictOption = Annotated[bool, JUDGING.flag("Reject the first deviation that --allow does not name.", "--strict")]

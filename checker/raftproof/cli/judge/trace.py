@@ -6,7 +6,7 @@ import typer
 
 from raftproof.cli import options as o
 from raftproof.cli.bounds import parse_network
-from raftproof.cli.judge.options import JUDGING, AllowOption, NetworkOption, StrictOption
+from raftproof.cli.judge.options import JUDGING, AllowOption, NetworkOption
 from raftproof.cli.output import print_judgement
 from raftproof.cli.progress import counter_on_stderr
 from raftproof.files import require_writable
@@ -16,6 +16,7 @@ from raftproof.oracle.trace.guards import allowed_guards
 
 FILE = typer.Argument(metavar="FILE", help='The trace, plain or gzipped; "-" reads stdin.')
 FORMAT = JUDGING.option("FORMAT", "raftproof (see docs/reference/traces.md), or etcd (the traces of etcd's raft).")
+STRICT = JUDGING.flag("Reject the first deviation that --allow does not name.", "--strict")
 
 
 def trace(
@@ -23,7 +24,7 @@ def trace(
     format: Annotated[str, FORMAT] = "raftproof",
     network: NetworkOption = None,
     allow: AllowOption = None,
-    strict: StrictOption = False,
+    strict: Annotated[bool, STRICT] = False,
     json: o.JsonOption = None,
 ) -> int:
     """Check whether Raft allows the recorded trace of a cluster.

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Any, cast
 
 from raftproof.adapter.descriptions import describe_result
-from raftproof.adapter.explore.library import Report
+from raftproof.adapter.explore.library import ReportedSteps
 from raftproof.adapter.explore.process import LibraryMessage, LibraryNode, LibrarySteps, ViolationError
 from raftproof.adapter.explore.system import node_of
 from raftproof.model import Deliver, Property, Send
@@ -86,10 +86,10 @@ class LibraryNarrator(Narrator):
             name, _, reason = transition.error.removeprefix(prefix).partition(": ")
             told.notes = [Note(name, f"This step breaks {name}", reason)]
 
-    def _deviation(self, node: LibraryNode, input: Any, report: Report) -> list[Note]:
+    def _deviation(self, node: LibraryNode, input: Any, report: ReportedSteps) -> list[Note]:
         content = cast(LibraryMessage, input.message).content if isinstance(input, Deliver) else None
         try:
-            self._judge.judge(node.past, node.state.view.log, report.steps, content)
+            self._judge.judge(node.monitor, node.state.view.log, report.steps, content)
         except (StepViolation, UnknownStateError) as error:
             reason = f"{error.action}: {error.reason}" if isinstance(error, StepViolation) else str(error)
             return [Note(properties.REFINES_THE_SPECIFICATION.name, "Raft forbids this", reason)]

@@ -1,4 +1,4 @@
-"""Narrates the recordings of other implementations: traces, and schedules of lockstep.
+"""Narrates the recordings of other implementations: traces, and the schedules of an adapter.
 
 A trace can have millions of steps, and it records only the changes of each log. So the steps are collected while the
 validator, which knows the whole logs, goes through the trace, and only the last ones are kept.
@@ -10,7 +10,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from raftproof.adapter.shrinking import SavedSchedule
+from msgspec.structs import astuple
+
+from raftproof.adapter.saved import SavedSchedule
 from raftproof.errors import UsageError
 from raftproof.judgement import Violation
 from raftproof.oracle import steps as trace
@@ -31,6 +33,7 @@ from raftproof.report.narration.records import (
     ShownState,
 )
 from raftproof.report.narration.sentences import add_sentence, message_text
+from raftproof.wording import listed
 
 MAX_STEPS = 300
 """A narration has the last steps of a trace."""
@@ -112,7 +115,10 @@ class TraceWindow:
         self._earlier: dict[str, ValidatedStep] = {}  # the last step of each server before the window
         self._step_count = 0
         self._deviation_count = 0
-        self._commands: dict[tuple[int, int], str] = {}  # by index and term; the validator's logs have none
+        # The validator's logs have no commands. These are by index and term: of any server, and of each one, because
+        # a faulty implementation may give two entries the same index and term.
+        self._commands: dict[tuple[int, int], str] = {}
+        self._own_commands: dict[str, dict[tuple[int, int], str]] = defaultdict(dict)
 
     def add(self, validator: TraceValidator | EtcdTraceValidator, step: RecordedStep) -> None:
         if self._step_count == self._end:
@@ -135,12 +141,14 @@ class TraceWindow:
         if len(servers) > MAX_SERVERS:
             raise UsageError(f"cannot draw {len(servers):,} servers: expected at most {MAX_SERVERS}")
         names = sorted(servers, key=lambda name: (len(name), name))  # "s2" before "s10"
-        self._collect_commands()
+        for judged in reversed(self._steps):
+            self._commands |= commands_in(judged.step)
         states = {name: self._state_after(each) for name, each in self._earlier.items()}
         start = [states.get(name, NEW_SERVER) for name in names]
         narration = Narration(title, names, start, footer=footer, skipped=self._step_count - len(self._steps))
         matcher = MessageMatcher(narration)
         for number, judged in enumerate(self._steps, 1):
+            self._own_commands[judged.server] |= commands_in(judged.step)
             told = self._step(judged, names.index(judged.server), states.get(judged.server))
             received = received_in(judged.step)
             if received is not None:
@@ -151,13 +159,6 @@ class TraceWindow:
             narration.steps.append(told)
             states[judged.server] = told.state
         return narration
-
-    def _collect_commands(self) -> None:
-        for judged in self._steps:
-            if isinstance(judged.step, trace.TraceStep) and judged.step.log:
-                change = judged.step.log
-                for index, entry in enumerate(change.entries, change.keep + 1):
-                    self._commands[index, entry.term] = (entry.data or "")[:MAX_COMMAND_LENGTH]
 
     def _step(self, judged: ValidatedStep, lane: int, before: ShownState | None) -> NarratedStep:
         step = judged.step
@@ -171,6 +172,9 @@ class TraceWindow:
         if before and step.event == "start":
             told.kind = "crash"
             told.text = "restarts"
+        members = [entry.configuration for entry in step.log.entries if entry.configuration] if step.log else []
+        if step.event == "propose" and members:
+            told.text = f"changes the members to {members[-1]}"
         add_sentence(told, before or NEW_SERVER, step)
         return told
 
@@ -188,9 +192,20 @@ class TraceWindow:
         log = []
         for index in range(offset + 1, last + 1):
             entry = judged.log.entry(index)
-            command = "change" if entry.change else self._commands.get((index, entry.term), "")
+            key = (index, entry.term)
+            command = self._own_commands[judged.server].get(key, self._commands.get(key, ""))
+            if entry.change:
+                command = str(entry.change) if isinstance(entry.change, trace.TraceConfiguration) else "change"
             log.append(ShownEntry(entry.term, command))
         return ShownState(role, step.state.term, vote, tuple(log), offset, step.state.commit)
+
+
+def commands_in(step: RecordedStep) -> dict[tuple[int, int], str]:
+    """Return the commands that a step stores, by their indexes and terms."""
+    if isinstance(step, EtcdEvent) or step.log is None:
+        return {}
+    entries = enumerate(step.log.entries, step.log.keep + 1)
+    return {(index, entry.term): (entry.data or "")[:MAX_COMMAND_LENGTH] for index, entry in entries}
 
 
 def received_in(step: RecordedStep) -> RecordedMessage | None:
@@ -244,8 +259,47 @@ def narrate_schedule(saved: SavedSchedule) -> Narration:
                 break
     footer = f"{saved.implementation}, seed {saved.seed}, network {saved.network}"
     narration = window.narration("The implementation stops after these steps", footer)
-    if saved.rule in PANIC_RULES:
+    if saved.failed is not None and saved.failed.server in narration.lanes:
+        add_failed_request(narration, saved)
+    elif saved.down is not None:
+        add_standstill(narration, saved)
+    elif saved.rule in PANIC_RULES:
         narration.explanation = saved.reason
     else:
         add_violation(narration, saved.rule, saved.reason)
     return narration
+
+
+def add_failed_request(narration: Narration, saved: SavedSchedule) -> None:
+    """Add the request for which the adapter has reported a failure instead of a step."""
+    assert saved.failed is not None
+    server, input, message_id = astuple(saved.failed)
+    lane = narration.lanes.index(server)
+    told = NarratedStep(lane, "input", input, input, narration.final_states()[lane])
+    shown = saved.trace[narration.skipped : narration.skipped + len(narration.steps)]
+    for number, step in enumerate(shown, 1):
+        for message in step.sends:
+            if message.id == message_id and message.sender in narration.lanes:
+                told.kind = "receive"
+                told.message = len(narration.messages)
+                source = narration.lanes.index(message.sender)
+                narration.messages.append(ShownMessage(source, lane, number, message.term, message_text(message)))
+    narration.steps.append(told)
+    add_violation(narration, saved.rule, saved.reason)
+
+
+def add_standstill(narration: Narration, saved: SavedSchedule) -> None:
+    """Mark where the faults end, and the steps that repeat."""
+    last = narration.skipped + len(narration.steps)
+    loop_start = last if saved.loop_start is None else saved.loop_start
+    stay = f"; {listed(saved.down)} {'stays' if len(saved.down) == 1 else 'stay'} down" if saved.down else ""
+    headings = {loop_start: "These steps repeat"}
+    headings[saved.recovery_start or 0] = f"No more faults{stay}" + (
+        ". These steps repeat" if saved.recovery_start == loop_start else ""
+    )
+    for number, step in enumerate(narration.steps, narration.skipped):
+        step.heading = headings.get(number, "")
+        step.repeats = number >= loop_start
+    narration.title = f"Standstill: {saved.rule} is violated"
+    ending = f"Steps {loop_start + 1} to {last} repeat" if loop_start < last else "Nothing more happens"
+    narration.explanation = f"{ending}: {saved.reason}."

@@ -86,6 +86,8 @@ class NarratedStep(Struct, omit_defaults=True):
         committed: All entries that any server has committed so far.
         actions: The actions of the specification that the step consists of.
         notes: The faults of the step; the most important one is first.
+        heading: The title of a part of the behaviour that begins with this step.
+        repeats: Whether the step belongs to the loop of a standstill.
     """
 
     lane: int
@@ -102,6 +104,8 @@ class NarratedStep(Struct, omit_defaults=True):
     committed: tuple[ShownEntry, ...] | None = None
     actions: list[str] = field(default_factory=list)
     notes: list[Note] = field(default_factory=list)
+    heading: str = ""
+    repeats: bool = False
 
 
 class Cause(Struct):

@@ -4,17 +4,24 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 from operator import attrgetter
 from typing import Any
 
-from raftproof.adapter.cluster import begin_run
-from raftproof.adapter.explore.api import SEED
-from raftproof.adapter.explore.audit import NewStateTests, audit
-from raftproof.adapter.explore.library import DoubtError, Library
-from raftproof.adapter.explore.process import LibraryMessage, LibrarySteps
+from raftproof.adapter.explore.audit import audit, replay_new_state
+from raftproof.adapter.explore.library import Library, UnsoundHashError
+from raftproof.adapter.explore.process import EndlessStateError, LibraryMessage, LibrarySteps
 from raftproof.adapter.explore.system import library_properties, library_system, of_library
-from raftproof.adapter.protocol import BEGIN, Adapter, AdapterError, ClusterOptions, LockstepEvent
-from raftproof.adapter.shrinking import SavedSchedule
+from raftproof.adapter.protocol import (
+    BEGIN,
+    Adapter,
+    AdapterError,
+    ClusterEvent,
+    ClusterOptions,
+    ClusterSetup,
+    begin_run,
+)
+from raftproof.adapter.saved import SavedSchedule
 from raftproof.engine import Event
 from raftproof.engine.protocol import SearchAborted
 from raftproof.errors import UsageError
@@ -37,11 +44,13 @@ class LibraryExplorer(ClusterExplorer):
     """The cluster of a running adapter, within some bounds; `in_words` describes them. Raises AdapterError."""
 
     def __init__(self, adapter: Adapter, bounds: Bounds, in_words: str) -> None:
-        names = [str(number) for number in range(1, bounds.all_servers + 1)]
-        begun = begin_run(adapter, names, names[bounds.servers :], SEED, ClusterOptions(bounds.pre_vote, bounds.batch))
+        setup = ClusterSetup(options=ClusterOptions(bounds.pre_vote, bounds.batch)).resized(
+            bounds.servers, bounds.spares
+        )
+        begun = begin_run(adapter, setup)
         self.title = f"Explore {begun.implementation}"
-        self._library = Library(adapter, begun, names)
-        self._library.on_new_state = NewStateTests(self._library)
+        self._library = Library(adapter, begun, setup.servers)
+        self._library.on_new_state = partial(replay_new_state, self._library)
         steps = LibrarySteps(self._library, bounds, allow=GUARDS)
         properties = library_properties(bounds)
         narrator = LibraryNarrator(steps, properties, f"{begun.implementation}. Bounds: {in_words}.")
@@ -76,7 +85,7 @@ class LibraryExplorer(ClusterExplorer):
                     self._take(cursor, event, sent)
         return cursor.address
 
-    def _take(self, cursor: Cursor, event: LockstepEvent, sent: Sent) -> None:
+    def _take(self, cursor: Cursor, event: ClusterEvent, sent: Sent) -> None:
         pid = self.names.index(event.server)
         if event.crash_after is not None:
             cursor.take_event(Event(pid, CrashWithin(event.crash_after)))
@@ -91,10 +100,10 @@ class LibraryExplorer(ClusterExplorer):
         note_sends(sent, event.number, pid, cursor.behaviour.transitions[-1].step)
 
 
-def is_input(candidate: Event, pid: int, event: LockstepEvent) -> bool:
+def is_input(candidate: Event, pid: int, event: ClusterEvent) -> bool:
     input = candidate.input
     content = attrgetter("do", "member", "to", "add", "remove")
-    return candidate.pid == pid and isinstance(input, LockstepEvent) and content(input) == content(event)
+    return candidate.pid == pid and isinstance(input, ClusterEvent) and content(input) == content(event)
 
 
 def note_sends(sent: Sent, source: int, sender: int, step: Step | None) -> None:
@@ -138,7 +147,7 @@ def plain_errors() -> Iterator[None]:
             yield
         except SearchAborted as aborted:
             raise aborted.__cause__ or aborted from None
-    except DoubtError as doubt:
-        raise AdapterError(" ".join([f"{doubt.summary}.", *doubt.lines])) from doubt
-    except InconclusiveError as error:
+    except UnsoundHashError as unsound:
+        raise AdapterError(" ".join([f"{unsound.summary}.", *unsound.lines])) from unsound
+    except (InconclusiveError, EndlessStateError) as error:
         raise AdapterError(str(error)) from error

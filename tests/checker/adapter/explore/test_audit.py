@@ -16,7 +16,7 @@ def doubt_about(server: type[ReferenceServer], bounds: Bounds) -> tuple[str | No
     result = explored(adapter_of(server), bounds)
     assert (result.verdict, result.complete) == ("inconclusive", False)
     assert all(each.verdict != "holds" for each in result.properties if each.kind.value == "always")
-    return str(result.limit), "\n".join(result.doubt)
+    return str(result.limit), "\n".join(result.unsound)
 
 
 class WithoutCommitIndex(ReferenceServer):

@@ -103,7 +103,7 @@ class WritesTwice(ReferenceServer):
 
 def test_a_crash_between_two_writes_is_no_violation() -> None:
     result = explored(adapter_of(WritesTwice), with_fields(TINY, crashes=1, crash_points=True, candidates={1: 0}))
-    assert result.verdict == "holds", result.doubt
+    assert result.verdict == "holds", result.unsound
 
 
 def test_forwarded_writes_are_bounded() -> None:

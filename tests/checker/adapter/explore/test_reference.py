@@ -52,7 +52,7 @@ def test_the_states_are_those_of_the_direct_model(network: Network, symmetry: bo
 )
 def test_an_unsafe_mutant_is_violated(name: str) -> None:
     result = explored(ReferenceAdapter(MUTANTS[name].variant), MUTANTS[name].bounds)
-    assert result.verdict == "violated", result.doubt
+    assert result.verdict == "violated", result.unsound
     assert result.schedule is not None
     correct = replay_adapter(ReferenceAdapter(), result.schedule, name, strict=True)
     assert correct.violation is None

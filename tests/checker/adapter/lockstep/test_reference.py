@@ -10,7 +10,7 @@ from raftproof.adapter.activity import FIGURES
 from raftproof.adapter.api import judge_adapter
 from raftproof.adapter.cluster import LockstepRun
 from raftproof.adapter.driver import LockstepPlan, drive
-from raftproof.adapter.protocol import LockstepEvent
+from raftproof.adapter.protocol import ClusterEvent
 from raftproof.adapter.recovery import recovers
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.errors import UsageError
@@ -110,15 +110,15 @@ def test_an_adapter_that_cannot_crash_within_a_step_crashes_after_it() -> None:
         return ask(request) | ({"can": []} if request["do"] == "begin" else {})
 
     run = LockstepRun(Changed(change), ["1", "2", "3"], 1)
-    assert run.execute(LockstepEvent(1, "timeout", "1", crash_after=1))
+    assert run.execute(ClusterEvent(1, "timeout", "1", crash_after=1))
     assert run.down == {"1"}
-    assert run.execute(LockstepEvent(2, "restart", "1"))
+    assert run.execute(ClusterEvent(2, "restart", "1"))
 
 
 def test_calm_ends_when_all_know_of_a_new_entry() -> None:
     run = LockstepRun(ReferenceAdapter(), ["1", "2", "3"], 1)
-    run.execute(LockstepEvent(1, "timeout", "1"))
-    run.execute(LockstepEvent(2, "crash", "3"))
+    run.execute(ClusterEvent(1, "timeout", "1"))
+    run.execute(ClusterEvent(2, "crash", "3"))
     assert recovers(run)
     assert not run.down
     assert {state.commit for state in run.states.values()} == {2}

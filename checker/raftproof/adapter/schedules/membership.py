@@ -1,4 +1,4 @@
-"""The bug of 2015 in changes of single servers, as a script for any lockstep adapter that can remove a server.
+"""The bug of 2015 in changes of single servers, as a script for any adapter that can remove a server.
 
 Two configurations that differ in one server have overlapping majorities. But two leaders can each make one change to
 the same configuration, and then their majorities need not overlap. So a leader must commit an entry of its own term
@@ -7,7 +7,7 @@ before it makes a change (Ongaro, "bug in single-server membership changes", raf
 A correct library refuses the second change, or uses neither before it is committed. Then the last election fails.
 """
 
-from raftproof.adapter.scripts.cluster import ScriptedCluster
+from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.oracle.errors import InconclusiveError
 
 SERVERS = "1234"

@@ -1,4 +1,4 @@
-"""Figure 8 of the Raft paper, as a script for any lockstep adapter.
+"""Figure 8 of the Raft paper, as a script for any adapter.
 
 A leader must not commit an entry of an older term just because a majority has it: another server can still win an
 election and overwrite it (section 5.4.2). The script brings a leader into this situation, and then overwrites the
@@ -8,11 +8,11 @@ The script differs from the figure in two ways. A leader is cut off, and crashes
 many adapters cannot restart a server. And the servers 2, 3 and 4 always act alike, because some libraries need four
 votes of five.
 
-Each stage checks that it has reached its situation, and raises InconclusiveError otherwise. So a library that evades
-the schedule is never accepted.
+Each stage checks that it has reached its situation, and raises InconclusiveError otherwise. So the report says if a
+library evades the schedule.
 """
 
-from raftproof.adapter.scripts.cluster import ScriptedCluster
+from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.steps import AppendEntries, AppendEntriesResponse, Message
 

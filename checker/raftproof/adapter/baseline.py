@@ -1,0 +1,109 @@
+"""A baseline: the deviations from the specification that a library's maintainers have reviewed and accept.
+
+An entry is as narrow as a step can be described: besides the guard, it has the role of the server and its input. So a
+new bug that makes the same guard false elsewhere is still reported. No baseline hides a violated property.
+"""
+
+import json
+from collections.abc import Collection, Iterable, Sequence
+from pathlib import Path
+from typing import Literal, NamedTuple
+
+import msgspec
+
+from raftproof.adapter.cluster import Executed
+from raftproof.errors import FormatError, UsageError
+from raftproof.files import read_file, write_file
+from raftproof.oracle.steps import Role
+from raftproof.oracle.trace.guards import GUARDS, allowed_guards
+
+MessageTerm = Literal["older", "same", "newer", "none"]
+
+HEADING = """\
+# Deviations from the specification that `raftproof judge adapter --baseline FILE` accepts.
+# Review each entry, and give its reason. An entry without role, input or message_term accepts more.
+"""
+
+
+class DeviationKind(NamedTuple):
+    """A false guard, and the step in which it is false."""
+
+    guard: str
+    role: Role
+    """The role of the server before the step."""
+    input: str
+    """The request, or the type of the delivered message."""
+    message_term: MessageTerm
+    """The term of that message, compared with the term of the server."""
+
+    @property
+    def place(self) -> str:
+        of_term = {"none": "", "same": " of its term", "older": " of an older term", "newer": " of a newer term"}
+        return f"a {self.role} at {self.input}{of_term[self.message_term]}"
+
+
+def deviation_kind(guard: str, executed: Executed) -> DeviationKind:
+    message = executed.message
+    before = executed.before
+    if message is None:
+        return DeviationKind(guard, before.role, executed.event.do, "none")
+    term: MessageTerm = "same" if message.term == before.term else "older" if message.term < before.term else "newer"
+    return DeviationKind(guard, before.role, type(message).__name__, term)
+
+
+class BaselineEntry(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """Accepts the deviations that have these fields of `DeviationKind`. A missing field matches all values."""
+
+    guard: str
+    role: Role | None = None
+    input: str | None = None
+    message_term: MessageTerm | None = None
+    reason: str = ""
+
+    def accepts(self, kind: DeviationKind) -> bool:
+        own = (self.guard, self.role, self.input, self.message_term)
+        return all(value in (None, other) for value, other in zip(own, kind, strict=True))
+
+
+class BaselineFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The content of a baseline, in TOML."""
+
+    accept: tuple[BaselineEntry, ...] = ()
+
+
+def is_accepted(kind: DeviationKind, baseline: Iterable[BaselineEntry]) -> bool:
+    return any(entry.accepts(kind) for entry in baseline)
+
+
+def entries_for(allow: Collection[str]) -> list[BaselineEntry]:
+    """Return entries that accept whole guards. Raises UsageError for an unknown name."""
+    return [BaselineEntry(guard) for guard in sorted(allowed_guards(allow))]
+
+
+def read_baseline(path: Path) -> tuple[BaselineEntry, ...]:
+    """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
+    try:
+        entries = msgspec.toml.decode(read_file(path), type=BaselineFile).accept
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise FormatError(str(path), 0, f"invalid baseline: {error}") from error
+    for number, entry in enumerate(entries, 1):
+        if entry.guard not in GUARDS:
+            try:
+                allowed_guards([entry.guard])
+            except UsageError as error:
+                raise FormatError(str(path), 0, f"entry {number}: {error}") from error
+            raise FormatError(str(path), 0, f"entry {number}: expected the name of one guard, not {entry.guard!r}")
+    return entries
+
+
+def write_baseline(path: Path, kept: Sequence[BaselineEntry], kinds: Iterable[DeviationKind]) -> int:
+    """Write some entries, and one for each kind that they do not accept; return the number of new entries."""
+    new = [BaselineEntry(*kind) for kind in sorted(kinds) if kind.guard in GUARDS and not is_accepted(kind, kept)]
+    tables = []
+    for entry in (*kept, *new):
+        fields = msgspec.to_builtins(entry) | {"reason": entry.reason}
+        lines = [f"{name} = {json.dumps(value, ensure_ascii=False)}" for name, value in fields.items()]
+        remark = "  # unsafe: the proof needs this guard" if GUARDS[entry.guard].is_needed else ""
+        tables.append("\n".join(["", f"[[accept]]{remark}", *lines, ""]))
+    write_file(path, HEADING + "".join(tables))
+    return len(new)

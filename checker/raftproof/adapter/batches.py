@@ -1,0 +1,338 @@
+"""A *batch* is a few seconds of one part of the suite, for one worker.
+
+It executes its runs, then recoveries from their most unusual states, and shrinks the faults that are new. Its result
+depends only on its fields and on the adapter.
+"""
+
+import time
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from itertools import cycle, islice
+from typing import Any, NamedTuple
+
+from msgspec.structs import replace
+
+from raftproof.adapter.activity import statistics_of
+from raftproof.adapter.baseline import BaselineEntry, DeviationKind, is_accepted
+from raftproof.adapter.cluster import TIMELY_RESPONSES, AdapterCluster
+from raftproof.adapter.explore.search import ExplorationSummary, LibraryExploration
+from raftproof.adapter.parts import SCRIPTS, ExplorationPart, RandomPart, ScriptPart, SuitePart, ViolationSearch
+from raftproof.adapter.protocol import Adapter, AdapterError, ClusterSetup, StoppedError, UnsupportedError
+from raftproof.adapter.recovery import recover
+from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
+from raftproof.adapter.reproductions import (
+    VIOLATIONS,
+    Reproduction,
+    Symptom,
+    deviation_symptoms,
+    reproduce,
+    violation_symptom,
+)
+from raftproof.adapter.schedules.events import random_events
+from raftproof.adapter.schedules.random_steps import random_macro_steps
+from raftproof.adapter.schedules.scripted import ScriptedCluster
+from raftproof.adapter.situations import Features, RecoveryStarts, live_sets_of
+from raftproof.budget import SearchProgress
+from raftproof.engine.simulation.scheduler import Rng
+from raftproof.judgement import Deviation
+from raftproof.oracle.errors import InconclusiveError, NoResponseError
+
+Player = Callable[[AdapterCluster], Iterator[None]]
+"""Executes the events of a run; yields at the states from which a recovery may begin."""
+
+PLAYERS = {"macro steps": random_macro_steps, "events": random_events}
+
+RUN_EVENTS = {"macro steps": 40, "events": 100}
+"""The length of a run for each server, up to five. Few bugs need more, and old runs get stuck."""
+
+CONTINUATION_EVENTS = 60
+
+RECOVERY_SHARE = 0.35
+"""Of the requests of a batch."""
+
+WALKS = 6
+"""The behaviours of an exploration whose states are offered for recoveries."""
+
+MAX_SHRUNK = 3
+MAX_SHRUNK_ALIKE = 2
+"""The most runs that one batch shrinks, and the most with one signature that all batches do."""
+
+
+class Knowledge(NamedTuple):
+    """The results of earlier batches."""
+
+    features: Features
+    shrunk: Counter[Hashable]
+    """The number of shrunk runs for each signature."""
+    guards: frozenset[str]
+    """The false guards that have a reproduction."""
+
+
+class Batch(NamedTuple):
+    """`requests` is its budget, without shrinking. `deadline` is a value of `time.time()`."""
+
+    part: SuitePart
+    seed: int
+    requests: int
+    knowledge: Knowledge
+    baseline: tuple[BaselineEntry, ...] = ()
+    fail_fast: bool = False
+    deadline: float | None = None
+
+
+@dataclass
+class BatchResult:
+    """The results of a batch, as plain values.
+
+    Attributes:
+        requests: All requests, also those for shrinking.
+        steps: The steps that were compared with the specification.
+        deviations: The number of steps with each kind of deviation, and an example for each guard.
+        left_out: Why the adapter cannot follow the part.
+        error: How the adapter has broken the protocol outside a run, or has not responded.
+    """
+
+    part: SuitePart
+    requests: int = 0
+    steps: int = 0
+    runs: int = 0
+    recoveries: int = 0
+    statistics: Counter[str] = field(default_factory=Counter)
+    deviations: Counter[DeviationKind] = field(default_factory=Counter)
+    examples: dict[str, Deviation] = field(default_factory=dict)
+    reproductions: list[Reproduction] = field(default_factory=list)
+    shrunk: Counter[Hashable] = field(default_factory=Counter)
+    features: Features = field(default_factory=Counter)
+    unsupported: dict[str, str] = field(default_factory=dict)
+    exploration: ExplorationSummary | None = None
+    left_out: str = ""
+    error: str = ""
+    is_silent: bool = False
+
+
+class CountingAdapter:
+    """Counts the requests to another adapter."""
+
+    def __init__(self, adapter: Adapter) -> None:
+        self.name = adapter.name
+        self.requests = 0
+        self._ask = adapter.ask
+
+    def ask(self, request: Mapping[str, Any]) -> Any:
+        self.requests += 1
+        return self._ask(request)
+
+
+class BatchRunner:
+    """Executes a batch. `result` is valid at any time, so also after KeyboardInterrupt."""
+
+    def __init__(
+        self, adapter: Adapter, batch: Batch, progress: Callable[[SearchProgress], None] | None = None
+    ) -> None:
+        self.result = BatchResult(batch.part)
+        self._adapter = CountingAdapter(adapter)
+        self._batch = batch
+        self._progress = progress
+        self._rng = Rng(batch.seed)
+        self._starts = RecoveryStarts(batch.knowledge.features)
+        self._faults: dict[Hashable, tuple[int, FinishedRun, Symptom]] = {}
+        """For each signature, the shortest run, and the length of its schedule."""
+        self._has_violation = False
+        self.result.features = self._starts.added
+
+    def run(self) -> BatchResult:
+        result = self.result
+        try:
+            self._run_part()
+            self._recover_from_unusual_states()
+        except UnsupportedError as error:
+            result.left_out = str(error).removeprefix(f"{self._adapter.name} ")
+        except END_OF_RUN as error:
+            result.error = str(error)
+            result.is_silent = isinstance(error, NoResponseError)
+        self._shrink_new_faults()
+        result.requests = self._adapter.requests
+        return result
+
+    def _is_late(self) -> bool:
+        return self._batch.deadline is not None and time.time() > self._batch.deadline
+
+    def _may_go_on(self, requests: float) -> bool:
+        is_done = self.result.is_silent or (self._batch.fail_fast and self._has_violation)
+        return self._adapter.requests < requests and not is_done and not self._is_late()
+
+    # Runs
+
+    def _run_part(self) -> None:
+        match part := self._batch.part:
+            case ScriptPart():
+                self._run_script(part)
+            case RandomPart():
+                self._run_random(part)
+            case ViolationSearch():
+                self._run_continuations(part)
+            case ExplorationPart():
+                self._run_exploration(part)
+
+    def _run_script(self, part: ScriptPart) -> None:
+        """Follow a script as far as the library can, then judge its events like those of any run."""
+        cluster = ScriptedCluster(self._adapter, part.setup.members, judged=False, options=part.setup.options)
+        try:
+            SCRIPTS[part.name].run(cluster)
+        except NoResponseError:
+            raise
+        except InconclusiveError as error:
+            self.result.left_out = str(error) + (f' (after "{cluster.notes[-1]}")' if cluster.notes else "")
+        except (StoppedError, AdapterError):  # the replay shows it again
+            pass
+        self._run_schedule(Schedule(part.setup._replace(seed=cluster.setup.seed), tuple(cluster.events)))
+
+    def _run_schedule(self, schedule: Schedule) -> None:
+        self._run(schedule.setup, lambda cluster: replayed_events(cluster, schedule.events), len(schedule.events))
+
+    def _run_random(self, part: RandomPart) -> None:
+        length = RUN_EVENTS[part.method] * min(len(part.setup.servers), 5)
+        batch = None  # the first run tells whether the adapter knows this option
+        while self._may_go_on((1 - RECOVERY_SHARE) * self._batch.requests):
+            seed = self._rng.below(2**31)
+            setup = part.setup._replace(seed=seed, options=replace(part.setup.options, batch=batch))
+            cluster = self._run(setup, lambda cluster: PLAYERS[part.method](cluster, cluster.setup.seed), length)
+            batch = 1 if "batch" in cluster.can and self._rng.chance(0.6) else None
+
+    def _run_continuations(self, part: ViolationSearch) -> None:
+        for start in cycle(part.starts):
+            if not self._may_go_on((1 - RECOVERY_SHARE) * self._batch.requests):
+                return
+
+            def play(cluster: AdapterCluster, start: Schedule = start) -> Iterator[None]:
+                yield from replayed_events(cluster, start.events)
+                yield from (random_macro_steps if self._rng.chance(0.8) else random_events)(
+                    cluster, self._rng.below(2**31)
+                )
+
+            self._run(start.setup, play, len(start.events) + CONTINUATION_EVENTS)
+
+    def _run_exploration(self, part: ExplorationPart) -> None:
+        name, bounds, *_ = part.exploration
+        deadline = self._batch.deadline
+        seconds = None if deadline is None else max(0.0, deadline - time.time())
+        search = LibraryExploration(
+            self._adapter, bounds, self._batch.knowledge.guards, part.must_reach, part.max_steps
+        )
+        try:
+            summary = search.explore(name, max_states=part.max_states, max_seconds=seconds, progress=self._progress)
+        finally:
+            for run in search.runs:
+                self._collect(run)
+        self.result.exploration = summary
+        walks = search.walks(WALKS, self._batch.seed) if summary.ending not in ("finding", "unsound hash") else []
+        self._adapter.requests = 0  # explorations have a budget of their own
+        for schedule in walks:
+            self._run_schedule(schedule)
+
+    def _run(self, setup: ClusterSetup, play: Player, length: int) -> AdapterCluster:
+        """Execute a run of about this many events. It ends with a recovery of all servers."""
+        cluster = AdapterCluster(self._adapter, setup)
+        standstill = None
+        with suppress(*END_OF_RUN):
+            for _ in islice(play(cluster), 2 * length):  # a player may choose only events that are not possible
+                if cluster.violation is None:
+                    self._starts.add(cluster)
+                if cluster.violation is not None or len(cluster.executed) >= length:
+                    break
+            self.result.recoveries += cluster.violation is None
+            standstill = recover(cluster)
+        self.result.runs += 1
+        self.result.statistics += statistics_of(cluster)
+        self._collect(FinishedRun(cluster, standstill))
+        return cluster
+
+    def _recover_from_unusual_states(self) -> None:
+        budget = self._adapter.requests + RECOVERY_SHARE * self._batch.requests
+        for schedule in self._starts.rarest_first():
+            self._recover(schedule)
+            if not self._may_go_on(budget):
+                return
+
+    def _recover(self, schedule: Schedule) -> None:
+        if self._may_go_on(float("inf")):
+            self.result.recoveries += 1
+            self._collect(replay(self._adapter, schedule, "properties"))
+
+    # Faults
+
+    def _collect(self, run: FinishedRun) -> None:
+        """Count the deviations of a run, and keep it if it is the shortest with some fault.
+
+        Runs with the same *signature* probably show the same bug, so only a few of them are shrunk.
+        """
+        cluster = run.cluster
+        result = self.result
+        result.unsupported |= cluster.unsupported
+        result.examples = cluster.validator.deviations | result.examples
+        result.steps += cluster.validator.checked
+        unsafe = set()
+        for symptom, length in deviation_symptoms(cluster):
+            assert symptom.deviation is not None
+            result.deviations[symptom.deviation] += 1
+            accepted = is_accepted(symptom.deviation, self._batch.baseline)
+            if result.examples[symptom.rule].is_unsafe:  # each size of cluster gives another start for continuations
+                unsafe.add(symptom.rule)
+                self._keep((symptom.rule, accepted, len(cluster.servers)), length, run, symptom)
+            elif not accepted:
+                self._keep(symptom.rule, length, run, symptom)
+        if ending := violation_symptom(run):
+            self._has_violation |= ending.kind in VIOLATIONS
+            result.is_silent |= ending.rule == TIMELY_RESPONSES
+            schedule = run.schedule
+            last = None if run.standstill else cluster.executed[-1].event
+            shape = (last and last.do, last and last.message_type, len(cluster.setup.members), bool(schedule.down))
+            self._keep((ending, shape, frozenset(unsafe)), len(schedule.events), run, ending)
+
+    def _keep(self, signature: Hashable, length: int, run: FinishedRun, symptom: Symptom) -> None:
+        is_new = self._batch.knowledge.shrunk[signature] + self.result.shrunk[signature] < MAX_SHRUNK_ALIKE
+        if is_new and (signature not in self._faults or length < self._faults[signature][0]):
+            self._faults[signature] = (length, run, symptom)
+
+    def _shrink_new_faults(self) -> None:
+        """Shrink one run for each new symptom, and a few more: violations first, then the rarest, then the shortest."""
+        result = self.result
+
+        def times_shrunk(symptom: Symptom) -> int:
+            return self._batch.knowledge.shrunk[symptom[:3]] + result.shrunk[symptom[:3]]
+
+        def priority(signature: Hashable) -> tuple[int, bool, int]:
+            length, _, symptom = self._faults[signature]
+            return times_shrunk(symptom), symptom.kind == "deviation", length
+
+        while self._faults:
+            signature = min(self._faults, key=priority)
+            _, run, symptom = self._faults.pop(signature)
+            has_answer = self._batch.fail_fast and any(each.symptom.kind in VIOLATIONS for each in result.reproductions)
+            is_needed = not times_shrunk(symptom) or self._lacks_reproduction(symptom)
+            if not is_needed and (has_answer or len(result.reproductions) >= MAX_SHRUNK):
+                continue
+            found = reproduce(
+                self._adapter, run, symptom, str(self._batch.part), lambda: self._is_late() or result.is_silent
+            )
+            result.reproductions.append(found)
+            result.shrunk.update([signature, symptom[:3]])
+            if symptom.kind == "deviation" and result.examples[symptom.rule].is_unsafe and not self._has_violation:
+                with suppress(*END_OF_RUN):
+                    self._recover_without_each_minority(found.saved.schedule)
+
+    def _lacks_reproduction(self, symptom: Symptom) -> bool:
+        """An accepted deviation from a guard does not stand for one that the baseline does not accept."""
+        if symptom.deviation is None or is_accepted(symptom.deviation, self._batch.baseline):
+            return False
+        kinds = (each.symptom.deviation for each in self.result.reproductions if each.symptom.rule == symptom.rule)
+        return bool(self._batch.baseline) and all(kind and is_accepted(kind, self._batch.baseline) for kind in kinds)
+
+    def _recover_without_each_minority(self, schedule: Schedule) -> None:
+        """An entry that was committed too early is lost as soon as its few servers are down."""
+        for live in live_sets_of(replay(self._adapter, schedule, "properties").cluster):
+            self._recover(
+                schedule._replace(down=tuple(each for each in schedule.setup.servers if each not in live.servers))
+            )

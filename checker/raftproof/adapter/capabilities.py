@@ -1,0 +1,51 @@
+"""The features that an adapter offers."""
+
+from contextlib import suppress
+from typing import NamedTuple
+
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.protocol import Adapter, AdapterError, ClusterSetup
+from raftproof.model import Network
+
+WANTED = (
+    "change",
+    "learners",
+    "change_voters",
+    "compact",
+    "read",
+    "transfer",
+    "check_quorum",
+    "pre_vote",
+    "hears_leader",
+    "batch",
+    "crash_after",
+    "applied",
+)
+"""The capabilities without which less is tested. The report names those that the adapter lacks."""
+
+
+class Capabilities(NamedTuple):
+    """The name of an adapter's library, its network, its field "can", and the premises of its traces."""
+
+    library: str
+    network: Network
+    can: frozenset[str]
+    assumptions: tuple[str, ...] = ()
+
+
+def capabilities_of(adapter: Adapter, setup: ClusterSetup = ClusterSetup()) -> Capabilities:  # noqa: B008
+    """Ask an adapter. It need not declare "change", so that one is tried.
+
+    Raises AdapterError, and InconclusiveError if the adapter does not respond.
+    """
+    cluster = AdapterCluster(adapter, setup, "properties")
+    can = cluster.can
+    if "change" not in can:
+        with suppress(AdapterError):  # it may know nothing of spares
+            trial = AdapterCluster(adapter, setup.resized(len(setup.members), 1), "nothing")
+            if (
+                trial.execute_at("change", trial.servers[0], member=trial.servers[-1], to="voter")
+                and not trial.violation
+            ):
+                can |= {"change"}
+    return Capabilities(cluster.implementation, cluster.network, can, cluster.validator.assumptions)

@@ -1,0 +1,127 @@
+"""The cause of a violation: the unsafe deviations in its shrunk schedule that it needs.
+
+The proof says that each safety violation has such a deviation before it. But a library with two bugs may show both in
+a schedule in which only one matters. The proof has layers, and a property depends only on the guards of its own layer
+and of those below it. Elections come first. Log Matching rests on them, and the safety of committed entries on both.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from enum import IntEnum
+from typing import NamedTuple
+
+from raftproof.adapter.cluster import Executed
+from raftproof.adapter.protocol import EventKind
+from raftproof.judgement import Deviation
+from raftspec import properties
+
+
+class ProofLayer(IntEnum):
+    """A part of the safety argument (section 5.4.3)."""
+
+    ELECTIONS = 0
+    LOGS = 1
+    COMMITS = 2
+
+
+LAYER_OF_PROPERTY = {
+    properties.ELECTION_SAFETY.name: ProofLayer.ELECTIONS,
+    properties.ONE_VOTE_PER_TERM.name: ProofLayer.ELECTIONS,
+    properties.TERMS_NEVER_GO_BACK.name: ProofLayer.ELECTIONS,
+    properties.LOG_MATCHING.name: ProofLayer.LOGS,
+    properties.LEADER_APPEND_ONLY.name: ProofLayer.LOGS,
+}
+"""All others may depend on any guard."""
+
+OF_ONE_SERVER = frozenset(
+    each.name
+    for each in (
+        properties.TERMS_NEVER_GO_BACK,
+        properties.ONE_VOTE_PER_TERM,
+        properties.LEADER_APPEND_ONLY,
+        properties.COMMIT_INDEX_NEVER_GOES_BACK,
+        properties.APPLIED_ENTRIES_STAY,
+        properties.ACKNOWLEDGED_ENTRIES_STAY,
+        properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER,
+    )
+)
+
+LAYER_OF_ACTION = {
+    **dict.fromkeys(
+        ("ClientRequest", "AppendEntries", "HandleAppendEntries", "RefuseAppendEntries", "Leader Append-Only"),
+        ProofLayer.LOGS,
+    ),
+    **dict.fromkeys(
+        ("AdvanceCommitIndex", "HandleAcknowledgement", "AcknowledgeCommitted", "TellCommitted", "LearnCommitted"),
+        ProofLayer.COMMITS,
+    ),
+}
+"""Any property may depend on the other actions."""
+
+LAYER_OF_GUARD = {
+    "Restart.log": ProofLayer.LOGS,
+    "longer-log-after-restart": ProofLayer.LOGS,
+    **dict.fromkeys(
+        (
+            "no-up-to-date-check",
+            "show-another-log",
+            "claim-more-as-committed",
+            "acknowledge-unmatched-entries",
+            "know-more-after-restart",
+            "HandleAppendEntries.commit-index",
+            "Restart.commit-index",
+        ),
+        ProofLayer.COMMITS,
+    ),
+}
+"""The guards that are in another layer than their action."""
+
+
+class DeviatingStep(NamedTuple):
+    """A deviation, and the number of its request in a schedule, from 1."""
+
+    request: int
+    deviation: Deviation
+
+
+def deviating_steps(run: Sequence[Executed]) -> list[DeviatingStep]:
+    return [DeviatingStep(number, each) for number, executed in enumerate(run, 1) for each in executed.deviations]
+
+
+def causes_of(rule: str, run: Sequence[Executed]) -> tuple[DeviatingStep, ...]:
+    """Return the first deviation from each guard on which a violation at the end of a run can depend."""
+    unsafe = [step for step in deviating_steps(run) if step.deviation.is_unsafe]
+    # With membership changes, elections depend on logs and commit indexes, too.
+    if not any(executed.event.do in ("change", "change_voters") for executed in run):
+        layer = LAYER_OF_PROPERTY.get(rule, ProofLayer.COMMITS)
+        unsafe = [step for step in unsafe if layer_of(step.deviation) <= layer]
+    if rule in OF_ONE_SERVER:  # a step that breaks the rules and its server's own promise needs no earlier fault
+        unsafe = [step for step in unsafe if step.request == len(run)] or unsafe
+    first = {step.deviation.guard: step for step in reversed(unsafe)}
+    return tuple(sorted(first.values(), key=lambda step: step.request))
+
+
+def layer_of(deviation: Deviation) -> ProofLayer:
+    return LAYER_OF_GUARD.get(deviation.guard, LAYER_OF_ACTION.get(deviation.first.rule, ProofLayer.ELECTIONS))
+
+
+# Circumstances tell apart bugs that make the same guard false, such as two ways to miscount votes.
+
+UNUSUAL_EVENTS: Mapping[EventKind, str] = {
+    "restart": "a restart",
+    "change": "a membership change",
+    "change_voters": "joint consensus",
+    "compact": "a snapshot",
+    "transfer": "a transfer",
+}
+
+
+def circumstances_of(run: Sequence[Executed]) -> Iterator[str]:
+    """Yield the unusual events of a run. A repeated or late message counts only if it changes its receiver."""
+    for executed in run:
+        if executed.event.do in UNUSUAL_EVENTS:
+            yield UNUSUAL_EVENTS[executed.event.do]
+        if executed.message is not None and any(step.state != executed.before for step in executed.steps):
+            if executed.is_duplicate:
+                yield "a repeated message"
+            if 0 < executed.message.term < executed.before.term:  # a forwarded request may have the term 0
+                yield "a message of an older term"

@@ -1,0 +1,75 @@
+"""The part of some bounds, or of the suite, that an adapter can follow."""
+
+import re
+from dataclasses import replace
+
+from raftimpl.core.raft import MAX_APPEND_BYTES
+from raftproof.adapter.capabilities import Capabilities
+from raftproof.adapter.explore.system import NEEDED_EVERYWHERE
+from raftproof.errors import UsageError
+from raftproof.model import Network
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.suite import Exploration
+
+SUBJECTS = {
+    "reads": "read",
+    "compactions": "compact",
+    "transfers": "transfer",
+    "changes": "change",
+    "spares": "change",
+    "learners": "learners",
+    "joint": "change_voters",
+    "pre_vote": "pre_vote",
+}
+"""The capability for each bound that is the subject of its explorations. Without it, they are left out."""
+
+DETAILS = {"quorum_timeouts": "check_quorum", "crash_points": "crash_after"}
+"""The same for bounds without which an exploration still says much."""
+
+FAULTS = (Network.FIFO, Network.UNORDERED, Network.DUPLICATING)
+"""Each network has the faults of those before it."""
+
+
+def lacking(capabilities: Capabilities, bounds: Bounds) -> dict[str, str]:
+    """Return the bounds that need a capability which the adapter lacks, each with that capability."""
+    needs = (SUBJECTS | DETAILS).items()
+    return {bound: needed for bound, needed in needs if getattr(bounds, bound) and needed not in capabilities.can}
+
+
+def require_capable(capabilities: Capabilities, bounds: Bounds) -> None:
+    """Raise UsageError unless an adapter can follow the bounds."""
+    if "run" not in capabilities.can:
+        raise UsageError(f'{capabilities.library} cannot be explored without hashes: expected "run" in its "can"')
+    for bound, needed in lacking(capabilities, bounds).items():
+        option = "--" + bound.replace("_", "-")
+        raise UsageError(f'{option} is not possible with {capabilities.library}: expected "{needed}" in its "can"')
+    if FAULTS.index(bounds.network) > FAULTS.index(capabilities.network):
+        network = capabilities.network.value
+        raise UsageError(
+            f"{capabilities.library} needs another network than {bounds.network}: give --network {network}"
+        )
+    if bounds.saved_commits or bounds.batch_bytes != MAX_APPEND_BYTES:
+        raise UsageError(
+            "--saved-commits and --batch-bytes are about our own core: they cannot be used with an adapter"
+        )
+    if bounds.has_own_quorums:
+        raise UsageError(
+            "--election-rule and --commit-rule are about our own core: they cannot be used with an adapter"
+        )
+
+
+def fitted(exploration: Exploration, capabilities: Capabilities) -> Exploration | None:
+    """Return an exploration within an adapter's capabilities; None if it cannot follow its subject."""
+    missing = lacking(capabilities, exploration.bounds)
+    # No other exploration has a single server, so that one is kept in any case.
+    if missing.keys() & SUBJECTS and exploration.bounds.all_servers > 1:
+        return None
+    without = {bound: getattr(Bounds(), bound) for bound in (*missing, "saved_commits", "batch_bytes")}
+    bounds = replace(exploration.bounds, network=capabilities.network, **without)
+    return Exploration(exploration.name, bounds, (*NEEDED_EVERYWHERE, *exploration.must_reach))
+
+
+def in_words(bounds: Bounds, capabilities: Capabilities) -> str:
+    """The options count servers from 0, but an adapter names them from 1."""
+    words = re.sub(r"\bs(\d+)\b", lambda found: f"server {int(found[1]) + 1}", bounds.in_words())
+    return words if "batch" in capabilities.can else re.sub(r"at most \d+ entr\w+ per message, ", "", words)

@@ -1,0 +1,151 @@
+"""The parts of the suite: a way to choose events, and the cluster that gets them."""
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import Literal, NamedTuple
+
+from raftproof.adapter.capabilities import Capabilities
+from raftproof.adapter.explore.bounds import fitted
+from raftproof.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
+from raftproof.adapter.replay import Schedule
+from raftproof.adapter.schedules import figure_8, membership
+from raftproof.adapter.schedules.scripted import ScriptedCluster
+from raftproof.raft.suite import BY_HAND, Exploration
+
+
+class Script(NamedTuple):
+    """A schedule by hand, and the number of servers that it needs."""
+
+    servers: int
+    run: Callable[[ScriptedCluster], None]
+    changes_members: bool = False
+
+
+SCRIPTS: Mapping[str, Script] = {
+    "figure-8": Script(len(figure_8.SERVERS), figure_8.figure_8),
+    "competing-changes": Script(len(membership.SERVERS), membership.competing_changes, changes_members=True),
+}
+
+RandomMethod = Literal["macro steps", "events"]
+
+
+class RandomShare(NamedTuple):
+    """A kind of random runs, and its share of the requests."""
+
+    method: RandomMethod
+    members: int
+    spares: int
+    weight: float
+    pre_vote: bool = False
+
+
+RANDOM_SHARES = (
+    RandomShare("macro steps", 3, 0, 3),
+    RandomShare("macro steps", 3, 1, 3),
+    RandomShare("events", 3, 0, 2),
+    RandomShare("macro steps", 4, 0, 1),
+    RandomShare("macro steps", 3, 0, 1, pre_vote=True),
+    RandomShare("macro steps", 1, 2, 0.7),
+    RandomShare("macro steps", 2, 1, 1),
+    RandomShare("macro steps", 5, 0, 1.5),
+    RandomShare("macro steps", 4, 1, 1.5),
+    RandomShare("events", 3, 0, 0.7, pre_vote=True),
+    RandomShare("events", 3, 2, 1),
+    RandomShare("macro steps", 3, 1, 0.7, pre_vote=True),
+    RandomShare("events", 5, 0, 0.7),
+    RandomShare("macro steps", 7, 0, 1),
+    RandomShare("events", 2, 0, 0.3),
+    RandomShare("events", 1, 0, 0.1),
+)
+"""The most productive first. Most bugs show with three servers, and there each request does the most."""
+
+FIRST_EXPLORATIONS = (
+    "one server",
+    "reads of a removed leader",
+    "crash points",
+    "members from a snapshot",
+    "joint consensus",
+    "a removal and a restart",
+    "liveness",
+    "reads of a deposed leader",
+    "flow control",
+    "snapshots",
+    "learners",
+    "elections",
+)
+"""They find the most for their cost. The others follow in the order of our own suite."""
+
+
+class ScriptPart(NamedTuple):
+    """One of `SCRIPTS`."""
+
+    name: str
+    setup: ClusterSetup
+
+    def __str__(self) -> str:
+        return f"script {self.name}"
+
+
+class RandomPart(NamedTuple):
+    """Random runs of one cluster. `weight` is their share of the requests."""
+
+    method: RandomMethod
+    setup: ClusterSetup
+    weight: float
+
+    def __str__(self) -> str:
+        return f"random {self.method}, {self.setup}"
+
+
+class ViolationSearch(NamedTuple):
+    """Random runs that continue schedules with an unsafe deviation.
+
+    A wrong vote violates a property only if the right events follow, and a random run has usually moved on by then.
+    """
+
+    starts: tuple[Schedule, ...]
+
+    def __str__(self) -> str:
+        return "continuations of unsafe deviations"
+
+
+class ExplorationPart(NamedTuple):
+    """An exhaustive exploration. Without `must_reach`, it needs all reachability properties."""
+
+    exploration: Exploration
+    must_reach: tuple[str, ...] | None
+    max_steps: int | None = None
+    max_states: int | None = None
+
+    def __str__(self) -> str:
+        return f'exploration "{self.exploration.name}"'
+
+
+SuitePart = ScriptPart | RandomPart | ViolationSearch | ExplorationPart
+
+
+def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None) -> Iterator[ScriptPart]:
+    setup = setup._replace(options=single_entries(capabilities.can))
+    for name, script in SCRIPTS.items():
+        if servers in (None, script.servers) and ("change" in capabilities.can or not script.changes_members):
+            yield ScriptPart(name, setup.resized(script.servers))
+
+
+def random_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None) -> list[RandomPart]:
+    """Return the parts that an adapter can follow; their weights add up to 1. `servers` replaces all sizes."""
+    weights: dict[tuple[RandomMethod, ClusterSetup], float] = {}
+    for share in RANDOM_SHARES:
+        if (share.spares and "change" not in capabilities.can) or (
+            share.pre_vote and "pre_vote" not in capabilities.can
+        ):
+            continue
+        sized = setup.resized(servers or share.members, share.spares)._replace(options=ClusterOptions(share.pre_vote))
+        weights[share.method, sized] = weights.get((share.method, sized), 0) + share.weight
+    return [RandomPart(method, sized, weight / sum(weights.values())) for (method, sized), weight in weights.items()]
+
+
+def explorations_for(capabilities: Capabilities, servers: int | None) -> list[Exploration]:
+    """Return the explorations of our own suite that an adapter can follow, the most productive first."""
+    rank = {name: position for position, name in enumerate(FIRST_EXPLORATIONS)}
+    ordered = sorted(BY_HAND, key=lambda exploration: rank.get(exploration.name, len(rank)))
+    possible = filter(None, (fitted(exploration, capabilities) for exploration in ordered))
+    return [exploration for exploration in possible if servers in (None, exploration.bounds.servers)]

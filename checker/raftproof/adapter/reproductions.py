@@ -1,0 +1,213 @@
+"""From a run that has gone wrong to a *reproduction*: a short schedule, repeated, explained and put into words."""
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from typing import Literal, NamedTuple
+
+from raftproof.adapter.baseline import DeviationKind, deviation_kind
+from raftproof.adapter.causes import DeviatingStep, causes_of, circumstances_of, deviating_steps
+from raftproof.adapter.cluster import TIMELY_RESPONSES, VALID_RESPONSES, AdapterCluster, Executed
+from raftproof.adapter.descriptions import describe_event, describe_input, describe_result, entries_text
+from raftproof.adapter.protocol import Adapter
+from raftproof.adapter.recovery import FULL_PATIENCE
+from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
+from raftproof.adapter.saved import FailedRequest, SavedSchedule, saved_schedule
+from raftproof.adapter.shrinking import LimitReachedError, shrunk
+from raftproof.judgement import Violation
+from raftspec import properties
+
+FaultClass = Literal["safety", "panic", "standstill", "adapter", "deviation"]
+"""In the order of a report. The first three reject an implementation."""
+
+VIOLATIONS: tuple[FaultClass, ...] = ("safety", "panic", "standstill")
+
+MAX_SHRINK_REQUESTS = 25_000
+"""For one schedule."""
+
+MAX_DETAIL_CHARACTERS = 200
+
+
+class Symptom(NamedTuple):
+    """The part of a fault that shrinking must keep."""
+
+    kind: FaultClass
+    rule: str
+    """The violated property, or the false guard."""
+    detail: str = ""
+    """The unmet goal of a standstill, or the text of a panic without its numbers."""
+    deviation: DeviationKind | None = None
+
+
+@dataclass(frozen=True)
+class Reproduction:
+    """A schedule that shows a fault.
+
+    Attributes:
+        violation: The violated property; for a deviation, the false guard.
+        causes: The deviations that a violation needs. For a deviation, those of its step and the unsafe ones before.
+        needs: The unusual circumstances of the schedule, such as "a restart".
+        requests: Each request and its result in words. For a standstill, those of the recovery are included.
+        recovery: The positions among `requests` of the recovery's first request, and of the first that repeats.
+        end: The state of each server after them, in words.
+        found_by: The part of the suite.
+        original_length: The number of events before shrinking.
+        is_repeated: False if the same requests did not show the fault again.
+    """
+
+    symptom: Symptom
+    violation: Violation
+    causes: tuple[DeviatingStep, ...]
+    needs: tuple[str, ...]
+    saved: SavedSchedule
+    requests: tuple[str, ...]
+    recovery: tuple[int, int] | None
+    end: tuple[str, ...]
+    found_by: str
+    original_length: int
+    is_repeated: bool = True
+
+    @property
+    def length(self) -> int:
+        return len(self.saved.events)
+
+    @property
+    def guards(self) -> frozenset[str]:
+        return frozenset(cause.deviation.guard for cause in self.causes)
+
+
+def violation_symptom(run: FinishedRun) -> Symptom | None:
+    violation = run.cluster.violation
+    if violation is None:
+        return None
+    if run.standstill is not None:
+        return Symptom("standstill", violation.rule, run.standstill.goal)
+    if violation.rule in (VALID_RESPONSES, TIMELY_RESPONSES):
+        return Symptom("adapter", violation.rule)
+    if violation.rule == properties.NO_PANIC.name:
+        return Symptom("panic", violation.rule, without_values(violation.reason)[:MAX_DETAIL_CHARACTERS])
+    return Symptom("safety", violation.rule)
+
+
+def without_values(text: str) -> str:
+    """Return the text of an error without the numbers and the bracketed values, which differ between runs."""
+    return re.sub(r"[\[{(].*[\]})]|0x[0-9a-f]+|\d+", "", text.partition("\n")[0])
+
+
+def deviation_symptoms(cluster: AdapterCluster) -> Iterator[tuple[Symptom, int]]:
+    """Yield each deviation of a run, with the number of events up to it."""
+    for request, deviation in deviating_steps(cluster.executed):
+        kind = deviation_kind(deviation.guard, cluster.executed[request - 1])
+        yield Symptom("deviation", deviation.guard, deviation=kind), request
+
+
+def schedule_showing(run: FinishedRun, symptom: Symptom) -> Schedule | None:
+    """Return the schedule of a run up to a symptom; None if it has none such."""
+    if symptom.kind != "deviation":
+        return run.schedule if violation_symptom(run) == symptom else None
+    end = next((end for found, end in deviation_symptoms(run.cluster) if found == symptom), None)
+    return None if end is None else Schedule(run.cluster.setup, tuple(run.cluster.events[:end]))
+
+
+def reproduce(
+    adapter: Adapter, run: FinishedRun, symptom: Symptom, found_by: str, must_stop: Callable[[], bool] = lambda: False
+) -> Reproduction:
+    """Shrink the schedule of a symptom, and repeat the result with all checks."""
+    original = schedule_showing(run, symptom)
+    assert original is not None
+    if symptom.rule == TIMELY_RESPONSES:  # each attempt would wait as long
+        return reproduction_of(run, symptom, found_by)
+    # A short recovery fails sooner. But a library may only be slow, so the result must be confirmed.
+    for patience in (1, FULL_PATIENCE) if symptom.kind == "standstill" else (1,):
+        attempts = ShrinkAttempts(adapter, symptom, patience, must_stop)
+        with suppress(*END_OF_RUN):
+            repeated = replay(adapter, shrunk(original, attempts))
+            if schedule_showing(repeated, symptom):
+                return reproduction_of(repeated, symptom, found_by, len(original.events))
+    return reproduction_of(run, symptom, found_by, is_repeated=False)
+
+
+@dataclass
+class ShrinkAttempts:
+    """Replays the candidates of a shrinker. Only those for a deviation are compared with the specification."""
+
+    adapter: Adapter
+    symptom: Symptom
+    patience: int
+    must_stop: Callable[[], bool]
+    requests: int = 0
+
+    def __call__(self, schedule: Schedule) -> Schedule | None:
+        if self.requests >= MAX_SHRINK_REQUESTS or self.must_stop():
+            raise LimitReachedError
+        try:
+            checks: Literal["specification", "properties"] = "specification" if self.symptom.deviation else "properties"
+            run = replay(self.adapter, schedule, checks, self.patience)
+        except END_OF_RUN:  # the adapter may not support a smaller cluster
+            self.requests += 1
+            return None
+        self.requests += len(run.cluster.requests)
+        if run.cluster.violation is not None and run.cluster.violation.rule == TIMELY_RESPONSES:
+            raise LimitReachedError
+        return schedule_showing(run, self.symptom)
+
+
+def reproduction_of(
+    run: FinishedRun, symptom: Symptom, found_by: str, original_length: int = 0, is_repeated: bool = True
+) -> Reproduction:
+    """Describe a run up to a symptom."""
+    cluster, standstill = run
+    if symptom.kind == "deviation":
+        standstill = None
+        end = next(end for found, end in deviation_symptoms(cluster) if found == symptom)
+    else:
+        end = standstill.loop.stop if standstill else len(cluster.executed)
+    shown = cluster.executed[:end]
+    before_recovery = shown[: standstill.start] if standstill else shown
+    failed = None
+    if symptom.kind == "deviation":
+        steps = deviating_steps(shown)
+        own = next(step for step in reversed(steps) if step.deviation.guard == symptom.rule)
+        violation = own.deviation.first
+        causes = tuple(step for step in steps if step.request == own.request or step.deviation.is_unsafe)
+    else:
+        assert cluster.violation is not None
+        violation = cluster.violation
+        causes = () if symptom.kind == "adapter" else causes_of(symptom.rule, shown)
+        if symptom.kind in ("panic", "adapter"):
+            last = shown[-1]
+            input = describe_input(last.event, last.message)
+            failed = FailedRequest(last.event.server, input, last.message.id if last.message else None)
+    needs = set(circumstances_of(before_recovery))
+    if len(cluster.setup.members) % 2 == 0:
+        needs.add("an even number of servers")
+    return Reproduction(
+        symptom,
+        violation,
+        causes,
+        tuple(sorted(needs)),
+        saved_schedule(FinishedRun(cluster, standstill), end, violation, failed),
+        tuple(map(request_in_words, shown)),
+        standstill and (standstill.start, standstill.loop.start),
+        tuple(map(partial(server_in_words, cluster, shown), cluster.servers)),
+        found_by,
+        original_length or len(before_recovery),
+        is_repeated,
+    )
+
+
+def request_in_words(executed: Executed) -> str:
+    befores = [executed.before, *(step.state for step in executed.steps)]
+    results = filter(None, map(describe_result, executed.steps, befores))
+    return " -> ".join([describe_event(executed.event, executed.message), *results])
+
+
+def server_in_words(cluster: AdapterCluster, shown: Sequence[Executed], server: str) -> str:
+    """Return the state of a server after the shown events. In a standstill, the cluster has gone on."""
+    later = [executed for executed in cluster.executed[len(shown) :] if executed.event.server == server]
+    state = later[0].before if later else cluster.states[server]
+    role = "crashed" if server in cluster.crashed else state.role
+    log = entries_text(cluster.logs[server][: state.last])
+    return f"{server}: {role}, term {state.term}, commit {state.commit}, log {log}"

@@ -1,0 +1,109 @@
+"""A *macro step* is one line of a test: a server is elected within a group, or a leader replicates within a group.
+
+Figure 8 of the Raft paper has about 30 events in an exact order, which random events rarely hit. But it has only six
+macro steps. Bugs often need one that stops halfway. So the long ones are generators, which yield after each visible
+change: a caller that stops the iteration gets a prefix.
+
+A *group* is a sequence of servers. Of the messages that one step has sent, its first server gets its own first.
+"""
+
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.oracle.steps import Message
+
+ELECTION_ATTEMPTS = 4
+"""One timeout may not be enough: the server may first have to step down, or learn the current term."""
+
+QUIET_HEARTBEATS = 3
+"""Replication ends after this many heartbeats without a visible change. Some libraries resend only now and then."""
+
+MAX_HEARTBEATS = 12
+
+QUIET_DELIVERIES = 15
+"""A group is quiet after this many deliveries for each server without a visible change. In some libraries, each
+response causes a new request."""
+
+MAX_DELIVERIES = 1_000
+
+
+def complete(macro_step: Iterator[object]) -> None:
+    """Execute a macro step to its end."""
+    deque(macro_step, maxlen=0)
+
+
+def deliver_until_quiet(
+    cluster: AdapterCluster, group: Sequence[str], deliver: Callable[[Message], object] | None = None
+) -> Iterator[Message]:
+    """Deliver the waiting messages within a group, the oldest first; yield each. All others keep waiting.
+
+    `deliver` replaces the delivery of a message. If it does nothing, the message is set aside.
+    """
+    messages = cluster.messages
+    order = {server: position for position, server in enumerate(group)}
+    quiet = 0
+    for _ in range(MAX_DELIVERIES):
+        inside = [message for message in messages.waiting if message.to in order and message.sender in order]
+        if not inside or cluster.is_stopped or quiet >= QUIET_DELIVERIES * len(group):
+            return
+        first = inside[0]
+        if len(inside) > 1:
+            first = min(inside, key=lambda message: (messages.origin_of(message).source, order[message.to]))
+        changes = cluster.changes
+        messages.set_aside(first)
+        (deliver or cluster.deliver)(first)
+        quiet = quiet + 1 if cluster.changes == changes else 0
+        yield first
+
+
+def step_down(cluster: AdapterCluster, server: str) -> None:
+    """Let a server stop leading: by its election timeout, or else by a crash."""
+    if cluster.states[server].role == "leader":
+        cluster.execute_at("timeout", server)
+    if cluster.states[server].role == "leader":
+        cluster.reboot(server)
+
+
+def campaign(cluster: AdapterCluster, server: str, group: Sequence[str]) -> bool:
+    """Let a server start elections within a group; return whether it wins one.
+
+    Deliveries stop at the moment when it wins, so its first entries are still waiting.
+    """
+    before = cluster.states[server]
+
+    def has_won() -> bool:
+        state = cluster.states[server]
+        return state.role == "leader" and (before.role != "leader" or state.term > before.term)
+
+    for _ in range(ELECTION_ATTEMPTS):
+        cluster.execute_at("timeout", server)
+        if has_won() or any(has_won() for _ in deliver_until_quiet(cluster, group)):
+            return True
+    return False
+
+
+def replicate(cluster: AdapterCluster, leader: str, group: Sequence[str]) -> Iterator[None]:
+    """Let a leader bring a group up to date. Yield whenever a log changes, or the leader's role or commit index."""
+    states = cluster.states
+
+    def visible() -> object:
+        return states[leader].role, states[leader].commit, [cluster.logs[server][-1:] for server in group], lengths()
+
+    def lengths() -> list[int]:
+        return [states[server].last for server in group]
+
+    seen = visible()
+    quiet_heartbeats = 0
+    for heartbeats in range(MAX_HEARTBEATS + 1):
+        if heartbeats:
+            cluster.execute_at("heartbeat", leader)
+            quiet_heartbeats += 1
+        for _ in deliver_until_quiet(cluster, group):
+            if (now := visible()) != seen:
+                seen = now
+                quiet_heartbeats = 0
+                yield
+        is_finished = all(states[server].commit == states[leader].last for server in group)
+        if is_finished or quiet_heartbeats == QUIET_HEARTBEATS or states[leader].role != "leader":
+            return

@@ -1,0 +1,211 @@
+"""Drive an adapter through a schedule that is written by hand.
+
+A *script* is a function that gets a `ScriptedCluster` and says what happens: who times out, and which messages arrive.
+It selects messages by their sender, receiver and content, not by their position, so one script can run on libraries
+that send different ones.
+"""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
+from typing import Any
+
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.process import RESPONSE_TIMEOUT_S, AdapterProcess
+from raftproof.adapter.protocol import NO_OPTIONS, Adapter, ClusterEvent, ClusterOptions, ClusterSetup, StoppedError
+from raftproof.adapter.schedules import macro_steps
+from raftproof.model import Network
+from raftproof.oracle.errors import InconclusiveError
+from raftproof.oracle.steps import Message
+from raftspec import properties
+
+
+class ScriptedCluster(AdapterCluster):
+    """The cluster of an adapter. Nothing happens in it unless a method is called.
+
+    A *group* is a sequence of servers. With names of one character, "123" is the group of the servers 1, 2 and 3.
+
+    A `violation` does not stop the cluster, so that a script can go on to show its effects. Later steps are not judged.
+
+    Methods raise InconclusiveError if the adapter cannot follow the script, StoppedError if the library fails, and
+    AdapterError if the adapter breaks the protocol.
+
+    Args:
+        adapter: A running adapter. It begins a new run, with empty disks.
+        servers: The initial members.
+        spares: Servers that can join later.
+        judged: Whether the steps are judged. Without the judge, a test confirms a bug independently of it.
+        options: The options of the library in "begin".
+
+    Attributes:
+        notes: The texts of `note`.
+    """
+
+    keeps_going = True
+
+    def __init__(
+        self,
+        adapter: Adapter,
+        servers: Sequence[str] = "123",
+        spares: Sequence[str] = "",
+        *,
+        judged: bool = True,
+        options: ClusterOptions = NO_OPTIONS,
+    ) -> None:
+        setup = ClusterSetup(tuple(servers), tuple(spares), options)
+        super().__init__(adapter, setup, "specification" if judged else "nothing")
+        self.messages.network = Network.DUPLICATING  # a script may deliver any message; the validator judges that
+        self.notes: list[str] = []
+
+    @property
+    def waiting(self) -> list[Message]:
+        """The messages in the network, in the order of sending. To lose a message, remove it."""
+        return self.messages.waiting
+
+    @waiting.setter
+    def waiting(self, messages: Sequence[Message]) -> None:
+        self.messages.waiting = list(messages)
+
+    # Single requests
+
+    def ask(self, do: Any, server: str, **fields: Any) -> None:
+        """Send a request of the protocol, such as `ask("propose", "1", value="a")`, or one of the adapter's own."""
+        data = fields.pop("value", None) or fields.pop("read", None)
+        known: dict[str, Any] = {name: fields.pop(name) for name in ("member", "to", "crash_after") if name in fields}
+        known |= {name: tuple(fields.pop(name)) for name in ("add", "remove") if name in fields}
+        self.execute(ClusterEvent(self.next_number, do, server, data=data, **known), fields)
+
+    def execute(self, event: ClusterEvent, extra: Mapping[str, Any] | None = None) -> bool:
+        """Execute an event. A message to a crashed server is lost; any other event must be possible."""
+        is_executed = super().execute(event, extra)
+        if not self.supports(event.do):
+            reason = self.unsupported.get(event.do, 'it is not in "can"')
+            raise InconclusiveError(f"the adapter does not support {event.do}: {reason}")
+        if not is_executed and event.do != "deliver":
+            raise InconclusiveError(f"{event.do} is not possible at server {event.server} now")
+        return is_executed
+
+    def _fail(self, rule: str, reason: str) -> None:
+        super()._fail(rule, reason)
+        if rule == properties.NO_PANIC.name:
+            raise StoppedError(reason)
+
+    # Links. All other messages keep waiting.
+
+    def link(self, sender: str, to: str) -> list[Message]:
+        """Return the waiting messages from one server to another, the oldest first."""
+        return [message for message in self.waiting if message.sender == sender and message.to == to]
+
+    def take(self, sender: str, to: str) -> list[Message]:
+        """Remove the messages of a link from the network, and return them: to deliver them later, or never."""
+        taken = self.link(sender, to)
+        self.waiting = [message for message in self.waiting if message not in taken]
+        return taken
+
+    def pass_on(self, sender: str, to: str) -> None:
+        """Deliver the messages of a link."""
+        for message in self.take(sender, to):
+            self.deliver(message)
+
+    def exchange(self, one: str, other: str) -> None:
+        """Deliver the messages from one server to another, then those in the other direction."""
+        self.pass_on(one, other)
+        self.pass_on(other, one)
+
+    # Groups
+
+    def settle(self, group: Sequence[str], lose: Callable[[Message], bool] = lambda _: False) -> None:
+        """Deliver the messages within a group until it is quiet, except those to `lose`. All others are lost."""
+        macro_steps.complete(macro_steps.deliver_until_quiet(self, group, lambda one: lose(one) or self.deliver(one)))
+        self.waiting.clear()
+
+    def campaign(self, server: str, group: Sequence[str]) -> bool:
+        """Let a server start elections within a group; return whether it wins one.
+
+        Deliveries stop at the moment when it wins, so its first entries are still waiting. Messages from and to servers
+        outside the group also keep waiting.
+        """
+        return macro_steps.campaign(self, server, group)
+
+    def elect(self, server: str, group: Sequence[str]) -> None:
+        """Like `campaign`, but the script cannot go on unless the server wins."""
+        if not self.campaign(server, group):
+            raise InconclusiveError(f"server {server} is not elected after {macro_steps.ELECTION_ATTEMPTS} timeouts")
+
+    def take_over(self, server: str, group: Sequence[str]) -> None:
+        """Like `elect`, but all waiting messages are lost first, and the group may still believe in an old leader."""
+        self.waiting.clear()
+        if self.campaign(server, group):
+            return
+        # Followers that have heard a leader may refuse to vote until their own timeout (thesis, 4.2.3).
+        for other in group:
+            if other != server and other not in self.leaders():
+                self.ask("timeout", other)
+        self.step_down(server)
+        self.waiting.clear()
+        self.elect(server, group)
+
+    def step_down(self, server: str) -> None:
+        """Let a server stop leading: by its election timeout, or else by a crash."""
+        macro_steps.step_down(self, server)
+
+    def replicate(self, leader: str, group: Sequence[str], *values: str) -> None:
+        """Propose values, and let the leader bring a group up to date. All other messages are lost."""
+        for value in values:
+            self.ask("propose", leader, value=value)
+        macro_steps.complete(macro_steps.replicate(self, leader, group))
+        self.waiting.clear()
+
+    # Observations
+
+    def leaders(self) -> dict[str, int]:
+        """Return the servers that report themselves as leaders, with their terms."""
+        return {server: state.term for server, state in self.states.items() if state.role == "leader"}
+
+    def values(self, server: str) -> list[str | None]:
+        """Return the data of the entries in a log, as the adapter reports it."""
+        return [entry.data for entry in self.logs[server]]
+
+    def committed(self, server: str) -> list[str | None]:
+        """Return the data of the entries up to a server's commit index."""
+        return self.values(server)[: self.states[server].commit]
+
+    def note(self, text: str) -> None:
+        """Record that the script has reached a stage."""
+        self.notes.append(text)
+
+
+@contextmanager
+def scripted(
+    command: str | Sequence[str],
+    servers: Sequence[str] = "123",
+    spares: Sequence[str] = "",
+    *,
+    judged: bool = True,
+    timeout: float = RESPONSE_TIMEOUT_S,
+) -> Iterator[ScriptedCluster]:
+    """Start an adapter, and yield its cluster for a schedule by hand. End the adapter afterwards.
+
+    Args:
+        command: The command that starts the adapter.
+        servers: The initial members.
+        spares: Servers that can join later.
+        judged: Whether the steps are judged; the cluster's `violation` and `validator.deviations` have the result.
+        timeout: Seconds for one response.
+
+    Yields:
+        A `ScriptedCluster` with empty disks.
+
+    Raises:
+        UsageError: The command cannot be started.
+        AdapterError: The adapter breaks the protocol.
+
+    Examples:
+        >>> import sys
+        >>> with scripted([sys.executable, "-m", "raftproof.adapter.reference"]) as cluster:
+        ...     cluster.elect("1", "12")
+        ...     cluster.replicate("1", "12", "a")
+        >>> [cluster.states[server].commit for server in "123"], cluster.violation
+        ([2, 2, 0], None)
+    """
+    with closing(AdapterProcess(command, timeout)) as adapter:
+        yield ScriptedCluster(adapter, servers, spares, judged=judged)

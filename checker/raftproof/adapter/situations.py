@@ -1,0 +1,145 @@
+"""Choose the states from which to run a recovery, and the servers that stay down.
+
+A recovery needs a replay, so only a few of all states can get one. A standstill mostly rests on two servers that wait
+for each other. So a state is described by a *feature* for each pair of live servers, and those with the rarest features
+come first, as with the coverage of a fuzzer.
+"""
+
+import heapq
+from collections import Counter
+from collections.abc import Hashable, Iterator, Sequence
+from functools import cache
+from itertools import combinations, permutations
+from typing import NamedTuple
+
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.protocol import ClusterEvent, ClusterSetup
+from raftproof.adapter.recovery import last_position, removed_servers, required_quorums
+from raftproof.adapter.replay import Schedule
+from raftproof.oracle.steps import TraceConfiguration, TracedEntry
+
+Features = Counter[Hashable]
+"""For each feature, the number of recoveries that have begun with it."""
+
+PairFeatures = tuple[tuple[tuple[str, str], Hashable], ...]
+
+
+class LiveSet(NamedTuple):
+    """Servers that must recover. `is_minimal`: they would not have to without any one of them."""
+
+    servers: frozenset[str]
+    is_minimal: bool
+
+
+class Situation(NamedTuple):
+    """A state of a cluster, as far as the choice depends on it."""
+
+    pairs: PairFeatures
+    leaders: frozenset[str]
+    live_sets: tuple[LiveSet, ...]
+    pre_vote: bool
+
+    def features(self, live: LiveSet) -> set[Hashable]:
+        context = (live.is_minimal, self.leaders.isdisjoint(live.servers), min(len(live.servers), 3), self.pre_vote)
+        return {(context, feature) for (a, b), feature in self.pairs if a in live.servers and b in live.servers}
+
+
+class RecoveryStarts:
+    """Collects the situations of some runs. `known` counts the features of earlier recoveries."""
+
+    def __init__(self, known: Features) -> None:
+        self.added: Features = Counter()
+        self._known = known
+        self._prefixes: dict[Situation, tuple[ClusterSetup, tuple[ClusterEvent, ...]]] = {}
+
+    def add(self, cluster: AdapterCluster) -> None:
+        """Offer the present state of a cluster."""
+        situation = situation_of(cluster)
+        known = self._prefixes.get(situation)
+        if known is None or len(cluster.executed) < len(known[1]):
+            self._prefixes[situation] = (cluster.setup, tuple(cluster.events))
+
+    def rarest_first(self) -> Iterator[Schedule]:
+        """Yield schedules that end with a recovery. The features of each count as known from then on."""
+        starts = [(each, live, each.features(live)) for each in self._prefixes for live in each.live_sets]
+        queue = [(-self._rarity(features), position) for position, (_, _, features) in enumerate(starts)]
+        heapq.heapify(queue)
+        while queue:
+            _, position = heapq.heappop(queue)
+            situation, live, features = starts[position]
+            priority = -self._rarity(features)  # it can only have fallen since it was computed
+            if queue and priority > queue[0][0]:
+                heapq.heappush(queue, (priority, position))
+                continue
+            self.added.update(features)
+            setup, events = self._prefixes[situation]
+            yield Schedule(setup, events, tuple(server for server in setup.servers if server not in live.servers))
+
+    def _rarity(self, features: set[Hashable]) -> int:
+        # Integers, so that the sum does not depend on the order of a set.
+        return sum(1_000_000 // (1 + self._known[each] + self.added[each]) ** 2 for each in features)
+
+
+def live_sets_of(cluster: AdapterCluster) -> tuple[LiveSet, ...]:
+    """Return all servers, and all that remain without a minority."""
+    servers = frozenset(cluster.servers) - removed_servers(cluster)
+    return live_sets(servers, frozenset(required_quorums(cluster, servers)))
+
+
+@cache
+def live_sets(servers: frozenset[str], configurations: frozenset[TraceConfiguration]) -> tuple[LiveSet, ...]:
+    def is_enough(live: frozenset[str]) -> bool:
+        return all(configuration.is_quorum(live) for configuration in configurations)
+
+    subsets = (frozenset(each) for size in range(len(servers), 0, -1) for each in combinations(sorted(servers), size))
+    return tuple(LiveSet(live, not any(is_enough(live - {one}) for one in live)) for live in subsets if is_enough(live))
+
+
+def situation_of(cluster: AdapterCluster) -> Situation:
+    configurations = {server: cluster.configurations(log)[-1] for server, log in cluster.logs.items()}
+    leaders = cluster.running_leaders()
+    pairs: list[tuple[tuple[str, str], Hashable]] = []
+    for server, state in cluster.states.items():
+        is_settled = len(cluster.configurations(cluster.logs[server], since=state.commit)) == 1
+        own = configurations[server]
+        pairs.append(((server, server), (state.role, status_in(own, server), bool(own.outgoing), is_settled)))
+    for one, other in permutations(cluster.servers, 2):
+        status = (status_in(configurations[one], other), status_in(configurations[other], other))
+        order = compared(cluster.states[one].term, cluster.states[other].term)
+        logs = log_relation(cluster.logs[one], cluster.logs[other])
+        if one in leaders:
+            detail = replication_feature(cluster, one, other)
+        else:
+            detail = (cluster.states[one].role, status_in(configurations[one], one))
+        pairs.append(((one, other), (status, order, logs, detail)))
+    return Situation(tuple(pairs), frozenset(leaders), live_sets_of(cluster), cluster.setup.options.pre_vote)
+
+
+def replication_feature(cluster: AdapterCluster, leader: str, follower: str) -> Hashable:
+    """A leader's progress for a follower is hidden. But the last messages between them tell much of it."""
+    messages = cluster.messages
+    latest = [messages.latest.get(link) for link in ((leader, follower), (follower, leader))]
+    last_messages = tuple(each and (type(each).__name__, each.id in messages.delivered) for each in latest)
+    state = cluster.states[follower]
+    snapshots = (state.last < cluster.snapshots[leader], cluster.snapshots[follower] > 0)
+    return state.role, state.vote in (None, leader), last_messages, snapshots
+
+
+def status_in(configuration: TraceConfiguration, server: str) -> str:
+    if server in configuration.voters:
+        return "voter"
+    if server in configuration.outgoing:
+        return "outgoing"
+    return "learner" if server in configuration.learners else "none"
+
+
+def compared(one: int, other: int) -> int:
+    return (one > other) - (one < other)
+
+
+def log_relation(one: Sequence[TracedEntry], other: Sequence[TracedEntry]) -> tuple[int, bool]:
+    """Return which log is more up to date, and whether they conflict."""
+    common = min(len(one), len(other))
+    conflict = common > 0 and one[common - 1].term != other[common - 1].term
+    mine, theirs = last_position(one), last_position(other)
+    return (mine > theirs) - (mine < theirs), conflict

@@ -1,0 +1,271 @@
+"""The suite: test the adapter, then run batches of all parts within one budget, and add up their results.
+
+The batches run in rounds. Each round knows the results of the earlier ones, but no batch depends on another of its own
+round. So the result is the same with any number of workers, unless the suite ends early.
+"""
+
+import time
+from collections import Counter
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from functools import cache, partial
+from itertools import count
+from typing import Literal, NamedTuple, get_args
+
+from raftproof.adapter.baseline import BaselineEntry, is_accepted
+from raftproof.adapter.batches import Batch, BatchResult, BatchRunner, Knowledge
+from raftproof.adapter.capabilities import Capabilities
+from raftproof.adapter.findings import Finding, merged
+from raftproof.adapter.parts import (
+    ExplorationPart,
+    SuitePart,
+    ViolationSearch,
+    explorations_for,
+    random_parts,
+    script_parts,
+)
+from raftproof.adapter.process import AdapterProcess
+from raftproof.adapter.protocol import Adapter, ClusterSetup
+from raftproof.adapter.reproductions import VIOLATIONS, Reproduction
+from raftproof.adapter.self_check import QuestionResult, check_adapter
+from raftproof.budget import SearchProgress
+from raftproof.engine.simulation.walks import seed_of_walk
+from raftproof.oracle.errors import NoResponseError
+from raftproof.tasks import Tasks
+
+Method = Literal["self-check", "scripts", "random", "explorations"]
+
+METHODS: tuple[Method, ...] = get_args(Method)
+
+REQUESTS = 900_000
+"""The default budget: for runs, recoveries and shrinking together."""
+
+ROUND_REQUESTS = (30_000, 60_000, 120_000)
+"""The requests of the first rounds; all later ones are like the last. A small first round shows shallow bugs soon."""
+
+SEARCH_SHARE = 0.15
+"""The additional share of a round for continuations of unsafe deviations."""
+
+SHORT_BATCH_REQUESTS = 2_000
+"""For a script or an exploration: the budget from which its recoveries get their share."""
+
+EXPLORED_STEPS = 70_000
+"""The default budget of all explorations, in distinct steps of the library. Each costs a replay of its server."""
+
+EXPLORATIONS_PER_ROUND = 4
+LARGEST_EXPLORATION = 1 / 8
+"""The share of their budget after which one exploration ends."""
+
+MIN_EXPLORED_STEPS = 2_000
+STATES_PER_STEP = 3
+"""The limit of an exploration's states, for each step that it may ask for."""
+
+
+@dataclass(frozen=True)
+class SuitePlan:
+    """The arguments of `judge_adapter`. `single` replaces all parts."""
+
+    setup: ClusterSetup
+    servers: int | None = None
+    effort: float = 1.0
+    methods: tuple[Method, ...] = METHODS
+    single: ExplorationPart | None = None
+    baseline: tuple[BaselineEntry, ...] = ()
+    fail_fast: bool = False
+    deadline: float | None = None
+
+
+class SuiteProgress(NamedTuple):
+    """A line about a running suite. `is_news`: it announces a finding, and should not be dropped."""
+
+    text: str
+    is_news: bool = False
+
+
+@cache
+def adapter_of_worker(command: str, timeout: float) -> AdapterProcess:
+    """Start one adapter in each worker. It ends with the worker, which closes its stdin."""
+    return AdapterProcess(command, timeout)
+
+
+def run_in_worker(command: str, timeout: float, batch: Batch) -> BatchResult:
+    return BatchRunner(adapter_of_worker(command, timeout), batch).run()
+
+
+class AdapterSuite:
+    """Runs the suite. Its attributes are valid at any time, so also after KeyboardInterrupt.
+
+    Attributes:
+        questions: The answers of the self-check.
+        results: Those of the finished batches, in the order of the plan.
+        explorations: Those that the adapter can follow. The budget may not suffice for all.
+        early_end: Why the suite has ended before its budget was spent.
+    """
+
+    def __init__(
+        self, adapter: Adapter, capabilities: Capabilities, plan: SuitePlan, progress: Callable[[SuiteProgress], None]
+    ) -> None:
+        self.capabilities = capabilities
+        self.plan = plan
+        self.questions: list[QuestionResult] = []
+        self.results: list[BatchResult] = []
+        explores = "explorations" in plan.methods and "run" in capabilities.can and plan.single is None
+        self.explorations = explorations_for(capabilities, plan.servers) if explores else []
+        self.early_end = ""
+        self._adapter = adapter
+        self._progress = progress
+        self._announced: set[str] = set()
+        self._positions = count()
+
+    @property
+    def reproductions(self) -> list[Reproduction]:
+        return [each for result in self.results for each in result.reproductions]
+
+    def findings(self) -> list[Finding]:
+        """Return the findings so far, without the deviations that the baseline accepts."""
+        baseline = self.plan.baseline
+        kinds = [(each, each.symptom.deviation) for each in self.reproductions]
+        return merged(each for each, kind in kinds if kind is None or not is_accepted(kind, baseline))
+
+    def run(self, tasks: Tasks) -> None:
+        try:
+            if "self-check" in self.plan.methods:
+                self._progress(SuiteProgress("testing the adapter"))
+                has_spares = "change" in self.capabilities.can
+                for answer in check_adapter(self._adapter, self.plan.setup, has_spares):
+                    self.questions.append(answer)
+                    if answer.answer == "no":
+                        self._progress(SuiteProgress(f"adapter: {answer.question} no", is_news=True))
+            for parts in self._rounds():
+                self._run_round(tasks, parts)
+                if self.early_end:
+                    return
+        except NoResponseError as error:
+            self.early_end = str(error)
+        except KeyboardInterrupt:
+            self.early_end = "interrupted"
+
+    # The plan
+
+    def _rounds(self) -> Iterator[list[tuple[SuitePart, int]]]:
+        """Yield the parts of each round, with their budgets."""
+        plan = self.plan
+        if plan.single is not None:
+            yield [(plan.single, SHORT_BATCH_REQUESTS)]
+            return
+        scripts = script_parts(self.capabilities, plan.setup, plan.servers) if "scripts" in plan.methods else ()
+        parts: list[tuple[SuitePart, int]] = [(part, SHORT_BATCH_REQUESTS) for part in scripts]
+        for number in count():
+            sampled = list(self._sampling(ROUND_REQUESTS[min(number, len(ROUND_REQUESTS) - 1)]))
+            # Explorations take longest, so they begin a round. The first round is for shallow bugs.
+            parts += [*(self._next_explorations() if number or not sampled else ()), *sampled]
+            if not parts:
+                return
+            yield parts
+            parts = []
+
+    def _sampling(self, requests: float) -> Iterator[tuple[SuitePart, int]]:
+        budget = REQUESTS * self.plan.effort
+        left = budget - sum(result.requests for result in self.results)
+        if "random" not in self.plan.methods or (left < budget / 50 and any(result.runs for result in self.results)):
+            return
+        requests = min(requests, left)
+        if search := self._violation_search():
+            yield search, round(SEARCH_SHARE * requests)
+        # A part that could not begin a run would spend nothing, and so never end.
+        failed = {result.part for result in self.results if not result.runs}
+        for part in random_parts(self.capabilities, self.plan.setup, self.plan.servers):
+            if part not in failed:
+                yield part, max(1, round(part.weight * requests))
+
+    def _violation_search(self) -> ViolationSearch | None:
+        """Return the continuations of the unsafe deviations that are not yet known to cause a violation."""
+        found = self.reproductions
+        explained = {guard for each in found if each.symptom.kind == "safety" for guard in each.guards}
+        starts = [
+            each.saved.schedule
+            for each in found
+            if each.symptom.kind == "deviation" and each.symptom.rule not in explained and Finding(each).is_unsafe
+        ]
+        has_failed = any(isinstance(result.part, ViolationSearch) and not result.runs for result in self.results)
+        return ViolationSearch(tuple(dict.fromkeys(starts))) if starts and not has_failed else None
+
+    def _next_explorations(self) -> list[tuple[SuitePart, int]]:
+        done = [result for result in self.results if isinstance(result.part, ExplorationPart)]
+        summaries = [result.exploration for result in done if result.exploration]
+        budget = EXPLORED_STEPS * self.plan.effort
+        max_steps = max(MIN_EXPLORED_STEPS, round(LARGEST_EXPLORATION * budget))
+        spent = sum(max(each.library_steps, each.states // STATES_PER_STEP) for each in summaries)
+        if any(each.ending == "unsound hash" for each in summaries) or spent >= budget:
+            return []
+        number = min(EXPLORATIONS_PER_ROUND, 1 + int((budget - spent) // max_steps))
+        chosen = self.explorations[len(done) :][:number]
+        parts = [ExplorationPart(each, each.must_reach, max_steps, STATES_PER_STEP * max_steps) for each in chosen]
+        return [(part, SHORT_BATCH_REQUESTS) for part in parts]
+
+    # One round
+
+    def _run_round(self, tasks: Tasks, parts: Sequence[tuple[SuitePart, int]]) -> None:
+        plan = self.plan
+        knowledge = Knowledge(
+            features=sum((result.features for result in self.results), Counter()),
+            shrunk=sum((result.shrunk for result in self.results), Counter()),
+            guards=frozenset(guard for result in self.results for guard in result.examples),
+        )
+        seeds = (seed_of_walk(plan.setup.seed, position) for position in self._positions)
+        batches = [
+            Batch(part, seed, requests, knowledge, plan.baseline, plan.fail_fast, plan.deadline)
+            for (part, requests), seed in zip(parts, seeds, strict=False)
+        ]
+        earlier = list(self.results)
+        finished: dict[int, BatchResult] = {}
+        with closing(self._completed(tasks, batches)) as results:
+            for batch, result in results:
+                finished[batch.seed] = result
+                self.results = earlier + [finished[each.seed] for each in batches if each.seed in finished]
+                self._report(result)
+                if self.early_end:
+                    return
+
+    def _completed(self, tasks: Tasks, batches: Sequence[Batch]) -> Generator[tuple[Batch, BatchResult], None, None]:
+        adapter = self._adapter
+        if (
+            isinstance(adapter, AdapterProcess)
+            and (tasks.width > 1 or not tasks.shares_memory)
+            and not self.plan.single
+        ):
+            run = partial(run_in_worker, adapter.name, adapter.timeout)
+            for batch, result in tasks.completed(run, batches, tasks.width, in_new_process=False):
+                yield batch, result or BatchResult(batch.part, error="its worker has died")
+            return
+        for batch in batches:
+            runner = BatchRunner(adapter, batch, self._show_search if self.plan.single else None)
+            try:
+                runner.run()
+            except KeyboardInterrupt:
+                self.early_end = "interrupted"
+            yield batch, runner.result
+
+    def _show_search(self, progress: SearchProgress) -> None:
+        self._progress(SuiteProgress(f"{progress.states:,} states so far, {progress.frontier:,} to explore"))
+
+    def _report(self, result: BatchResult) -> None:
+        """Announce new findings, and decide whether the suite must end."""
+        findings = self.findings() if result.reproductions else []
+        for finding in findings:
+            if finding.title not in self._announced:
+                self._announced.add(finding.title)
+                prefix = "finding: " if finding.kind in VIOLATIONS else ""
+                self._progress(SuiteProgress(prefix + finding.title, is_news=True))
+        requests = sum(each.requests for each in self.results)
+        explored = sum(each.exploration is not None for each in self.results)
+        self._progress(
+            SuiteProgress(f"{requests:,} of {REQUESTS * self.plan.effort:,.0f} requests, {explored} explored")
+        )
+        if result.is_silent:
+            self.early_end = self.early_end or result.error or "the adapter has not responded in time"
+        elif self.plan.fail_fast and any(finding.kind in VIOLATIONS for finding in findings):
+            self.early_end = self.early_end or "--fail-fast"
+        elif self.plan.deadline is not None and time.time() > self.plan.deadline:
+            self.early_end = self.early_end or "the time limit was reached"

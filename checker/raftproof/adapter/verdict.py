@@ -1,0 +1,220 @@
+"""The verdict about an adapter: its findings, and what was explored completely, sampled, and left out."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple
+
+from raftproof.adapter.activity import NEEDED_REQUESTS
+from raftproof.adapter.baseline import BaselineEntry, DeviationKind, is_accepted
+from raftproof.adapter.batches import BatchResult
+from raftproof.adapter.capabilities import WANTED, Capabilities
+from raftproof.adapter.explore.search import ExplorationSummary
+from raftproof.adapter.findings import Finding
+from raftproof.adapter.parts import ExplorationPart, RandomPart
+from raftproof.adapter.reproductions import VIOLATIONS
+from raftproof.adapter.self_check import QuestionResult
+from raftproof.adapter.suite import METHODS, AdapterSuite
+from raftproof.judgement import Deviation, Judgement
+from raftproof.oracle.trace.validator import TraceValidator
+from raftproof.verdict import Verdict
+from raftproof.wording import counted, listed
+
+ENOUGH_STEPS = 50_000
+"""In so many steps of random runs with three servers or more, every activity occurs hundreds of times."""
+
+ALWAYS_LEFT_OUT = "as for every library: the lengths of timeouts, the limits of messages, and races within a server"
+
+
+class SampledPart(NamedTuple):
+    """The runs of a part that is not exhaustive."""
+
+    name: str
+    runs: int
+    recoveries: int
+    requests: int
+
+
+@dataclass(frozen=True)
+class AdapterJudgement(Judgement):
+    """The answer of `judge_adapter`. `violation` is that of the first finding, and `str()` lists all findings.
+
+    Attributes:
+        command: The command that starts the adapter.
+        findings: One for each cause, the most severe first. Deviations that the baseline accepts are not among them.
+        questions: The answers to the test of the adapter.
+        explorations: The explorations that have run, also the incomplete ones.
+        sampled: The scripts and the random runs.
+        left_out: The things that were not tested, each with its reason.
+        statistics: How often servers were elected, restarted and so on.
+        deviation_counts: The number of steps with each kind of deviation, also with the accepted ones.
+        baseline: The accepted deviations.
+        adapter_errors: How the adapter has broken the protocol.
+        is_vacuous: Whether the only exploration has missed a situation that should occur.
+    """
+
+    command: str = ""
+    capabilities: Capabilities | None = None
+    findings: tuple[Finding, ...] = ()
+    questions: tuple[QuestionResult, ...] = ()
+    explorations: tuple[ExplorationSummary, ...] = ()
+    sampled: tuple[SampledPart, ...] = ()
+    left_out: tuple[str, ...] = ()
+    statistics: Mapping[str, int] = field(default_factory=dict)
+    deviation_counts: Mapping[DeviationKind, int] = field(default_factory=dict)
+    baseline: tuple[BaselineEntry, ...] = ()
+    adapter_errors: tuple[str, ...] = ()
+    is_vacuous: bool = False
+
+    @property
+    def verdict(self) -> Verdict:
+        """The answer. A standstill and a failure of the library count as violations."""
+        verdict = super().verdict
+        return "vacuous" if verdict == "accept" and self.is_vacuous else verdict
+
+    @property
+    def summary(self) -> str:
+        """The reason for the verdict."""
+        kinds = Counter(finding.kind for finding in self.findings)
+        nouns = {"safety": "safety violation", "panic": "failure", "standstill": "standstill", "deviation": "deviation"}
+        found = listed([counted(kinds[kind], noun) for kind, noun in nouns.items() if kinds[kind]])  # type: ignore[index]
+        return {
+            "reject": found,
+            "deviates": f"{found or 'deviations'}; no property is violated in {counted(self.checked, 'step')}",
+            "inconclusive": self.inconclusive_reason,
+            "vacuous": "a situation that should occur never did",
+        }.get(self.verdict, "no finding")
+
+    @property
+    def headline(self) -> str:
+        """The first line of a report."""
+        return f"{self.verdict.upper()}: {self.subject}: {self.summary} ({self.seconds:.1f} s)"
+
+    def _lines(self) -> Iterator[str]:
+        yield self.headline
+        for number, finding in enumerate(self.findings, 1):
+            yield f"  {number}. {finding.title}: {finding.main.violation.reason}"
+
+
+def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJudgement:
+    results = suite.results
+    plan = suite.plan
+    findings = tuple(suite.findings())
+    counts: Counter[DeviationKind] = sum((result.deviations for result in results), Counter())
+    errors = [finding.main.violation.reason for finding in findings if finding.kind == "adapter"]
+    errors += [f"{result.part}: {result.error}" for result in results if result.error]
+    judgement = AdapterJudgement(
+        subject=suite.capabilities.library,
+        checked=sum(result.steps for result in results),
+        unit="steps",
+        against=TraceValidator.against,
+        assumptions=suite.capabilities.assumptions,
+        violation=next((finding.main.violation for finding in findings if finding.kind in VIOLATIONS), None),
+        seconds=seconds,
+        deviations=deviations_of(
+            {g: e for r in reversed(results) for g, e in r.examples.items()}, counts, plan.baseline
+        ),
+        command=command,
+        capabilities=suite.capabilities,
+        findings=findings,
+        questions=tuple(suite.questions),
+        explorations=tuple(result.exploration for result in results if result.exploration),
+        sampled=sampled_parts(results),
+        left_out=tuple(dict.fromkeys(left_out(suite))),
+        statistics=dict(sum((result.statistics for result in results), Counter())),
+        deviation_counts=dict(counts),
+        baseline=plan.baseline,
+        adapter_errors=() if any(result.is_silent for result in results) else tuple(dict.fromkeys(errors)),
+    )
+    is_vacuous = plan.single is not None and any(each.ending == "vacuous" for each in judgement.explorations)
+    return replace(judgement, inconclusive_reason=next(doubts(suite, judgement), ""), is_vacuous=is_vacuous)
+
+
+def deviations_of(
+    examples: Mapping[str, Deviation], counts: Mapping[DeviationKind, int], baseline: Sequence[BaselineEntry]
+) -> tuple[Deviation, ...]:
+    """Return a deviation for each guard. It is allowed if the baseline accepts all its kinds."""
+    deviations = []
+    for guard, example in sorted(examples.items()):
+        kinds = [kind for kind in counts if kind.guard == guard]
+        is_allowed = all(
+            is_accepted(kind, baseline) for kind in kinds or [DeviationKind(guard, "follower", "begin", "none")]
+        )
+        deviations.append(replace(example, count=sum(counts[kind] for kind in kinds) or 1, is_allowed=is_allowed))
+    return tuple(deviations)
+
+
+def sampled_parts(results: Sequence[BatchResult]) -> tuple[SampledPart, ...]:
+    parts: dict[str, list[BatchResult]] = {}
+    for result in results:
+        if result.runs:
+            name = "behaviours of the explorations" if isinstance(result.part, ExplorationPart) else str(result.part)
+            parts.setdefault(name, []).append(result)
+    return tuple(
+        SampledPart(name, sum(r.runs for r in own), sum(r.recoveries for r in own), sum(r.requests for r in own))
+        for name, own in parts.items()
+    )
+
+
+def doubts(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
+    """Yield the reasons for which the lack of a violation says too little."""
+    if suite.early_end:
+        yield suite.early_end
+    yield from judgement.adapter_errors
+    for each in judgement.questions:
+        if each.answer in ("no", "not_asked"):
+            yield f'the adapter has not passed the question "{each.question}"'
+    for exploration in judgement.explorations:
+        if exploration.ending == "unsound hash" or (suite.plan.single and exploration.ending == "limit"):
+            yield exploration.reason
+    if sampled_steps(suite.results) >= ENOUGH_STEPS:
+        yield from (f"{name}: 0 in all runs, although the adapter takes the requests" for name in never_happened(suite))
+    is_tested = judgement.explorations or any(result.runs and not result.left_out for result in suite.results)
+    if not is_tested and suite.plan.methods != ("self-check",):
+        yield next((f"{result.part}: {result.left_out}" for result in suite.results), "the adapter can follow no part")
+
+
+def sampled_steps(results: Sequence[BatchResult]) -> int:
+    return sum(
+        each.steps for each in results if isinstance(each.part, RandomPart) and len(each.part.setup.members) >= 3
+    )
+
+
+def never_happened(suite: AdapterSuite) -> list[str]:
+    """Return the activities that no run has had, although the adapter takes their requests."""
+    refused = {do for result in suite.results for do in result.unsupported}
+    lacking = {*(set(WANTED) - suite.capabilities.can), *refused, *(["restart"] if "crash" in refused else [])}
+    happened = {name for result in suite.results for name in +result.statistics}
+    return [name for name, do in NEEDED_REQUESTS.items() if do not in lacking and name not in happened]
+
+
+def left_out(suite: AdapterSuite) -> Iterator[str]:
+    yield from left_out_by_options(suite)
+    can = suite.capabilities.can
+    if lacking := [name for name in WANTED if name not in can]:
+        yield f"all that needs {listed(lacking, 'or')}: the adapter lacks {'it' if len(lacking) == 1 else 'them'}"
+    if "run" not in can:
+        yield 'explorations: the adapter has no state hash ("run")'
+    for result in suite.results:
+        yield from (f"the request {do}: {reason}" for do, reason in result.unsupported.items())
+        if result.left_out or result.error:
+            yield f"{'the rest of ' if result.runs else ''}{result.part}: {result.left_out or result.error}"
+    explored = {result.exploration.name for result in suite.results if result.exploration}
+    unexplored = [each.name for each in suite.explorations if each.name not in explored]
+    if unexplored and not suite.early_end:
+        yield f"explorations that need more --effort, or --exploration NAME: {', '.join(unexplored)}"
+    if any(isinstance(result.part, RandomPart) for result in suite.results) and (missing := never_happened(suite)):
+        yield f"never happened: {', '.join(missing)}"
+    yield ALWAYS_LEFT_OUT
+
+
+def left_out_by_options(suite: AdapterSuite) -> Iterator[str]:
+    plan = suite.plan
+    if suite.early_end:
+        yield f"the rest of the suite: {suite.early_end}"
+    if plan.single is not None:
+        yield "scripts, random runs and all other explorations: bounds select one exploration"
+    elif skipped := [method for method in METHODS if method not in plan.methods]:
+        yield f"{listed(skipped)}: not among --only"
+    if plan.servers is not None:
+        yield f"clusters that do not begin with {counted(plan.servers, 'server')}"

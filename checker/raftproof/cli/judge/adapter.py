@@ -1,0 +1,191 @@
+"""`raftproof judge adapter`: drive another implementation through its adapter, and list its bugs."""
+
+import shlex
+import sys
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from raftproof.adapter.api import judge_adapter, replay_schedule
+from raftproof.adapter.baseline import read_baseline, write_baseline
+from raftproof.adapter.process import RESPONSE_TIMEOUT_S
+from raftproof.adapter.suite import METHODS
+from raftproof.adapter.verdict import AdapterJudgement
+from raftproof.cli import options as o
+from raftproof.cli.bounds import parse_bounds, parse_network, with_bounds
+from raftproof.cli.exits import EXIT_CODES, USAGE_ERROR
+from raftproof.cli.judge.options import JUDGING, AllowOption, NetworkOption
+from raftproof.cli.output import print_text, write_document
+from raftproof.cli.progress import status_on_stderr
+from raftproof.errors import UsageError
+from raftproof.files import require_directory, require_writable, write_file
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.rules import variant_name, variant_options
+from raftproof.report.findings.documents import judgement_document, junit_xml
+from raftproof.report.findings.page import save_report
+from raftproof.report.findings.text import judgement_text
+from raftproof.wording import counted
+
+REFERENCE_ADAPTER = "raftproof.adapter.reference"
+
+OF_OUR_CORE = ("saved_commits", "batch_bytes", "election_rule", "commit_rule")
+
+SUITE = o.OptionGroup("The suite")
+SINGLE = o.OptionGroup("One exploration instead (so does any bound below)")
+
+COMMAND = typer.Argument(metavar="COMMAND", help="The command that starts the adapter; see docs/guides/adapter.md.")
+RULES = SUITE.option("MODULE:CLASS", "Instead of COMMAND: judge your subclass of Raft, such as my_rules:MyRaft.")
+FAIL_FAST = SUITE.flag("Stop at the first violation.", "--fail-fast")
+EFFORT = SUITE.option("FACTOR", "Multiply the budget, such as by 0.1 or 10. It counts requests, not seconds.")
+ONLY = SUITE.option("METHOD", f"Use only this method (repeatable): {', '.join(METHODS)}.")
+SERVERS = SUITE.option("N", "Use only clusters that begin with N servers. [default: 1 to 7; with a bound, 3]")
+SEED = SUITE.option("N", "Seed of the random choices.")
+REPLAY = SUITE.option("FILE", "Only repeat this schedule, written by --save.")
+BASELINE = JUDGING.option("FILE", "Accept the deviations in this file. Violations are never accepted.")
+WRITE_BASELINE = JUDGING.option(
+    "FILE", "Add all deviations of this run to this file, to review them.", "--write-baseline"
+)
+EXPLORATION = SINGLE.option("NAME", "Run this exploration of the suite to its end; the report has the names.")
+MAX_STATES = SINGLE.option("N", "Stop after this number of states.")
+CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other, counted from 0.")
+TIMEOUT = o.LIMITS.option("SECONDS", "Timeout for one response of the adapter. Time without a CPU does not count.")
+SAVE = o.OUTPUT.option("DIR", "Save report.html here, with pictures, and the schedule of each finding.")
+JUNIT = o.OUTPUT.option("FILE", "Write the result as JUnit XML.")
+
+
+@with_bounds({"writes": 2, "crashes": 2}, without=("servers", "network", *OF_OUR_CORE), is_last=True)
+def adapter(
+    context: typer.Context,
+    command: Annotated[str | None, COMMAND] = None,
+    fail_fast: Annotated[bool, FAIL_FAST] = False,
+    effort: Annotated[float, EFFORT] = 1.0,
+    only: Annotated[list[str] | None, ONLY] = None,
+    servers: Annotated[int | None, SERVERS] = None,
+    seed: Annotated[int, SEED] = 0,
+    replay: Annotated[Path | None, REPLAY] = None,
+    rules: Annotated[str | None, RULES] = None,
+    baseline: Annotated[Path | None, BASELINE] = None,
+    new_baseline: Annotated[Path | None, WRITE_BASELINE] = None,
+    allow: AllowOption = None,
+    network: NetworkOption = None,
+    save: Annotated[Path | None, SAVE] = None,
+    json: o.JsonOption = None,
+    junit: Annotated[Path | None, JUNIT] = None,
+    max_seconds: o.MaxSecondsOption = None,
+    timeout: Annotated[float, TIMEOUT] = RESPONSE_TIMEOUT_S,
+    workers: o.WorkersOption = None,
+    ray: o.RayOption = None,
+    exploration: Annotated[str | None, EXPLORATION] = None,
+    max_states: Annotated[int | None, MAX_STATES] = None,
+    candidates: o.CandidatesOption = None,
+    cut: Annotated[str | None, CUT] = None,
+    **bound_options: Any,
+) -> int:
+    """Drive another implementation through faults, and list its bugs.
+
+    An adapter is a small program that runs your servers, and takes requests on stdin. raftproof tests the adapter. Then
+    it runs classic schedules, random ones and, if the adapter hashes its states, exhaustive explorations. From the most
+    unusual states, a majority must recover: elect, commit, and bring its members up to date.
+
+    Each finding has its cause and a shrunk schedule. The report ends with what was explored completely, sampled and
+    left out. This takes about three minutes on two cores; Ctrl-C keeps the findings so far.
+
+    Exit codes:
+      0  accept
+      1  reject: a property is violated, the library fails, or a majority does not recover
+      2  invalid options, or an adapter that breaks the protocol
+      3  inconclusive: Ctrl-C, a limit, or a mistake of the adapter
+      4  vacuous: within the bounds, a situation that should occur never did
+      5  deviates: some steps are not in the specification, but no property is violated
+
+    Examples:
+      raftproof judge adapter ./adapter --fail-fast
+      raftproof judge adapter ./adapter --save found
+      raftproof judge adapter ./adapter --replay found/finding-1-election-safety.json
+      raftproof judge adapter ./adapter --write-baseline baseline.toml
+      raftproof judge adapter ./adapter --baseline baseline.toml --junit raft.xml
+      raftproof judge adapter ./adapter --terms 2 --writes 1 --crashes 1
+      raftproof judge adapter "python -m raftproof.adapter.reference --mutant commit-old-terms"
+    """
+    program = adapter_command(command, rules)
+    given = [each.name for each in context.command.params if each.name and is_given(context, each.name)]
+    bounds = [name for name in given if name in (*bound_options, "candidates", "cut")]
+    refuse_conflicts(given, bounds)
+    require_writable(json, junit, new_baseline)
+    require_directory(save, "--save")
+    reviewed = read_baseline(new_baseline) if new_baseline and new_baseline.is_file() else ()
+    explore: Bounds | str | None = exploration
+    if bounds:
+        links = {"candidates": o.parse_candidates(candidates), "cut": o.parse_cut(cut)}
+        explore = parse_bounds(bound_options, servers=3 if servers is None else servers, **links)
+    if replay is not None:
+        judgement = replay_schedule(program, replay, baseline=baseline, allow=allow or (), timeout=timeout)
+    else:
+        with status_on_stderr("judge adapter") as status:
+            judgement = judge_adapter(
+                program,
+                effort=effort,
+                seed=seed,
+                servers=None if explore else servers,
+                only=only or (),
+                explore=explore,
+                max_states=max_states,
+                network=parse_network(network) if network else None,
+                baseline=baseline,
+                allow=allow or (),
+                fail_fast=fail_fast,
+                max_seconds=max_seconds,
+                timeout=timeout,
+                workers=workers,
+                ray=ray,
+                progress=lambda progress: (status.announce if progress.is_news else status.show)(progress.text),
+            )
+    exit_code = print_reports(judgement, save, json, junit)
+    if new_baseline:
+        added = write_baseline(new_baseline, reviewed, judgement.deviation_counts)
+        print_text(f"\n{new_baseline} has {counted(added, 'new entry', 'new entries')} to review.", json)
+    return exit_code
+
+
+def is_given(context: typer.Context, name: str) -> bool:
+    source = context.get_parameter_source(name)
+    return source is not None and source.name == "COMMANDLINE"
+
+
+def refuse_conflicts(given: list[str], bounds: list[str]) -> None:
+    """Raise UsageError for options that would have no effect."""
+    of_suite = ["effort", "only"]
+    single = [*bounds, *(["exploration"] if "exploration" in given else [])]
+    conflicts = {
+        "replay": [*of_suite, *single, "servers", "seed", "network", "max_states"],
+        "exploration": [*of_suite, *bounds, "servers", "network"],
+        **dict.fromkeys(bounds, of_suite),
+    }
+    for name in given:
+        for other in conflicts.get(name, ()):
+            if other in given:
+                raise UsageError(f"--{name} cannot be combined with --{other}".replace("_", "-"))
+    if "max_states" in given and not single:
+        raise UsageError("--max-states is for one exploration: give a bound, such as --terms 2")
+
+
+def adapter_command(command: str | None, rules: str | None) -> str:
+    """Return the command of the adapter, or that of the reference adapter with --rules."""
+    if (command is None) == (rules is None):
+        raise UsageError("expected either the COMMAND that starts an adapter, or --rules MODULE:CLASS")
+    if command is not None:
+        return command
+    return shlex.join([sys.executable, "-m", REFERENCE_ADAPTER, *variant_options(variant_name(None, rules))])
+
+
+def print_reports(judgement: AdapterJudgement, save: Path | None, json: str | None, junit: Path | None) -> int:
+    """Print the text first: if a file cannot be written, the findings are not lost. Return the exit code."""
+    print_text(judgement_text(judgement, save), json)
+    write_document("judge", judgement_document(judgement), json)
+    if junit:
+        write_file(junit, junit_xml(judgement))
+    if save:
+        save_report(judgement, save)
+    is_faulty = judgement.adapter_errors and judgement.verdict != "reject"
+    return USAGE_ERROR if is_faulty else EXIT_CODES[judgement.verdict]

@@ -1,0 +1,161 @@
+"""The facts of a judgement about an adapter, as sentences for all its reports."""
+
+from collections.abc import Iterator
+from string import ascii_lowercase
+from typing import NamedTuple
+
+from raftproof.adapter.baseline import is_accepted
+from raftproof.adapter.explore.bounds import in_words
+from raftproof.adapter.explore.search import MAX_HIDDEN_STEPS, ExplorationSummary
+from raftproof.adapter.findings import Finding
+from raftproof.adapter.reproductions import Reproduction
+from raftproof.adapter.verdict import AdapterJudgement
+from raftproof.wording import counted, listed
+
+MAX_SHOWN_KINDS = 4
+
+
+class ReportRow(NamedTuple):
+    """A row of a report."""
+
+    label: str
+    text: str
+
+
+def labelled(number: int, finding: Finding) -> list[tuple[str, Reproduction]]:
+    """Return the reproductions of a finding with their names: "1", "1b", "1c"."""
+    suffixes = ["", *ascii_lowercase[1:]]
+    return [(f"{number}{suffix}", each) for suffix, each in zip(suffixes, finding.reproductions, strict=False)]
+
+
+def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterator[ReportRow]:
+    if found.symptom.kind == "deviation":
+        yield from deviation_facts(found, judgement)
+    else:
+        for request, deviation in found.causes:
+            first = deviation.first
+            yield ReportRow("cause", f"{deviation.guard}, in request {request}: {first.rule}: {first.reason}")
+        if found.needs:
+            yield ReportRow("with", listed(found.needs))
+    setup = found.saved.schedule.setup
+    limit = ", one entry per message" if setup.options.batch == 1 else ""
+    yield ReportRow("cluster", f"{setup}{limit}, {setup.network} network")
+    shrunk = f"; shrunk from {found.original_length:,} requests" if found.original_length > found.length else ""
+    yield ReportRow("found by", found.found_by + shrunk)
+    if not found.is_repeated:
+        yield ReportRow("warning", "a replay did not show this again; is the adapter deterministic?")
+
+
+def deviation_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterator[ReportRow]:
+    guard = found.symptom.rule
+    counts = {
+        kind: count
+        for kind, count in judgement.deviation_counts.items()
+        if kind.guard == guard and not is_accepted(kind, judgement.baseline)
+    }
+    places = [kind.place for kind in sorted(counts, key=lambda kind: -counts[kind])]
+    if len(places) > MAX_SHOWN_KINDS:
+        places[MAX_SHOWN_KINDS - 1 :] = [f"{len(places) - MAX_SHOWN_KINDS + 1} other kinds of steps"]
+    yield ReportRow("occurs", f"in {counted(sum(counts.values()), 'step')}: {listed(places)}")
+    if Finding(found).is_unsafe:
+        yield ReportRow("unsafe", "the proof needs this guard; no run has turned the deviation into a violation")
+    yield ReportRow("accept", f"with --write-baseline FILE, or everywhere with --allow {guard}")
+
+
+def reason_of(found: Reproduction) -> str:
+    violation = found.violation
+    if found.symptom.kind == "standstill":
+        down = found.saved.down
+        return f"with {listed(down)} down, {violation.reason}" if down else violation.reason
+    return f"{violation.rule}: {violation.reason}" if found.symptom.kind == "deviation" else violation.reason
+
+
+def variant_text(found: Reproduction) -> str:
+    needs = f", with {listed(found.needs)}" if found.needs and found.symptom.kind != "deviation" else ""
+    return f"{Finding(found).title}{needs} ({counted(found.length, 'request')})"
+
+
+def schedule_headings(found: Reproduction) -> dict[int, str]:
+    """Return the texts that stand before some of the requests, by their positions."""
+    if found.recovery is None:
+        return {}
+    start, loop_start = found.recovery
+    down = found.saved.down
+    stay = f", and {listed(down)} {'stays' if len(down) == 1 else 'stay'} down" if down else ""
+    headings = {start: f"Waiting messages are lost{stay}. From here on, all messages arrive and all timers fire."}
+    if loop_start < len(found.requests):
+        headings[loop_start] = f"{headings.get(loop_start, '')} This repeats:".strip()
+    return headings
+
+
+def adapter_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:
+    """Yield the questions of the self-check that the adapter has not passed, with their advice."""
+    for each in judgement.questions:
+        if each.answer == "no":
+            yield ReportRow("no", f"{each.question} {each.reason}\nAdvice, unless a finding explains it: {each.advice}")
+        elif each.answer == "not_asked":
+            yield ReportRow("not asked", f"{each.question} {each.reason}")
+
+
+def self_check_summary(judgement: AdapterJudgement) -> str:
+    answers = [each.answer for each in judgement.questions]
+    applicable = len(answers) - answers.count("not_applicable")
+    return f"The adapter has passed {answers.count('yes')} of {counted(applicable, 'question')}."
+
+
+def exploration_fact(summary: ExplorationSummary, judgement: AdapterJudgement) -> ReportRow:
+    assert judgement.capabilities is not None
+    is_only = len(judgement.explorations) == 1
+    bounds = in_words(summary.bounds, judgement.capabilities) if is_only else summary.bounds.in_brief()
+    remarks = [bounds, counted(summary.states, "state"), summary.reason]
+    if summary.growing_fields is not None:
+        fields = listed(summary.growing_fields, "or") or "a field"
+        remarks.append(
+            f"at most {MAX_HIDDEN_STEPS} steps per server that change only hidden state: {fields} has no end"
+        )
+    if summary.multiplying_fields:
+        remarks.append(f"states that look alike differ mostly in {listed(summary.multiplying_fields)}")
+    if is_only and summary.deviations:
+        remarks.append(f"some steps, reachable or not, deviate in {listed(summary.deviations)}")
+    return ReportRow(summary.name, "\n".join(["; ".join(filter(None, remarks)), *summary.explanation]))
+
+
+class CoverageSection(NamedTuple):
+    """A part of the answer to "what was tested?"."""
+
+    title: str
+    facts: list[ReportRow]
+    remark: str = ""
+
+
+def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
+    complete = [each for each in judgement.explorations if each.ending == "complete"]
+    if complete:
+        audited = counted(sum(each.audited_steps for each in complete), "step")
+        remark = f"This is about safety, and assumes that equal hashes have equal futures; {audited} were audited."
+        if len(judgement.explorations) > 1:
+            remark += " A * limits who is elected, or cuts links."
+        yield CoverageSection("Explored completely", [exploration_fact(each, judgement) for each in complete], remark)
+    if partial := [each for each in judgement.explorations if each.ending != "complete"]:
+        yield CoverageSection("Explored in part", [exploration_fact(each, judgement) for each in partial])
+    if judgement.sampled:
+        facts = [
+            ReportRow(
+                name, f"{counted(runs, 'run')}, {counted(recoveries, 'recovery', 'recoveries')}, {requests:,} requests"
+            )
+            for name, runs, recoveries, requests in judgement.sampled
+        ]
+        statistics = ", ".join(f"{count:,} {name}" for name, count in judgement.statistics.items())
+        yield CoverageSection("Sampled", facts, statistics and f"In these runs: {statistics}.")
+    if judgement.baseline:
+        yield CoverageSection("Accepted deviations", list(baseline_facts(judgement)))
+    if judgement.left_out:
+        yield CoverageSection("Left out", [ReportRow("", text) for text in judgement.left_out])
+
+
+def baseline_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:
+    for entry in judgement.baseline:
+        count = sum(count for kind, count in judgement.deviation_counts.items() if entry.accepts(kind))
+        term = None if entry.message_term in (None, "none") else f"{entry.message_term} term"
+        place = ", ".join(filter(None, (entry.role, entry.input, term)))
+        yield ReportRow(entry.guard, f"{place or 'everywhere'}: {counted(count, 'step') if count else 'did not occur'}")
