@@ -18,7 +18,7 @@ from raftproof.adapter.activity import statistics_of
 from raftproof.adapter.baseline import BaselineEntry, DeviationKind, is_accepted
 from raftproof.adapter.cluster import TIMELY_RESPONSES, AdapterCluster
 from raftproof.adapter.explore.search import ExplorationSummary, LibraryExploration
-from raftproof.adapter.parts import SCRIPTS, ExplorationPart, RandomPart, ScriptPart, SuitePart, ViolationSearch
+from raftproof.adapter.parts import SCRIPTS, ExplorationPart, RandomPart, ScriptPart, SuitePart
 from raftproof.adapter.protocol import Adapter, AdapterError, ClusterSetup, StoppedError, UnsupportedError
 from raftproof.adapter.recovery import recover
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
@@ -31,9 +31,10 @@ from raftproof.adapter.reproductions import (
     violation_symptom,
 )
 from raftproof.adapter.schedules.events import random_events
+from raftproof.adapter.schedules.macro_steps import complete, split
 from raftproof.adapter.schedules.random_steps import random_macro_steps
 from raftproof.adapter.schedules.scripted import ScriptedCluster
-from raftproof.adapter.situations import Features, RecoveryStarts, live_sets_of
+from raftproof.adapter.situations import Features, RecoveryStarts
 from raftproof.budget import SearchProgress
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.judgement import Deviation
@@ -44,13 +45,15 @@ Player = Callable[[AdapterCluster], Iterator[None]]
 
 PLAYERS = {"macro steps": random_macro_steps, "events": random_events}
 
-RUN_EVENTS = {"macro steps": 40, "events": 100}
-"""The length of a run for each server, up to five. Few bugs need more, and old runs get stuck."""
-
-CONTINUATION_EVENTS = 60
+RUN_EVENTS = (20, 30, 40, 60)
+"""The lengths of runs for each server, up to five. Few bugs need more, and long schedules are slow to shrink."""
 
 RECOVERY_SHARE = 0.35
-"""Of the requests of a batch."""
+SEARCH_SHARE = 0.6
+"""Of the requests of a batch. Those of the search for a violation come on top, and only after an unsafe deviation."""
+
+MAX_SEARCH_STARTS = 6
+STEPS_BEFORE_SPLIT = (0, 0, 0, 1, 2, 4, 8)
 
 WALKS = 6
 """The behaviours of an exploration whose states are offered for recoveries."""
@@ -67,7 +70,9 @@ class Knowledge(NamedTuple):
     shrunk: Counter[Hashable]
     """The number of shrunk runs for each signature."""
     guards: frozenset[str]
-    """The false guards that have a reproduction."""
+    """The guards that were false."""
+    causes: frozenset[str]
+    """Those of them that are known to cause a safety violation."""
 
 
 class Batch(NamedTuple):
@@ -139,6 +144,8 @@ class BatchRunner:
         self._starts = RecoveryStarts(batch.knowledge.features)
         self._faults: dict[Hashable, tuple[int, FinishedRun, Symptom]] = {}
         """For each signature, the shortest run, and the length of its schedule."""
+        self._deviating: dict[Hashable, Schedule] = {}
+        """For each unsafe guard and the members with which it was false, the shortest schedule."""
         self._has_violation = False
         self.result.features = self._starts.added
 
@@ -146,6 +153,7 @@ class BatchRunner:
         result = self.result
         try:
             self._run_part()
+            self._search_for_violations()
             self._recover_from_unusual_states()
         except UnsupportedError as error:
             result.left_out = str(error).removeprefix(f"{self._adapter.name} ")
@@ -171,8 +179,6 @@ class BatchRunner:
                 self._run_script(part)
             case RandomPart():
                 self._run_random(part)
-            case ViolationSearch():
-                self._run_continuations(part)
             case ExplorationPart():
                 self._run_exploration(part)
 
@@ -193,26 +199,13 @@ class BatchRunner:
         self._run(schedule.setup, lambda cluster: replayed_events(cluster, schedule.events), len(schedule.events))
 
     def _run_random(self, part: RandomPart) -> None:
-        length = RUN_EVENTS[part.method] * min(len(part.setup.servers), 5)
         batch = None  # the first run tells whether the adapter knows this option
         while self._may_go_on((1 - RECOVERY_SHARE) * self._batch.requests):
             seed = self._rng.below(2**31)
+            length = self._rng.one_of(RUN_EVENTS) * min(len(part.setup.servers), 5)
             setup = part.setup._replace(seed=seed, options=replace(part.setup.options, batch=batch))
             cluster = self._run(setup, lambda cluster: PLAYERS[part.method](cluster, cluster.setup.seed), length)
             batch = 1 if "batch" in cluster.can and self._rng.chance(0.6) else None
-
-    def _run_continuations(self, part: ViolationSearch) -> None:
-        for start in cycle(part.starts):
-            if not self._may_go_on((1 - RECOVERY_SHARE) * self._batch.requests):
-                return
-
-            def play(cluster: AdapterCluster, start: Schedule = start) -> Iterator[None]:
-                yield from replayed_events(cluster, start.events)
-                yield from (random_macro_steps if self._rng.chance(0.8) else random_events)(
-                    cluster, self._rng.below(2**31)
-                )
-
-            self._run(start.setup, play, len(start.events) + CONTINUATION_EVENTS)
 
     def _run_exploration(self, part: ExplorationPart) -> None:
         name, bounds, *_ = part.exploration
@@ -252,14 +245,28 @@ class BatchRunner:
     def _recover_from_unusual_states(self) -> None:
         budget = self._adapter.requests + RECOVERY_SHARE * self._batch.requests
         for schedule in self._starts.rarest_first():
-            self._recover(schedule)
             if not self._may_go_on(budget):
                 return
-
-    def _recover(self, schedule: Schedule) -> None:
-        if self._may_go_on(float("inf")):
             self.result.recoveries += 1
             self._collect(replay(self._adapter, schedule, "properties"))
+
+    def _search_for_violations(self) -> None:
+        """Continue the runs with an unsafe deviation from there: with a split, or at random.
+
+        A wrong vote violates a property only if the right events follow, and a random run has usually moved on by then.
+        """
+        budget = self._adapter.requests + SEARCH_SHARE * self._batch.requests
+        starts = sorted(self._deviating.values(), key=lambda start: len(start.events))
+        for start in cycle(starts[:MAX_SEARCH_STARTS]):
+            if not self._may_go_on(budget):
+                return
+            cluster = replay(self._adapter, start, "properties").cluster
+            with suppress(*END_OF_RUN):
+                complete(
+                    islice(random_macro_steps(cluster, self._rng.below(2**31)), self._rng.one_of(STEPS_BEFORE_SPLIT))
+                )
+                complete(split(cluster, [server for server in cluster.servers if self._rng.chance(0.5)]))
+            self._collect(FinishedRun(cluster))
 
     # Faults
 
@@ -278,11 +285,11 @@ class BatchRunner:
             assert symptom.deviation is not None
             result.deviations[symptom.deviation] += 1
             accepted = is_accepted(symptom.deviation, self._batch.baseline)
-            if result.examples[symptom.rule].is_unsafe:  # each size of cluster gives another start for continuations
-                unsafe.add(symptom.rule)
-                self._keep((symptom.rule, accepted, len(cluster.servers)), length, run, symptom)
-            elif not accepted:
+            if not accepted:
                 self._keep(symptom.rule, length, run, symptom)
+            if result.examples[symptom.rule].is_unsafe:
+                unsafe.add(symptom.rule)
+                self._keep_as_start(symptom.rule, cluster, length)
         if ending := violation_symptom(run):
             self._has_violation |= ending.kind in VIOLATIONS
             result.is_silent |= ending.rule == TIMELY_RESPONSES
@@ -290,6 +297,13 @@ class BatchRunner:
             last = None if run.standstill else cluster.executed[-1].event
             shape = (last and last.do, last and last.message_type, len(cluster.setup.members), bool(schedule.down))
             self._keep((ending, shape, frozenset(unsafe)), len(schedule.events), run, ending)
+
+    def _keep_as_start(self, guard: str, cluster: AdapterCluster, length: int) -> None:
+        deviating = cluster.executed[length - 1]
+        key = (guard, deviating.event.server, deviating.steps[-1].state.configuration)
+        is_shorter = key not in self._deviating or length < len(self._deviating[key].events)
+        if is_shorter and guard not in self._batch.knowledge.causes:
+            self._deviating[key] = Schedule(cluster.setup, tuple(cluster.events[:length]))
 
     def _keep(self, signature: Hashable, length: int, run: FinishedRun, symptom: Symptom) -> None:
         is_new = self._batch.knowledge.shrunk[signature] + self.result.shrunk[signature] < MAX_SHRUNK_ALIKE
@@ -311,28 +325,10 @@ class BatchRunner:
             signature = min(self._faults, key=priority)
             _, run, symptom = self._faults.pop(signature)
             has_answer = self._batch.fail_fast and any(each.symptom.kind in VIOLATIONS for each in result.reproductions)
-            is_needed = not times_shrunk(symptom) or self._lacks_reproduction(symptom)
-            if not is_needed and (has_answer or len(result.reproductions) >= MAX_SHRUNK):
+            if times_shrunk(symptom) and (has_answer or len(result.reproductions) >= MAX_SHRUNK):
                 continue
             found = reproduce(
                 self._adapter, run, symptom, str(self._batch.part), lambda: self._is_late() or result.is_silent
             )
             result.reproductions.append(found)
             result.shrunk.update([signature, symptom[:3]])
-            if symptom.kind == "deviation" and result.examples[symptom.rule].is_unsafe and not self._has_violation:
-                with suppress(*END_OF_RUN):
-                    self._recover_without_each_minority(found.saved.schedule)
-
-    def _lacks_reproduction(self, symptom: Symptom) -> bool:
-        """An accepted deviation from a guard does not stand for one that the baseline does not accept."""
-        if symptom.deviation is None or is_accepted(symptom.deviation, self._batch.baseline):
-            return False
-        kinds = (each.symptom.deviation for each in self.result.reproductions if each.symptom.rule == symptom.rule)
-        return bool(self._batch.baseline) and all(kind and is_accepted(kind, self._batch.baseline) for kind in kinds)
-
-    def _recover_without_each_minority(self, schedule: Schedule) -> None:
-        """An entry that was committed too early is lost as soon as its few servers are down."""
-        for live in live_sets_of(replay(self._adapter, schedule, "properties").cluster):
-            self._recover(
-                schedule._replace(down=tuple(each for each in schedule.setup.servers if each not in live.servers))
-            )

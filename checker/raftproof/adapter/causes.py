@@ -58,8 +58,7 @@ LAYER_OF_ACTION = {
 """Any property may depend on the other actions."""
 
 LAYER_OF_GUARD = {
-    "Restart.log": ProofLayer.LOGS,
-    "longer-log-after-restart": ProofLayer.LOGS,
+    **dict.fromkeys(("Restart.log", "longer-log-after-restart", "log-changes-without-entries"), ProofLayer.LOGS),
     **dict.fromkeys(
         (
             "no-up-to-date-check",

@@ -6,7 +6,6 @@ from typing import Literal, NamedTuple
 from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.explore.bounds import fitted
 from raftproof.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
-from raftproof.adapter.replay import Schedule
 from raftproof.adapter.schedules import figure_8, membership
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.raft.suite import BY_HAND, Exploration
@@ -61,18 +60,29 @@ RANDOM_SHARES = (
 FIRST_EXPLORATIONS = (
     "one server",
     "reads of a removed leader",
-    "crash points",
-    "members from a snapshot",
-    "joint consensus",
+    "snapshots",
     "a removal and a restart",
     "liveness",
-    "reads of a deposed leader",
-    "flow control",
-    "snapshots",
+    "crash points",
     "learners",
+    "flow control",
+    "joint consensus",
+    "lost snapshots",
+    "snapshots and pipelining",
+    "reads of a deposed leader",
+    "learners and snapshots",
+    "PreVote",
+    "replication",
+    "five servers",
+    "members and crashes",
+    "new leader",
+    "members",
+    "members from a snapshot",
+    "transfer",
+    "Figure 8",
     "elections",
 )
-"""They find the most for their cost. The others follow in the order of our own suite."""
+"""They reach the most for their cost. The others follow in the order of our own suite."""
 
 
 class ScriptPart(NamedTuple):
@@ -96,18 +106,6 @@ class RandomPart(NamedTuple):
         return f"random {self.method}, {self.setup}"
 
 
-class ViolationSearch(NamedTuple):
-    """Random runs that continue schedules with an unsafe deviation.
-
-    A wrong vote violates a property only if the right events follow, and a random run has usually moved on by then.
-    """
-
-    starts: tuple[Schedule, ...]
-
-    def __str__(self) -> str:
-        return "continuations of unsafe deviations"
-
-
 class ExplorationPart(NamedTuple):
     """An exhaustive exploration. Without `must_reach`, it needs all reachability properties."""
 
@@ -120,7 +118,7 @@ class ExplorationPart(NamedTuple):
         return f'exploration "{self.exploration.name}"'
 
 
-SuitePart = ScriptPart | RandomPart | ViolationSearch | ExplorationPart
+SuitePart = ScriptPart | RandomPart | ExplorationPart
 
 
 def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None) -> Iterator[ScriptPart]:

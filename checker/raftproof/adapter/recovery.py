@@ -35,6 +35,9 @@ BASE_ROUNDS = 12
 ROUNDS_PER_SERVER = 4
 """One more round is added for each entry of the longest log: a leader may search for a conflict one by one."""
 
+MIN_UNCHANGED_ROUNDS = 4
+"""With little patience, a recovery also ends after this many rounds without a change, plus one for each server."""
+
 FIRST_QUIET_ROUNDS = 3
 MAX_QUIET_ROUNDS = 24
 """The slow timers fire after this many rounds without a change. The number doubles, so that a server that disturbs the
@@ -134,6 +137,8 @@ class Recovery:
         self._start = len(cluster.executed)
         longest_log = max(state.last for state in cluster.states.values())
         self._max_rounds = patience * (BASE_ROUNDS + ROUNDS_PER_SERVER * len(cluster.servers) + longest_log)
+        self._max_unchanged_rounds = patience**2 * (MIN_UNCHANGED_ROUNDS + len(cluster.servers))
+        self._changed_in_round = 0
         self._round_starts: list[int] = []
         self._live: list[str] = []
         self._turns = self._election_turns()
@@ -156,7 +161,9 @@ class Recovery:
             if unmet is None:
                 unmet = self._try_transfer()
                 break
-            if len(self._round_starts) > self._max_rounds or not self._run_round(unmet.goal):
+            rounds = len(self._round_starts)
+            is_late = rounds > min(self._max_rounds, self._changed_in_round + self._max_unchanged_rounds)
+            if is_late or not self._run_round(unmet.goal):
                 break
         return self._standstill(unmet) if unmet and self._is_owed() else None
 
@@ -247,7 +254,10 @@ class Recovery:
             self._heard.clear()
             cluster.execute_at("timeout", next(self._turns))
         self._deliver_all()
-        self._quiet_rounds = self._quiet_rounds + 1 if cluster.changes == changes else 0
+        self._quiet_rounds += 1
+        if cluster.changes != changes:
+            self._quiet_rounds = 0
+            self._changed_in_round = len(self._round_starts)
         if self._quiet_rounds < self._period:
             return True
         self._quiet_rounds = 0

@@ -98,7 +98,8 @@ class ReferenceServer(Server):
     # Observations
 
     def state(self) -> Json:
-        return trace.state_record(self.names, self.server)
+        members = trace.configuration_record(self.names, self.raft.configuration(self.server))
+        return trace.state_record(self.names, self.server) | {"configuration": members}
 
     def log(self) -> Sequence[Json]:
         return [trace.entry_record(self.names, entry) for entry in whole(self.server.log)]

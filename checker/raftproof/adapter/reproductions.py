@@ -24,7 +24,7 @@ FaultClass = Literal["safety", "panic", "standstill", "adapter", "deviation"]
 
 VIOLATIONS: tuple[FaultClass, ...] = ("safety", "panic", "standstill")
 
-MAX_SHRINK_REQUESTS = 25_000
+MAX_SHRINK_REQUESTS = 40_000
 """For one schedule."""
 
 MAX_DETAIL_CHARACTERS = 200

@@ -40,6 +40,7 @@ class ScheduleShrinker:
         before = None
         while self.best != before:
             before = self.best
+            self._improve_by(suffixes)
             self._improve_by(without_kinds)
             for _ in shrink(self.best, lambda schedule: schedule.events, self._try_events):
                 pass
@@ -69,6 +70,14 @@ def complexity(schedule: Schedule) -> tuple[int, ...]:
     setup = schedule.setup
     faults = sum((event.crash_after is not None) + event.hears_leader for event in schedule.events)
     return len(schedule.events), len(setup.servers), len(schedule.down or ()), setup.options.pre_vote, faults
+
+
+def suffixes(schedule: Schedule) -> Iterator[Schedule]:
+    """Begin at a later election, the last one first. Most of a long run only leads to a cluster that has a leader."""
+    events = schedule.events
+    for position in range(len(events) - 1, 0, -1):
+        if events[position].do == "timeout":
+            yield schedule._replace(events=events[position:])
 
 
 def without_kinds(schedule: Schedule) -> Iterator[Schedule]:

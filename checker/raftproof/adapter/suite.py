@@ -20,7 +20,6 @@ from raftproof.adapter.findings import Finding, merged
 from raftproof.adapter.parts import (
     ExplorationPart,
     SuitePart,
-    ViolationSearch,
     explorations_for,
     random_parts,
     script_parts,
@@ -44,17 +43,14 @@ REQUESTS = 900_000
 ROUND_REQUESTS = (30_000, 60_000, 120_000)
 """The requests of the first rounds; all later ones are like the last. A small first round shows shallow bugs soon."""
 
-SEARCH_SHARE = 0.15
-"""The additional share of a round for continuations of unsafe deviations."""
-
 SHORT_BATCH_REQUESTS = 2_000
 """For a script or an exploration: the budget from which its recoveries get their share."""
 
 EXPLORED_STEPS = 70_000
 """The default budget of all explorations, in distinct steps of the library. Each costs a replay of its server."""
 
-EXPLORATIONS_PER_ROUND = 4
-LARGEST_EXPLORATION = 1 / 8
+EXPLORATIONS_PER_ROUND = 6
+LARGEST_EXPLORATION = 1 / 12
 """The share of their budget after which one exploration ends."""
 
 MIN_EXPLORED_STEPS = 2_000
@@ -171,25 +167,11 @@ class AdapterSuite:
         if "random" not in self.plan.methods or (left < budget / 50 and any(result.runs for result in self.results)):
             return
         requests = min(requests, left)
-        if search := self._violation_search():
-            yield search, round(SEARCH_SHARE * requests)
         # A part that could not begin a run would spend nothing, and so never end.
         failed = {result.part for result in self.results if not result.runs}
         for part in random_parts(self.capabilities, self.plan.setup, self.plan.servers):
             if part not in failed:
                 yield part, max(1, round(part.weight * requests))
-
-    def _violation_search(self) -> ViolationSearch | None:
-        """Return the continuations of the unsafe deviations that are not yet known to cause a violation."""
-        found = self.reproductions
-        explained = {guard for each in found if each.symptom.kind == "safety" for guard in each.guards}
-        starts = [
-            each.saved.schedule
-            for each in found
-            if each.symptom.kind == "deviation" and each.symptom.rule not in explained and Finding(each).is_unsafe
-        ]
-        has_failed = any(isinstance(result.part, ViolationSearch) and not result.runs for result in self.results)
-        return ViolationSearch(tuple(dict.fromkeys(starts))) if starts and not has_failed else None
 
     def _next_explorations(self) -> list[tuple[SuitePart, int]]:
         done = [result for result in self.results if isinstance(result.part, ExplorationPart)]
@@ -212,6 +194,9 @@ class AdapterSuite:
             features=sum((result.features for result in self.results), Counter()),
             shrunk=sum((result.shrunk for result in self.results), Counter()),
             guards=frozenset(guard for result in self.results for guard in result.examples),
+            causes=frozenset(
+                guard for each in self.reproductions if each.symptom.kind == "safety" for guard in each.guards
+            ),
         )
         seeds = (seed_of_walk(plan.setup.seed, position) for position in self._positions)
         batches = [

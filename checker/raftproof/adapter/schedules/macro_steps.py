@@ -65,7 +65,7 @@ def step_down(cluster: AdapterCluster, server: str) -> None:
         cluster.reboot(server)
 
 
-def campaign(cluster: AdapterCluster, server: str, group: Sequence[str]) -> bool:
+def campaign(cluster: AdapterCluster, server: str, group: Sequence[str], attempts: int = ELECTION_ATTEMPTS) -> bool:
     """Let a server start elections within a group; return whether it wins one.
 
     Deliveries stop at the moment when it wins, so its first entries are still waiting.
@@ -76,7 +76,7 @@ def campaign(cluster: AdapterCluster, server: str, group: Sequence[str]) -> bool
         state = cluster.states[server]
         return state.role == "leader" and (before.role != "leader" or state.term > before.term)
 
-    for _ in range(ELECTION_ATTEMPTS):
+    for _ in range(attempts):
         cluster.execute_at("timeout", server)
         if has_won() or any(has_won() for _ in deliver_until_quiet(cluster, group)):
             return True
@@ -107,3 +107,33 @@ def replicate(cluster: AdapterCluster, leader: str, group: Sequence[str]) -> Ite
         is_finished = all(states[server].commit == states[leader].last for server in group)
         if is_finished or quiet_heartbeats == QUIET_HEARTBEATS or states[leader].role != "leader":
             return
+
+
+def split(cluster: AdapterCluster, side: Sequence[str]) -> Iterator[None]:
+    """Partition the cluster, and let each side try to elect, commit and read. Yield after each side.
+
+    If a library miscounts a quorum, both may succeed.
+    """
+    for server in sorted(cluster.crashed):
+        cluster.execute_at("restart", server)
+    sides = (list(side), [server for server in cluster.servers if server not in side])
+    for group in sides:
+        cluster.messages.set_all_aside()
+        commit_within(cluster, group)
+        yield
+    for group in sides:
+        for leader in cluster.running_leaders():
+            if leader in group:
+                cluster.messages.set_all_aside()
+                cluster.execute_at("read", leader)
+                complete(deliver_until_quiet(cluster, group))
+
+
+def commit_within(cluster: AdapterCluster, group: Sequence[str]) -> None:
+    """Let a group commit a write, if it can: with its present leader, or with the first server that wins."""
+    for server in sorted(group, key=lambda server: cluster.states[server].role != "leader"):
+        if cluster.states[server].role == "leader" or campaign(cluster, server, group, attempts=2):
+            cluster.execute_at("propose", server)
+            complete(replicate(cluster, server, group))
+            if cluster.states[server].role == "leader" and cluster.states[server].commit == cluster.states[server].last:
+                return

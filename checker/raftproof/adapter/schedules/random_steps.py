@@ -9,11 +9,13 @@ from typing import Any, Literal
 
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import EventKind, Membership, OptionalKind
-from raftproof.adapter.schedules.macro_steps import campaign, complete, deliver_until_quiet, replicate, step_down
+from raftproof.adapter.schedules.macro_steps import campaign, complete, deliver_until_quiet, replicate, split, step_down
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.oracle.steps import Message, TraceConfiguration
 
-MacroKind = Literal["elect", "replicate", "late", "backlog", "reboot", "timeout", "propose", "change", OptionalKind]
+MacroKind = Literal[
+    "elect", "replicate", "late", "backlog", "split", "reboot", "timeout", "propose", "change", OptionalKind
+]
 
 RATES: Mapping[MacroKind, float] = {
     "elect": 3,
@@ -21,6 +23,7 @@ RATES: Mapping[MacroKind, float] = {
     "propose": 2,
     "late": 2,
     "backlog": 1.5,
+    "split": 0.7,
     "timeout": 0.7,
     "change": 3,
     "read": 2,
@@ -64,6 +67,9 @@ class RandomMacroSteps:
         self._laggard = self._rng.one_of(cluster.servers)
         """It is in few groups, so that it needs a snapshot later, or is elected with an old log."""
         self._stale_terms: set[int] = set()
+        self._groups: dict[str, list[str]] = {}
+        self._same_group_chance = self._rng.one_of((0.0, 0.5, 0.8))
+        """A server that keeps its group leaves the others far behind."""
         self._rates = {
             kind: rate
             for kind, rate in RATES.items()
@@ -101,12 +107,16 @@ class RandomMacroSteps:
     def _begin(self, kind: MacroKind, server: str) -> Iterator[object]:
         """Execute the first events of a macro step; return the rest."""
         cluster = self._cluster
-        group = self._group(server)
+        if server not in self._groups or not self._rng.chance(self._same_group_chance):
+            self._groups[server] = self._group(server)
+        group = self._groups[server]
         match kind:
             case "late":
                 return self._deliver_late()
             case "backlog":
                 return self._deliver_backlog()
+            case "split":
+                return split(cluster, group[: 1 + self._rng.below(len(group))])
             case "reboot":
                 cluster.reboot(server)
             case "elect":
@@ -118,6 +128,8 @@ class RandomMacroSteps:
                 cluster.execute_at("heartbeat", server)
                 return replicate(cluster, server, group)
             case _:
+                if kind.startswith("change") and self._rng.chance(0.5):  # most leaders refuse it before a commit
+                    complete(replicate(cluster, server, group))
                 cluster.execute_at(kind, server, **self._arguments(kind, server))
         return deliver_until_quiet(cluster, group)
 
@@ -145,7 +157,8 @@ class RandomMacroSteps:
         """Return a server and some others: mostly a bare majority, because that leaves the most servers behind."""
         cluster = self._cluster
         rng = self._rng
-        size = 1 + len(self._members_of(server).voters) // 2 + rng.one_of((-1, 0, 0, 0, 0, 0, 1, len(cluster.servers)))
+        majority = 1 + len(self._members_of(server).voters) // 2
+        size = majority + rng.one_of((-1 - rng.below(majority), 0, 0, 0, 0, 1, len(cluster.servers)))
         avoided = {self._laggard}
         if rng.chance(0.7):  # an old leader does harm only as long as it does not learn of a new one
             avoided |= {other for other in cluster.servers if cluster.states[other].term > cluster.states[server].term}
