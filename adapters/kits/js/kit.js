@@ -112,7 +112,8 @@ class Member {
   }
 
   #register({ to, message }) {
-    const described = { ...this.#server.describe(message), from: this.#server.host.name, to, id: this.#messages.length };
+    const id = this.#messages.length;
+    const described = { ...this.#server.describe(message), from: this.#server.host.name, to, id };
     this.#messages.push({ message, described });
     return described;
   }
