@@ -122,4 +122,4 @@ def test_every_fault_is_found(etcd_raft: Path, fault: str) -> None:
 @pytest.mark.parametrize("option", OPTIONS)
 def test_the_adapter_passes_the_questions(etcd_raft: Path, option: str) -> None:
     command = [str(etcd_raft), "adapter", *OPTIONS[option]]
-    assert main(["judge", "adapter", "--check-adapter", "--adapter", shlex.join(command)]) == 0
+    assert main(["judge", "lockstep", "--check-adapter", "--adapter", shlex.join(command)]) == 0
