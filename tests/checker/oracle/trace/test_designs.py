@@ -16,6 +16,7 @@ from raftproof.adapter.schedules.events import LockstepScheduler
 from raftproof.kit import Cluster, Host, Server
 from raftproof.prove.safety.obligations import obligations
 from raftproof.prove.safety.portfolio import MEDIUM_RLIMIT, load_certificate
+from raftproof.raft import MUTANTS
 from raftspec import raft
 from raftspec.logic import FALSE
 from raftspec.proof import RAFT
@@ -25,6 +26,7 @@ from tests.checker.oracle.trace.stories import (
     ELECTION,
     FIRST,
     FOUR,
+    SECOND,
     STARTED,
     Record,
     append,
@@ -189,6 +191,35 @@ def test_a_sole_voter_must_not_lead_the_term_of_another_leader(tmp_path: Path) -
     assert judgement.violation.rule == "Election Safety"
 
 
+def test_a_sole_voter_that_commits_a_late_entry_can_lose_it(tmp_path: Path) -> None:
+    """Figure 8 with one voter: b and c, which are no voters, lead in turn."""
+    entries = [members(1, "a"), SECOND]
+    to_c = append("bc", 1, (0, 0), [FIRST, entries[0]], 1)
+    to_a = append("ba", 3, (1, 1), entries, 1)
+    records = [
+        *SHRINKING,
+        step("b", "propose", state(1, "b", "leader", 1, 3), to_c, log=log(2, SECOND)),
+        gets(to_c, state(1, None, "follower", 1, 2), log=log(0, FIRST, entries[0])),
+        step("c", "timeout", state(2, "c", "candidate", 1, 2), ask("ca", 2, 2, 1), ask("cb", 2, 2, 1)),
+        gets(ask("ca", 2, 2, 1), state(2, "c", "follower", 0, 1), vote("ac", 2)),
+        gets(vote("ac", 2), state(2, "c", "leader", 1, 3), log=log(2, entry(2))),
+        gets(ask("cb", 2, 2, 1), state(2, None, "follower", 1, 3)),
+        step("b", "timeout", state(3, "b", "candidate", 1, 3), ask("ba", 3, 3, 1)),
+        gets(ask("ba", 3, 3, 1), state(3, "b", "follower", 0, 1), vote("ab", 3)),
+        gets(vote("ab", 3), state(3, "b", "leader", 1, 3), to_a),
+        gets(to_a, state(3, "b", "follower", 1, 3), log=log(1, *entries)),
+        of_a("start", 3, "follower", 3, 3, voted="b"),
+        step("c", "start", state(2, "c", "follower", 1, 3)),
+        step("c", "timeout", state(4, "c", "candidate", 1, 3), ask("ca", 4, 3, 2)),
+        gets(ask("ca", 4, 3, 2), state(4, "c", "follower", 3, 3), vote("ac", 4)),
+        gets(vote("ac", 4), state(4, "c", "leader", 1, 3)),
+    ]
+    judgement = judged(tmp_path, records)
+    assert [deviation.guard for deviation in judgement.deviations] == ["know-more-after-restart"]
+    assert judgement.violation is not None
+    assert judgement.violation.rule == "Leader Completeness"
+
+
 def test_the_proof_does_not_need_the_vote_of_a_candidate() -> None:
     abstains = without_guard(raft.TIMEOUT, "it is a voter")
     abstains = without_assignment(without_assignment(abstains, raft.vote), raft.voted_for)
@@ -276,12 +307,29 @@ VARIANTS: dict[str, tuple[Callable[[Host], Server], int]] = {
 """The server of each variant, and the number of initial voters."""
 
 
+def random_run(new_server: Callable[[Host], Server], voters: int, seed: int) -> LockstepRun:
+    run = LockstepRun(Cluster("variant", new_server), "1234", seed, spares="1234"[voters:])
+    scheduler = LockstepScheduler(run, seed)
+    while run.requests < 300 and run.rejection is None:
+        run.execute(scheduler.next())
+    return run
+
+
 @pytest.mark.parametrize("name", VARIANTS)
 def test_random_runs_of_a_design_do_not_deviate(name: str) -> None:
-    new_server, voters = VARIANTS[name]
     for seed in range(8):
-        run = LockstepRun(Cluster(name, new_server), "1234", seed, spares="1234"[voters:], strict=True)
-        scheduler = LockstepScheduler(run, seed)
-        while run.requests < 300 and run.rejection is None:
-            run.execute(scheduler.next())
-        assert run.rejection is None, seed
+        run = random_run(*VARIANTS[name], seed)
+        assert (run.rejection, run.validator.deviations) == (None, {}), seed
+
+
+@pytest.mark.parametrize(
+    ("mutant", "guard"),
+    [
+        ("change-while-pending", "change-before-the-last-is-committed"),
+        ("write-hides-pending-change", "change-before-the-last-is-committed"),
+        ("change-before-own-commit", "change-before-an-own-commit"),
+    ],
+)
+def test_early_changes_of_voters_are_still_reported(mutant: str, guard: str) -> None:
+    runs = (random_run(partial(ReferenceServer, MUTANTS[mutant].variant), 3, seed) for seed in range(100))
+    assert any(guard in run.validator.deviations for run in runs)
