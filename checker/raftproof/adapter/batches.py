@@ -31,8 +31,8 @@ from raftproof.adapter.reproductions import (
     violation_symptom,
 )
 from raftproof.adapter.schedules.events import random_events
-from raftproof.adapter.schedules.macro_steps import complete, split
-from raftproof.adapter.schedules.random_steps import random_macro_steps
+from raftproof.adapter.schedules.macro_steps import complete
+from raftproof.adapter.schedules.random_steps import random_macro_steps, random_split
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.situations import Features, RecoveryStarts
 from raftproof.budget import SearchProgress
@@ -52,10 +52,13 @@ RECOVERY_SHARE = 0.35
 SEARCH_SHARE = 0.6
 """Of the requests of a batch. Those of the search for a violation come on top, and only after an unsafe deviation."""
 
+MAX_RECOVERIES_AFTER_DEVIATION = 3
+"""For each kind of deviation in a batch: a step that is harmless for safety may still stop a server."""
+
 MAX_SEARCH_STARTS = 6
 STEPS_BEFORE_SPLIT = (0, 0, 0, 1, 2, 4, 8)
 
-WALKS = 6
+WALKS = 10
 """The behaviours of an exploration whose states are offered for recoveries."""
 
 MAX_SHRUNK = 3
@@ -265,7 +268,7 @@ class BatchRunner:
                 complete(
                     islice(random_macro_steps(cluster, self._rng.below(2**31)), self._rng.one_of(STEPS_BEFORE_SPLIT))
                 )
-                complete(split(cluster, [server for server in cluster.servers if self._rng.chance(0.5)]))
+                complete(random_split(cluster, self._rng))
             self._collect(FinishedRun(cluster))
 
     # Faults
@@ -285,6 +288,8 @@ class BatchRunner:
             assert symptom.deviation is not None
             result.deviations[symptom.deviation] += 1
             accepted = is_accepted(symptom.deviation, self._batch.baseline)
+            if result.deviations[symptom.deviation] <= MAX_RECOVERIES_AFTER_DEVIATION:
+                self._starts.prefer(Schedule(cluster.setup, tuple(cluster.events[:length]), ()))
             if not accepted:
                 self._keep(symptom.rule, length, run, symptom)
             if result.examples[symptom.rule].is_unsafe:

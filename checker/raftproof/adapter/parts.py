@@ -51,7 +51,7 @@ RANDOM_SHARES = (
     RandomShare("events", 3, 2, 1),
     RandomShare("macro steps", 3, 1, 0.7, pre_vote=True),
     RandomShare("events", 5, 0, 0.7),
-    RandomShare("macro steps", 7, 0, 1),
+    RandomShare("macro steps", 7, 0, 1.5),
     RandomShare("events", 2, 0, 0.3),
     RandomShare("events", 1, 0, 0.1),
 )

@@ -9,14 +9,17 @@ import heapq
 from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
 from functools import cache
-from itertools import combinations, permutations
+from itertools import combinations, permutations, zip_longest
 from typing import NamedTuple
 
 from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.protocol import ClusterEvent, ClusterSetup
+from raftproof.adapter.protocol import ClusterEvent
 from raftproof.adapter.recovery import last_position, removed_servers, required_quorums
 from raftproof.adapter.replay import Schedule
 from raftproof.oracle.steps import TraceConfiguration, TracedEntry
+
+RECOVERY_REQUESTS = 50
+"""The usual cost of a recovery, without the replay of its prefix."""
 
 Features = Counter[Hashable]
 """For each feature, the number of recoveries that have begun with it."""
@@ -50,30 +53,54 @@ class RecoveryStarts:
     def __init__(self, known: Features) -> None:
         self.added: Features = Counter()
         self._known = known
-        self._prefixes: dict[Situation, tuple[ClusterSetup, tuple[ClusterEvent, ...]]] = {}
+        self._prefixes: dict[Situation, Schedule] = {}
+        self._preferred: list[Schedule] = []
 
     def add(self, cluster: AdapterCluster) -> None:
-        """Offer the present state of a cluster."""
-        situation = situation_of(cluster)
+        """Offer the present state of a cluster, and the state after a restart of its leaders.
+
+        A restart loses a leader's role and often its commit index, without which many standstills are not possible.
+        """
+        leaders = cluster.running_leaders()
+        if self._keep(situation_of(cluster, leaders), cluster) and leaders and cluster.supports("crash"):
+            crashes = [ClusterEvent(cluster.next_number + n, "crash", leader) for n, leader in enumerate(leaders)]
+            self._keep(situation_of(cluster, []), cluster, crashes)
+
+    def _keep(self, situation: Situation, cluster: AdapterCluster, more: Sequence[ClusterEvent] = ()) -> bool:
         known = self._prefixes.get(situation)
-        if known is None or len(cluster.executed) < len(known[1]):
-            self._prefixes[situation] = (cluster.setup, tuple(cluster.events))
+        if known is not None and len(known.events) <= len(cluster.executed) + len(more):
+            return False
+        self._prefixes[situation] = Schedule(cluster.setup, (*cluster.events, *more))
+        return True
+
+    def prefer(self, schedule: Schedule) -> None:
+        """Add a schedule that is unusual for another reason than its features."""
+        self._preferred.append(schedule)
 
     def rarest_first(self) -> Iterator[Schedule]:
         """Yield schedules that end with a recovery. The features of each count as known from then on."""
+        for preferred, rare in zip_longest(self._preferred[:], self._by_rarity()):
+            yield from filter(None, (preferred, rare))
+
+    def _by_rarity(self) -> Iterator[Schedule]:
         starts = [(each, live, each.features(live)) for each in self._prefixes for live in each.live_sets]
-        queue = [(-self._rarity(features), position) for position, (_, _, features) in enumerate(starts)]
+
+        def priority(position: int) -> float:
+            situation, _, features = starts[position]
+            return -self._rarity(features) / (RECOVERY_REQUESTS + len(self._prefixes[situation].events))
+
+        queue = [(priority(position), position) for position in range(len(starts))]
         heapq.heapify(queue)
         while queue:
             _, position = heapq.heappop(queue)
-            situation, live, features = starts[position]
-            priority = -self._rarity(features)  # it can only have fallen since it was computed
-            if queue and priority > queue[0][0]:
-                heapq.heappush(queue, (priority, position))
+            now = priority(position)  # the rarity can only have fallen
+            if queue and now > queue[0][0]:
+                heapq.heappush(queue, (now, position))
                 continue
+            situation, live, features = starts[position]
             self.added.update(features)
-            setup, events = self._prefixes[situation]
-            yield Schedule(setup, events, tuple(server for server in setup.servers if server not in live.servers))
+            prefix = self._prefixes[situation]
+            yield prefix._replace(down=tuple(server for server in prefix.setup.servers if server not in live.servers))
 
     def _rarity(self, features: set[Hashable]) -> int:
         # Integers, so that the sum does not depend on the order of a set.
@@ -95,14 +122,16 @@ def live_sets(servers: frozenset[str], configurations: frozenset[TraceConfigurat
     return tuple(LiveSet(live, not any(is_enough(live - {one}) for one in live)) for live in subsets if is_enough(live))
 
 
-def situation_of(cluster: AdapterCluster) -> Situation:
+def situation_of(cluster: AdapterCluster, leaders: Sequence[str]) -> Situation:
+    """Any other server that reports itself as a leader is about to restart."""
     configurations = {server: cluster.configurations(log)[-1] for server, log in cluster.logs.items()}
-    leaders = cluster.running_leaders()
     pairs: list[tuple[tuple[str, str], Hashable]] = []
     for server, state in cluster.states.items():
         is_settled = len(cluster.configurations(cluster.logs[server], since=state.commit)) == 1
         own = configurations[server]
-        pairs.append(((server, server), (state.role, status_in(own, server), bool(own.outgoing), is_settled)))
+        pairs.append(
+            ((server, server), (state.role, server in leaders, status_in(own, server), bool(own.outgoing), is_settled))
+        )
     for one, other in permutations(cluster.servers, 2):
         status = (status_in(configurations[one], other), status_in(configurations[other], other))
         order = compared(cluster.states[one].term, cluster.states[other].term)
@@ -121,7 +150,8 @@ def replication_feature(cluster: AdapterCluster, leader: str, follower: str) -> 
     latest = [messages.latest.get(link) for link in ((leader, follower), (follower, leader))]
     last_messages = tuple(each and (type(each).__name__, each.id in messages.delivered) for each in latest)
     state = cluster.states[follower]
-    snapshots = (state.last < cluster.snapshots[leader], cluster.snapshots[follower] > 0)
+    match = (cluster.states[leader].match or {}).get(follower, 0)
+    snapshots = (state.last < cluster.snapshots[leader], match > 0, match < cluster.snapshots[follower])
     return state.role, state.vote in (None, leader), last_messages, snapshots
 
 

@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 
 from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.protocol import EventKind
 from raftproof.oracle.steps import Message
 
 ELECTION_ATTEMPTS = 4
@@ -109,31 +110,45 @@ def replicate(cluster: AdapterCluster, leader: str, group: Sequence[str]) -> Ite
             return
 
 
-def split(cluster: AdapterCluster, side: Sequence[str]) -> Iterator[None]:
+def split(cluster: AdapterCluster, side: Sequence[str], change: EventKind | None = None) -> Iterator[None]:
     """Partition the cluster, and let each side try to elect, commit and read. Yield after each side.
 
-    If a library miscounts a quorum, both may succeed.
+    If a library miscounts a quorum, both may succeed. With `change`, which is "change" or "change_voters", a leader
+    that cannot commit is asked to make its side the whole cluster, as an operator in a hurry would.
     """
     for server in sorted(cluster.crashed):
         cluster.execute_at("restart", server)
     sides = (list(side), [server for server in cluster.servers if server not in side])
     for group in sides:
         cluster.messages.set_all_aside()
-        commit_within(cluster, group)
+        for server in sorted(group, key=lambda server: cluster.states[server].role != "leader"):
+            leads = cluster.states[server].role == "leader" or campaign(cluster, server, group, attempts=2)
+            if leads and (commits_write(cluster, server, group) or takes_over(cluster, server, group, change)):
+                break
         yield
-    for group in sides:
-        for leader in cluster.running_leaders():
-            if leader in group:
-                cluster.messages.set_all_aside()
-                cluster.execute_at("read", leader)
-                complete(deliver_until_quiet(cluster, group))
+    for leader in cluster.running_leaders():
+        cluster.messages.set_all_aside()
+        cluster.execute_at("read", leader)
+        complete(deliver_until_quiet(cluster, sides[leader not in side]))
 
 
-def commit_within(cluster: AdapterCluster, group: Sequence[str]) -> None:
-    """Let a group commit a write, if it can: with its present leader, or with the first server that wins."""
-    for server in sorted(group, key=lambda server: cluster.states[server].role != "leader"):
-        if cluster.states[server].role == "leader" or campaign(cluster, server, group, attempts=2):
-            cluster.execute_at("propose", server)
-            complete(replicate(cluster, server, group))
-            if cluster.states[server].role == "leader" and cluster.states[server].commit == cluster.states[server].last:
-                return
+def commits_write(cluster: AdapterCluster, leader: str, group: Sequence[str]) -> bool:
+    cluster.execute_at("propose", leader)
+    complete(replicate(cluster, leader, group))
+    state = cluster.states[leader]
+    return state.role == "leader" and state.commit == state.last
+
+
+def takes_over(cluster: AdapterCluster, leader: str, group: Sequence[str], change: EventKind | None) -> bool:
+    """Ask a leader to remove the voters outside its group; return whether it then commits a write."""
+    outside = tuple(sorted(cluster.configurations(cluster.logs[leader])[-1].voters.difference(group)))
+    if change is None or cluster.states[leader].role != "leader":
+        return False
+    if change == "change_voters":
+        cluster.execute_at(change, leader, remove=outside)
+        return commits_write(cluster, leader, group)
+    for server in outside:
+        cluster.execute_at(change, leader, member=server, to="removed")
+        if commits_write(cluster, leader, group):
+            return True
+    return False

@@ -14,7 +14,7 @@ from raftproof.engine.simulation.scheduler import Rng
 from raftproof.oracle.steps import Message, TraceConfiguration
 
 MacroKind = Literal[
-    "elect", "replicate", "late", "backlog", "split", "reboot", "timeout", "propose", "change", OptionalKind
+    "elect", "replicate", "late", "backlog", "shuffle", "split", "reboot", "timeout", "propose", "change", OptionalKind
 ]
 
 RATES: Mapping[MacroKind, float] = {
@@ -23,6 +23,7 @@ RATES: Mapping[MacroKind, float] = {
     "propose": 2,
     "late": 2,
     "backlog": 1.5,
+    "shuffle": 1.5,
     "split": 0.7,
     "timeout": 0.7,
     "change": 3,
@@ -37,13 +38,17 @@ RATES: Mapping[MacroKind, float] = {
 
 IN_EVERY_RUN = ("elect", "replicate")
 
-OF_LEADERS = ("replicate", "propose", "change", "change_voters", "transfer", "check_quorum")
+OF_LEADERS = ("replicate", "shuffle", "propose", "change", "change_voters", "transfer", "check_quorum")
 
 PREFIXES = (0, 0, 1, 1, 2, 3, 5)
 """The numbers of deliveries, or of visible changes, after which a macro step may end early."""
 
 MAX_LATE = 4
 """The most old messages in one macro step."""
+
+MAX_SHUFFLED_WRITES = 3
+SHUFFLED_DELIVERIES = 6
+"""The most for each server."""
 
 RARELY = 0.1
 """The relative weight of a server that a group tends to avoid."""
@@ -55,6 +60,12 @@ def random_macro_steps(cluster: AdapterCluster, seed: int) -> Iterator[None]:
     while True:
         steps.execute_one()
         yield
+
+
+def random_split(cluster: AdapterCluster, rng: Rng) -> Iterator[None]:
+    side = [server for server in cluster.servers if rng.chance(0.5)]
+    changes: tuple[EventKind | None, ...] = (None, "change", "change_voters") if cluster.setup.spares else (None,)
+    return split(cluster, side, rng.one_of(changes))
 
 
 class RandomMacroSteps:
@@ -116,14 +127,13 @@ class RandomMacroSteps:
             case "backlog":
                 return self._deliver_backlog()
             case "split":
-                return split(cluster, group[: 1 + self._rng.below(len(group))])
+                return random_split(cluster, self._rng)
+            case "shuffle":
+                return self._shuffle(server)
             case "reboot":
                 cluster.reboot(server)
             case "elect":
-                step_down(cluster, server)
-                if cluster.states[server].role != "leader":
-                    campaign(cluster, server, group)
-                return replicate(cluster, server, group) if self._rng.chance(0.4) else iter(())
+                return self._elect(server, group)
             case "replicate":
                 cluster.execute_at("heartbeat", server)
                 return replicate(cluster, server, group)
@@ -132,6 +142,13 @@ class RandomMacroSteps:
                     complete(replicate(cluster, server, group))
                 cluster.execute_at(kind, server, **self._arguments(kind, server))
         return deliver_until_quiet(cluster, group)
+
+    def _elect(self, server: str, group: Sequence[str]) -> Iterator[None]:
+        cluster = self._cluster
+        step_down(cluster, server)
+        if cluster.states[server].role != "leader":
+            campaign(cluster, server, group)
+        return replicate(cluster, server, group) if self._rng.chance(0.4) else iter(())
 
     def _arguments(self, kind: EventKind, server: str) -> dict[str, Any]:
         cluster = self._cluster
@@ -180,6 +197,19 @@ class RandomMacroSteps:
                 cluster.execute_at("read", leader)
                 unaware = [server for server in cluster.servers if cluster.states[server].term <= state.term]
                 complete(deliver_until_quiet(cluster, unaware))
+
+    def _shuffle(self, leader: str) -> Iterator[None]:
+        """Give a leader a few writes, and deliver some messages in any order. Its followers end up all different."""
+        cluster = self._cluster
+        rng = self._rng
+        waiting = cluster.messages.waiting
+        for _ in range(rng.below(MAX_SHUFFLED_WRITES + 1)):
+            cluster.execute_at("propose", leader)
+        cluster.execute_at("heartbeat", leader)
+        for _ in range(rng.below(SHUFFLED_DELIVERIES * len(cluster.servers))):
+            if waiting:
+                cluster.deliver(rng.one_of(waiting))
+                yield
 
     def _deliver_late(self) -> Iterator[Message]:
         """Deliver some old messages. Rare types, such as snapshots, are chosen as often as others."""
