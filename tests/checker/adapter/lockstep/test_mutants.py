@@ -26,7 +26,7 @@ SHORTEST = {
     "match-goes-back": ("HandleAcknowledgement", 15),
     "read-locally-without-leader": ("Linearizable Reads", 10),
     "snapshot-not-restored": ("State Machine Safety", 25),
-    "step-aside-clears-vote": ("HandleRequestVote", 10),
+    "step-aside-clears-vote": ("Unchanged Variables", 10),
 }
 """The action or property from which each differs first, and the most requests in its shrunk schedule."""
 
