@@ -12,7 +12,7 @@ from raftproof.adapter.baseline import BaselineEntry, entries_for, is_accepted, 
 from raftproof.adapter.capabilities import Capabilities, capabilities_of
 from raftproof.adapter.explore.bounds import fitted, require_capable
 from raftproof.adapter.findings import merged
-from raftproof.adapter.parts import ExplorationPart
+from raftproof.adapter.parts import EXPLORATIONS, ExplorationPart
 from raftproof.adapter.process import RESPONSE_TIMEOUT_S, AdapterProcess
 from raftproof.adapter.protocol import Adapter, ClusterSetup
 from raftproof.adapter.replay import FinishedRun, replay
@@ -26,7 +26,7 @@ from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.trace.network import network_named
 from raftproof.oracle.trace.validator import TraceValidator
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.suite import BY_HAND, Exploration
+from raftproof.raft.suite import Exploration
 from raftproof.tasks import tasks_on
 
 MAX_EFFORT = 1_000
@@ -148,10 +148,9 @@ def single_exploration(
         bounds = replace(explore, network=network or capabilities.network)
         require_capable(capabilities, bounds)
         return ExplorationPart(Exploration("your bounds", bounds), None, max_states=max_states)
-    by_name = {each.name: each for each in BY_HAND}
-    if explore not in by_name:
-        raise unknown_name("exploration", explore, by_name)
-    exploration = fitted(by_name[explore], capabilities) or by_name[explore]
+    if explore not in EXPLORATIONS:
+        raise unknown_name("exploration", explore, EXPLORATIONS)
+    exploration = fitted(EXPLORATIONS[explore], capabilities) or EXPLORATIONS[explore]
     require_capable(capabilities, exploration.bounds)
     return ExplorationPart(exploration, exploration.must_reach, max_states=max_states)
 

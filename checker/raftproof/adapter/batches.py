@@ -6,10 +6,10 @@ depends only on its fields and on the adapter.
 
 import time
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from itertools import cycle, islice
+from itertools import cycle, islice, zip_longest
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -19,7 +19,7 @@ from raftproof.adapter.baseline import BaselineEntry, DeviationKind, is_accepted
 from raftproof.adapter.cluster import TIMELY_RESPONSES, AdapterCluster
 from raftproof.adapter.explore.search import ExplorationSummary, LibraryExploration
 from raftproof.adapter.parts import SCRIPTS, ExplorationPart, RandomPart, ScriptPart, SuitePart
-from raftproof.adapter.protocol import Adapter, AdapterError, ClusterSetup, StoppedError, UnsupportedError
+from raftproof.adapter.protocol import Adapter, AdapterError, StoppedError, UnsupportedError
 from raftproof.adapter.recovery import recover
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
 from raftproof.adapter.reproductions import (
@@ -40,13 +40,24 @@ from raftproof.engine.simulation.scheduler import Rng
 from raftproof.judgement import Deviation
 from raftproof.oracle.errors import InconclusiveError, NoResponseError
 
-Player = Callable[[AdapterCluster], Iterator[None]]
-"""Executes the events of a run; yields at the states from which a recovery may begin."""
+Player = Callable[[AdapterCluster, int], Iterator[None]]
+"""Executes random events for a seed; yields at the states from which a recovery may begin."""
 
 PLAYERS = {"macro steps": random_macro_steps, "events": random_events}
 
 RUN_EVENTS = (20, 30, 40, 60)
 """The lengths of runs for each server, up to five. Few bugs need more, and long schedules are slow to shrink."""
+
+CYCLE_REQUESTS = 1_500
+"""Runs and recoveries alternate in cycles of this many requests."""
+
+CORPUS_GROWTH = 2
+CORPUS_SIZE = 16
+MAX_CORPUS_EVENTS = 30
+"""The states from which runs continue: the new ones of each cycle, all of a part, and their events for each server."""
+
+FINAL_RECOVERY_CHANCE = 0.3
+"""A recovery at the end of a run needs no replay. But most runs end in a common state."""
 
 RECOVERY_SHARE = 0.35
 SEARCH_SHARE = 0.6
@@ -58,7 +69,7 @@ MAX_RECOVERIES_AFTER_DEVIATION = 3
 MAX_SEARCH_STARTS = 6
 STEPS_BEFORE_SPLIT = (0, 0, 0, 1, 2, 4, 8)
 
-WALKS = 10
+BEHAVIOURS = 50
 """The behaviours of an exploration whose states are offered for recoveries."""
 
 MAX_SHRUNK = 3
@@ -72,6 +83,8 @@ class Knowledge(NamedTuple):
     features: Features
     shrunk: Counter[Hashable]
     """The number of shrunk runs for each signature."""
+    corpus: Mapping[str, Sequence[Schedule]]
+    """By the name of the part."""
     guards: frozenset[str]
     """The guards that were false."""
     causes: frozenset[str]
@@ -98,6 +111,7 @@ class BatchResult:
         requests: All requests, also those for shrinking.
         steps: The steps that were compared with the specification.
         deviations: The number of steps with each kind of deviation, and an example for each guard.
+        corpus: The unusual states from which the next batch of its part can continue.
         left_out: Why the adapter cannot follow the part.
         error: How the adapter has broken the protocol outside a run, or has not responded.
     """
@@ -113,6 +127,7 @@ class BatchResult:
     reproductions: list[Reproduction] = field(default_factory=list)
     shrunk: Counter[Hashable] = field(default_factory=Counter)
     features: Features = field(default_factory=Counter)
+    corpus: list[Schedule] = field(default_factory=list)
     unsupported: dict[str, str] = field(default_factory=dict)
     exploration: ExplorationSummary | None = None
     left_out: str = ""
@@ -144,20 +159,20 @@ class BatchRunner:
         self._batch = batch
         self._progress = progress
         self._rng = Rng(batch.seed)
-        self._starts = RecoveryStarts(batch.knowledge.features)
+        self._features = batch.knowledge.features.copy()
+        self._starts = RecoveryStarts(self._features)
+        self._after_deviations: list[Schedule] = []
         self._faults: dict[Hashable, tuple[int, FinishedRun, Symptom]] = {}
         """For each signature, the shortest run, and the length of its schedule."""
         self._deviating: dict[Hashable, Schedule] = {}
         """For each unsafe guard and the members with which it was false, the shortest schedule."""
         self._has_violation = False
-        self.result.features = self._starts.added
 
     def run(self) -> BatchResult:
         result = self.result
         try:
             self._run_part()
             self._search_for_violations()
-            self._recover_from_unusual_states()
         except UnsupportedError as error:
             result.left_out = str(error).removeprefix(f"{self._adapter.name} ")
         except END_OF_RUN as error:
@@ -165,6 +180,7 @@ class BatchRunner:
             result.is_silent = isinstance(error, NoResponseError)
         self._shrink_new_faults()
         result.requests = self._adapter.requests
+        result.features = self._features - self._batch.knowledge.features
         return result
 
     def _is_late(self) -> bool:
@@ -196,19 +212,33 @@ class BatchRunner:
             self.result.left_out = str(error) + (f' (after "{cluster.notes[-1]}")' if cluster.notes else "")
         except (StoppedError, AdapterError):  # the replay shows it again
             pass
-        self._run_schedule(Schedule(part.setup._replace(seed=cluster.setup.seed), tuple(cluster.events)))
+        self._run_schedules([Schedule(part.setup._replace(seed=cluster.setup.seed), tuple(cluster.events))])
 
-    def _run_schedule(self, schedule: Schedule) -> None:
-        self._run(schedule.setup, lambda cluster: replayed_events(cluster, schedule.events), len(schedule.events))
+    def _run_schedules(self, schedules: Iterable[Schedule]) -> None:
+        for schedule in schedules:
+            self._run(schedule, None, 0)
+        self._recover_from_unusual_states(self._batch.requests)
 
     def _run_random(self, part: RandomPart) -> None:
-        batch = None  # the first run tells whether the adapter knows this option
-        while self._may_go_on((1 - RECOVERY_SHARE) * self._batch.requests):
-            seed = self._rng.below(2**31)
-            length = self._rng.one_of(RUN_EVENTS) * min(len(part.setup.servers), 5)
-            setup = part.setup._replace(seed=seed, options=replace(part.setup.options, batch=batch))
-            cluster = self._run(setup, lambda cluster: PLAYERS[part.method](cluster, cluster.setup.seed), length)
-            batch = 1 if "batch" in cluster.can and self._rng.chance(0.6) else None
+        """Alternate between runs and recoveries. Half of the runs continue from a state that has got a recovery."""
+        rng = self._rng
+        corpus = self.result.corpus
+        corpus += self._batch.knowledge.corpus.get(str(part), ())
+        while self._may_go_on(self._batch.requests):
+            cycle_requests = min(CYCLE_REQUESTS, self._batch.requests - self._adapter.requests)
+            end_of_runs = self._adapter.requests + (1 - RECOVERY_SHARE) * cycle_requests
+            while self._may_go_on(end_of_runs):
+                length = rng.one_of(RUN_EVENTS) * min(len(part.setup.servers), 5)
+                if corpus and rng.chance(0.5):
+                    self._run(rng.one_of(corpus), PLAYERS[part.method], length // 2)
+                else:
+                    options = replace(part.setup.options, batch=1 if part.limits_batch and rng.chance(0.6) else None)
+                    setup = part.setup._replace(seed=rng.below(2**31), options=options)
+                    self._run(Schedule(setup, ()), PLAYERS[part.method], length)
+            rarest = self._recover_from_unusual_states(RECOVERY_SHARE * cycle_requests)
+            max_events = MAX_CORPUS_EVENTS * len(part.setup.servers)
+            corpus += [each for each in rarest if len(each.events) <= max_events][:CORPUS_GROWTH]
+            del corpus[:-CORPUS_SIZE]
 
     def _run_exploration(self, part: ExplorationPart) -> None:
         name, bounds, *_ = part.exploration
@@ -223,35 +253,51 @@ class BatchRunner:
             for run in search.runs:
                 self._collect(run)
         self.result.exploration = summary
-        walks = search.walks(WALKS, self._batch.seed) if summary.ending not in ("finding", "unsound hash") else []
-        self._adapter.requests = 0  # explorations have a budget of their own
-        for schedule in walks:
-            self._run_schedule(schedule)
+        if summary.ending not in ("finding", "unsound hash"):
+            behaviours = search.behaviours(BEHAVIOURS, self._batch.seed)
+            self._adapter.requests = 0  # explorations have a budget of their own
+            self._run_schedules(behaviours)
 
-    def _run(self, setup: ClusterSetup, play: Player, length: int) -> AdapterCluster:
-        """Execute a run of about this many events. It ends with a recovery of all servers."""
-        cluster = AdapterCluster(self._adapter, setup)
+    def _run(self, start: Schedule, player: Player | None, length: int) -> None:
+        """Repeat the events of a schedule. With a player, add about `length` more, and a recovery of all servers."""
+        cluster = AdapterCluster(self._adapter, start.setup)
         standstill = None
         with suppress(*END_OF_RUN):
-            for _ in islice(play(cluster), 2 * length):  # a player may choose only events that are not possible
-                if cluster.violation is None:
+            for _ in replayed_events(cluster, start.events):
+                if player is None and cluster.violation is None:
                     self._starts.add(cluster)
-                if cluster.violation is not None or len(cluster.executed) >= length:
-                    break
-            self.result.recoveries += cluster.violation is None
-            standstill = recover(cluster)
+            if player is not None and cluster.violation is None:
+                self._play(cluster, player, length)
+            if player is not None and cluster.violation is None and self._rng.chance(FINAL_RECOVERY_CHANCE):
+                self.result.recoveries += 1
+                standstill = recover(cluster)
         self.result.runs += 1
         self.result.statistics += statistics_of(cluster)
         self._collect(FinishedRun(cluster, standstill))
-        return cluster
 
-    def _recover_from_unusual_states(self) -> None:
-        budget = self._adapter.requests + RECOVERY_SHARE * self._batch.requests
-        for schedule in self._starts.rarest_first():
-            if not self._may_go_on(budget):
+    def _play(self, cluster: AdapterCluster, player: Player, length: int) -> None:
+        end = len(cluster.executed) + length
+        for _ in islice(player(cluster, self._rng.below(2**31)), length):  # its events may all be impossible
+            if cluster.violation is not None:
                 return
-            self.result.recoveries += 1
-            self._collect(replay(self._adapter, schedule, "properties"))
+            self._starts.add(cluster)
+            if len(cluster.executed) >= end:
+                return
+
+    def _recover_from_unusual_states(self, requests: float) -> list[Schedule]:
+        """Run recoveries after new deviations, and from the rarest states since the last call. Return the latter."""
+        budget = self._adapter.requests + requests
+        rarest = []
+        for after_deviation, rare in zip_longest(self._after_deviations, self._starts.rarest_first()):
+            for schedule in filter(None, (after_deviation, rare)):
+                self.result.recoveries += 1
+                self._collect(replay(self._adapter, schedule, "properties"))
+            rarest += [rare._replace(down=None)] if rare else []
+            if not self._may_go_on(budget):
+                break
+        self._starts = RecoveryStarts(self._features)
+        self._after_deviations = []
+        return rarest
 
     def _search_for_violations(self) -> None:
         """Continue the runs with an unsafe deviation from there: with a split, or at random.
@@ -289,7 +335,7 @@ class BatchRunner:
             result.deviations[symptom.deviation] += 1
             accepted = is_accepted(symptom.deviation, self._batch.baseline)
             if result.deviations[symptom.deviation] <= MAX_RECOVERIES_AFTER_DEVIATION:
-                self._starts.prefer(Schedule(cluster.setup, tuple(cluster.events[:length]), ()))
+                self._after_deviations.append(Schedule(cluster.setup, tuple(cluster.events[:length]), ()))
             if not accepted:
                 self._keep(symptom.rule, length, run, symptom)
             if result.examples[symptom.rule].is_unsafe:

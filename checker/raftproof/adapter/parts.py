@@ -9,6 +9,7 @@ from raftproof.adapter.protocol import ClusterOptions, ClusterSetup, single_entr
 from raftproof.adapter.schedules import figure_8, membership
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.raft.suite import BY_HAND, Exploration
+from raftproof.raft.suite.explorations import for_writes_among
 
 
 class Script(NamedTuple):
@@ -57,6 +58,8 @@ RANDOM_SHARES = (
 )
 """The most productive first. Most bugs show with three servers, and there each request does the most."""
 
+EXPLORATIONS = {each.name: each for each in (*BY_HAND, for_writes_among(7))}
+
 FIRST_EXPLORATIONS = (
     "one server",
     "reads of a removed leader",
@@ -72,6 +75,8 @@ FIRST_EXPLORATIONS = (
     "reads of a deposed leader",
     "learners and snapshots",
     "PreVote",
+    "writes with 7 voters",
+    "a promotion is undone",
     "replication",
     "five servers",
     "members and crashes",
@@ -101,6 +106,8 @@ class RandomPart(NamedTuple):
     method: RandomMethod
     setup: ClusterSetup
     weight: float
+    limits_batch: bool
+    """Whether some of the runs ask for one entry in a message."""
 
     def __str__(self) -> str:
         return f"random {self.method}, {self.setup}"
@@ -138,12 +145,16 @@ def random_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int |
             continue
         sized = setup.resized(servers or share.members, share.spares)._replace(options=ClusterOptions(share.pre_vote))
         weights[share.method, sized] = weights.get((share.method, sized), 0) + share.weight
-    return [RandomPart(method, sized, weight / sum(weights.values())) for (method, sized), weight in weights.items()]
+    total = sum(weights.values())
+    return [
+        RandomPart(method, sized, weight / total, "batch" in capabilities.can)
+        for (method, sized), weight in weights.items()
+    ]
 
 
 def explorations_for(capabilities: Capabilities, servers: int | None) -> list[Exploration]:
     """Return the explorations of our own suite that an adapter can follow, the most productive first."""
     rank = {name: position for position, name in enumerate(FIRST_EXPLORATIONS)}
-    ordered = sorted(BY_HAND, key=lambda exploration: rank.get(exploration.name, len(rank)))
+    ordered = sorted(EXPLORATIONS.values(), key=lambda exploration: rank.get(exploration.name, len(rank)))
     possible = filter(None, (fitted(exploration, capabilities) for exploration in ordered))
     return [exploration for exploration in possible if servers in (None, exploration.bounds.servers)]

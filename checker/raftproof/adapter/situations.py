@@ -9,7 +9,7 @@ import heapq
 from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
 from functools import cache
-from itertools import combinations, permutations, zip_longest
+from itertools import combinations, permutations
 from typing import NamedTuple
 
 from raftproof.adapter.cluster import AdapterCluster
@@ -48,13 +48,11 @@ class Situation(NamedTuple):
 
 
 class RecoveryStarts:
-    """Collects the situations of some runs. `known` counts the features of earlier recoveries."""
+    """Collects the situations of some runs. `known` counts the features of earlier recoveries, and is updated."""
 
     def __init__(self, known: Features) -> None:
-        self.added: Features = Counter()
         self._known = known
         self._prefixes: dict[Situation, Schedule] = {}
-        self._preferred: list[Schedule] = []
 
     def add(self, cluster: AdapterCluster) -> None:
         """Offer the present state of a cluster, and the state after a restart of its leaders.
@@ -73,16 +71,8 @@ class RecoveryStarts:
         self._prefixes[situation] = Schedule(cluster.setup, (*cluster.events, *more))
         return True
 
-    def prefer(self, schedule: Schedule) -> None:
-        """Add a schedule that is unusual for another reason than its features."""
-        self._preferred.append(schedule)
-
     def rarest_first(self) -> Iterator[Schedule]:
         """Yield schedules that end with a recovery. The features of each count as known from then on."""
-        for preferred, rare in zip_longest(self._preferred[:], self._by_rarity()):
-            yield from filter(None, (preferred, rare))
-
-    def _by_rarity(self) -> Iterator[Schedule]:
         starts = [(each, live, each.features(live)) for each in self._prefixes for live in each.live_sets]
 
         def priority(position: int) -> float:
@@ -98,13 +88,13 @@ class RecoveryStarts:
                 heapq.heappush(queue, (now, position))
                 continue
             situation, live, features = starts[position]
-            self.added.update(features)
+            self._known.update(features)
             prefix = self._prefixes[situation]
             yield prefix._replace(down=tuple(server for server in prefix.setup.servers if server not in live.servers))
 
     def _rarity(self, features: set[Hashable]) -> int:
         # Integers, so that the sum does not depend on the order of a set.
-        return sum(1_000_000 // (1 + self._known[each] + self.added[each]) ** 2 for each in features)
+        return sum(1_000_000 // (1 + self._known[each]) ** 2 for each in features)
 
 
 def live_sets_of(cluster: AdapterCluster) -> tuple[LiveSet, ...]:

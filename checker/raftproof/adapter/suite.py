@@ -43,8 +43,9 @@ REQUESTS = 900_000
 ROUND_REQUESTS = (30_000, 60_000, 120_000)
 """The requests of the first rounds; all later ones are like the last. A small first round shows shallow bugs soon."""
 
-SHORT_BATCH_REQUESTS = 2_000
-"""For a script or an exploration: the budget from which its recoveries get their share."""
+SCRIPT_REQUESTS = 600
+EXPLORATION_REQUESTS = 2_500
+"""For the recoveries from the states of a script, and from those of an exploration."""
 
 EXPLORED_STEPS = 70_000
 """The default budget of all explorations, in distinct steps of the library. Each costs a replay of its server."""
@@ -148,10 +149,10 @@ class AdapterSuite:
         """Yield the parts of each round, with their budgets."""
         plan = self.plan
         if plan.single is not None:
-            yield [(plan.single, SHORT_BATCH_REQUESTS)]
+            yield [(plan.single, EXPLORATION_REQUESTS)]
             return
         scripts = script_parts(self.capabilities, plan.setup, plan.servers) if "scripts" in plan.methods else ()
-        parts: list[tuple[SuitePart, int]] = [(part, SHORT_BATCH_REQUESTS) for part in scripts]
+        parts: list[tuple[SuitePart, int]] = [(part, SCRIPT_REQUESTS) for part in scripts]
         for number in count():
             sampled = list(self._sampling(ROUND_REQUESTS[min(number, len(ROUND_REQUESTS) - 1)]))
             # Explorations take longest, so they begin a round. The first round is for shallow bugs.
@@ -168,9 +169,9 @@ class AdapterSuite:
             return
         requests = min(requests, left)
         # A part that could not begin a run would spend nothing, and so never end.
-        failed = {result.part for result in self.results if not result.runs}
+        failed = {str(result.part) for result in self.results if not result.runs}
         for part in random_parts(self.capabilities, self.plan.setup, self.plan.servers):
-            if part not in failed:
+            if str(part) not in failed:
                 yield part, max(1, round(part.weight * requests))
 
     def _next_explorations(self) -> list[tuple[SuitePart, int]]:
@@ -184,7 +185,7 @@ class AdapterSuite:
         number = min(EXPLORATIONS_PER_ROUND, 1 + int((budget - spent) // max_steps))
         chosen = self.explorations[len(done) :][:number]
         parts = [ExplorationPart(each, each.must_reach, max_steps, STATES_PER_STEP * max_steps) for each in chosen]
-        return [(part, SHORT_BATCH_REQUESTS) for part in parts]
+        return [(part, EXPLORATION_REQUESTS) for part in parts]
 
     # One round
 
@@ -193,6 +194,7 @@ class AdapterSuite:
         knowledge = Knowledge(
             features=sum((result.features for result in self.results), Counter()),
             shrunk=sum((result.shrunk for result in self.results), Counter()),
+            corpus={str(result.part): result.corpus for result in self.results},
             guards=frozenset(guard for result in self.results for guard in result.examples),
             causes=frozenset(
                 guard for each in self.reproductions if each.symptom.kind == "safety" for guard in each.guards

@@ -153,7 +153,7 @@ class Library:
     def outcome(self, state: LibraryState, move: LibraryInput) -> Outcome | None:
         """Return the result of a move; None if the adapter does not support it."""
         if move not in state.outcomes:
-            if self.calls == self.max_calls:
+            if self.max_calls is not None and self.calls >= self.max_calls:
                 raise StepLimitError
             self.calls += 1
             reply = next(self.replies(state.server, state.history, [move]), None)

@@ -8,7 +8,7 @@ from typing import Any, Literal
 
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.explore.audit import MIN_AUDITED, audit, replay_new_state, verify
-from raftproof.adapter.explore.behaviours import events_of, library_inputs, random_walk, transitions_of
+from raftproof.adapter.explore.behaviours import events_of, library_inputs, novel_behaviours, transitions_of
 from raftproof.adapter.explore.dumps import growing_fields, multiplying_fields
 from raftproof.adapter.explore.library import Library, StepLimitError, UnsoundHashError
 from raftproof.adapter.explore.process import EndlessStateError, LibrarySteps
@@ -17,7 +17,6 @@ from raftproof.adapter.protocol import Adapter, AdapterError, ClusterOptions, Cl
 from raftproof.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.budget import INTERRUPTED
 from raftproof.engine import Counterexample, Result, check
-from raftproof.engine.protocol import SearchAborted
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.engine.symmetry import AsymmetryError
@@ -29,6 +28,9 @@ from raftproof.raft.bounds import Bounds
 from raftspec import properties
 
 Ending = Literal["complete", "vacuous", "limit", "finding", "unsound hash"]
+
+MAX_FURTHER_STEPS = 1_000
+"""For the behaviours of an exploration that has ended at its limit."""
 
 MAX_HIDDEN_STEPS = 2
 """For each server, if its hidden steps never end: enough to send a numbered request again, and once more."""
@@ -192,16 +194,13 @@ class LibraryExploration:
         self._begin()
         return ""
 
-    def walks(self, number: int, seed: int) -> list[Schedule]:
-        """Return random behaviours of the explored model. Not valid after a finding, or another "begin"."""
-        self._library.max_calls = None
-        semantics = Semantics(library_system(self._steps))
+    def behaviours(self, number: int, seed: int) -> list[Schedule]:
+        """Return some behaviours of the explored model. Not valid after a finding, or another "begin"."""
+        self._library.max_calls = self._library.calls + MAX_FURTHER_STEPS
         rng = Rng(seed)
-        schedules: list[Schedule] = []
-        with suppress(SearchAborted):
-            while len(schedules) < number:
-                schedules.append(Schedule(self._setup, events_of(self._steps, random_walk(semantics, rng))))
-        return schedules
+        found = novel_behaviours(Semantics(library_system(self._steps)), rng)
+        chosen = [found.pop(rng.below(len(found))) for _ in range(min(number, len(found)))]
+        return [Schedule(self._setup, events_of(self._steps, each)) for each in chosen]
 
 
 def ends_alike(cluster: AdapterCluster, found: Counterexample) -> bool:

@@ -84,7 +84,9 @@ def campaign(cluster: AdapterCluster, server: str, group: Sequence[str], attempt
     return False
 
 
-def replicate(cluster: AdapterCluster, leader: str, group: Sequence[str]) -> Iterator[None]:
+def replicate(
+    cluster: AdapterCluster, leader: str, group: Sequence[str], patience: int = QUIET_HEARTBEATS
+) -> Iterator[None]:
     """Let a leader bring a group up to date. Yield whenever a log changes, or the leader's role or commit index."""
     states = cluster.states
 
@@ -106,7 +108,7 @@ def replicate(cluster: AdapterCluster, leader: str, group: Sequence[str]) -> Ite
                 quiet_heartbeats = 0
                 yield
         is_finished = all(states[server].commit == states[leader].last for server in group)
-        if is_finished or quiet_heartbeats == QUIET_HEARTBEATS or states[leader].role != "leader":
+        if is_finished or quiet_heartbeats == patience or states[leader].role != "leader":
             return
 
 
@@ -134,7 +136,7 @@ def split(cluster: AdapterCluster, side: Sequence[str], change: EventKind | None
 
 def commits_write(cluster: AdapterCluster, leader: str, group: Sequence[str]) -> bool:
     cluster.execute_at("propose", leader)
-    complete(replicate(cluster, leader, group))
+    complete(replicate(cluster, leader, group, patience=1))
     state = cluster.states[leader]
     return state.role == "leader" and state.commit == state.last
 

@@ -3,9 +3,10 @@
 As with single events, each run leaves out some kinds of steps, so that the others meet more often.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from itertools import islice
-from typing import Any, Literal
+from typing import Any, Literal, cast
 
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import EventKind, Membership, OptionalKind
@@ -14,17 +15,20 @@ from raftproof.engine.simulation.scheduler import Rng
 from raftproof.oracle.steps import Message, TraceConfiguration
 
 MacroKind = Literal[
-    "elect", "replicate", "late", "backlog", "shuffle", "split", "reboot", "timeout", "propose", "change", OptionalKind
-]
+    "elect", "replicate", "short term", "bad link", "shuffle", "late", "backlog", "split", "reboot",
+    "timeout", "propose", "change", OptionalKind,
+]  # fmt: skip
 
 RATES: Mapping[MacroKind, float] = {
     "elect": 3,
     "replicate": 3,
+    "short term": 8,
+    "bad link": 1.5,
     "propose": 2,
     "late": 2,
     "backlog": 1.5,
-    "shuffle": 1.5,
-    "split": 0.7,
+    "shuffle": 1,
+    "split": 0.5,
     "timeout": 0.7,
     "change": 3,
     "read": 2,
@@ -38,7 +42,7 @@ RATES: Mapping[MacroKind, float] = {
 
 IN_EVERY_RUN = ("elect", "replicate")
 
-OF_LEADERS = ("replicate", "shuffle", "propose", "change", "change_voters", "transfer", "check_quorum")
+OF_LEADERS = ("replicate", "bad link", "shuffle", "propose", "change", "change_voters", "transfer", "check_quorum")
 
 PREFIXES = (0, 0, 1, 1, 2, 3, 5)
 """The numbers of deliveries, or of visible changes, after which a macro step may end early."""
@@ -46,7 +50,9 @@ PREFIXES = (0, 0, 1, 1, 2, 3, 5)
 MAX_LATE = 4
 """The most old messages in one macro step."""
 
-MAX_SHUFFLED_WRITES = 3
+BAD_LINK_EVENTS = 30
+
+MAX_SHUFFLED_WRITES = 4
 SHUFFLED_DELIVERIES = 6
 """The most for each server."""
 
@@ -63,7 +69,11 @@ def random_macro_steps(cluster: AdapterCluster, seed: int) -> Iterator[None]:
 
 
 def random_split(cluster: AdapterCluster, rng: Rng) -> Iterator[None]:
-    side = [server for server in cluster.servers if rng.chance(0.5)]
+    """Half of the time, one side has the servers with some entry: it is lost if it was committed too early."""
+    log = cluster.committed_log if rng.chance(0.5) else cluster.logs[rng.one_of(cluster.servers)]
+    side = [server for server in cluster.servers if cluster.logs[server][: len(log)] == log]
+    if len(side) == len(cluster.servers) or rng.chance(0.5):
+        side = [server for server in cluster.servers if rng.chance(0.5)]
     changes: tuple[EventKind | None, ...] = (None, "change", "change_voters") if cluster.setup.spares else (None,)
     return split(cluster, side, rng.one_of(changes))
 
@@ -77,6 +87,8 @@ class RandomMacroSteps:
         self._prefix_chance = self._rng.one_of((0.1, 0.4, 0.8))
         self._laggard = self._rng.one_of(cluster.servers)
         """It is in few groups, so that it needs a snapshot later, or is elected with an old log."""
+        self._patience = self._rng.one_of((1, 1, 1, 3))
+        """The attempts without an effect after which a macro step ends. Few libraries need more than one."""
         self._stale_terms: set[int] = set()
         self._groups: dict[str, list[str]] = {}
         self._same_group_chance = self._rng.one_of((0.0, 0.5, 0.8))
@@ -101,7 +113,7 @@ class RandomMacroSteps:
         leaders = cluster.running_leaders()
         kinds = [kind for kind in self._rates if leaders or kind not in OF_LEADERS]
         kind = kinds[rng.weighted([self._rates[kind] for kind in kinds])]
-        prefix = rng.one_of(PREFIXES) if rng.chance(self._prefix_chance) else None
+        prefix = rng.one_of(PREFIXES) if rng.chance(self._prefix_chance) and kind != "bad link" else None
         complete(islice(self._begin(kind, self._actor(kind, leaders)), prefix))
         if "read" in cluster.can:
             self._read_at_stale_leaders()
@@ -113,7 +125,7 @@ class RandomMacroSteps:
             return rng.one_of(leaders)
         members = self._members_of(leaders[0] if leaders else rng.one_of(servers))
         others = [server for server in servers if server not in leaders and members.is_voter(server)]
-        return rng.one_of(others if kind == "elect" and others and rng.chance(0.7) else servers)
+        return rng.one_of(others if kind in ("elect", "short term") and others and rng.chance(0.7) else servers)
 
     def _begin(self, kind: MacroKind, server: str) -> Iterator[object]:
         """Execute the first events of a macro step; return the rest."""
@@ -121,34 +133,78 @@ class RandomMacroSteps:
         if server not in self._groups or not self._rng.chance(self._same_group_chance):
             self._groups[server] = self._group(server)
         group = self._groups[server]
-        match kind:
-            case "late":
-                return self._deliver_late()
-            case "backlog":
-                return self._deliver_backlog()
-            case "split":
-                return random_split(cluster, self._rng)
-            case "shuffle":
-                return self._shuffle(server)
-            case "reboot":
-                cluster.reboot(server)
-            case "elect":
-                return self._elect(server, group)
-            case "replicate":
-                cluster.execute_at("heartbeat", server)
-                return replicate(cluster, server, group)
-            case _:
-                if kind.startswith("change") and self._rng.chance(0.5):  # most leaders refuse it before a commit
-                    complete(replicate(cluster, server, group))
-                cluster.execute_at(kind, server, **self._arguments(kind, server))
+        composite: dict[MacroKind, Callable[[], Iterator[object]]] = {
+            "elect": partial(self._elect, server, group),
+            "replicate": partial(self._replicate, server, group),
+            "short term": partial(self._short_term, server),
+            "bad link": partial(self._bad_link, server),
+            "shuffle": partial(self._shuffle, server, group),
+            "late": self._deliver_late,
+            "backlog": self._deliver_backlog,
+            "split": partial(random_split, cluster, self._rng),
+        }
+        if kind in composite:
+            return composite[kind]()
+        if kind == "reboot":
+            cluster.reboot(server)
+        else:
+            if kind.startswith("change") and self._rng.chance(0.5):  # most leaders refuse it before a commit
+                complete(replicate(cluster, server, group, self._patience))
+            request = cast(EventKind, kind)
+            cluster.execute_at(request, server, **self._arguments(request, server))
         return deliver_until_quiet(cluster, group)
+
+    def _replicate(self, leader: str, group: Sequence[str]) -> Iterator[None]:
+        self._cluster.execute_at("heartbeat", leader)
+        return replicate(self._cluster, leader, group, self._patience)
 
     def _elect(self, server: str, group: Sequence[str]) -> Iterator[None]:
         cluster = self._cluster
         step_down(cluster, server)
         if cluster.states[server].role != "leader":
-            campaign(cluster, server, group)
-        return replicate(cluster, server, group) if self._rng.chance(0.4) else iter(())
+            campaign(cluster, server, group, 1 + self._patience)
+        return replicate(cluster, server, group, self._patience) if self._rng.chance(0.4) else iter(())
+
+    def _short_term(self, server: str) -> Iterator[None]:
+        """Elect a server, give it one request, and let its entries reach few others. Figure 8 has four such terms."""
+        cluster = self._cluster
+        rng = self._rng
+        voters = self._group(server, is_quorum=True)
+        if cluster.states[server].role != "leader" and not campaign(cluster, server, voters, 1 + self._patience):
+            return iter(())
+        if rng.chance(0.5):
+            complete(replicate(cluster, server, self._group(server, is_quorum=True), self._patience))
+            kinds: list[EventKind] = ["propose", "change", "change", "change_voters"]
+            kind = rng.one_of([each for each in kinds if each in self._rates] or ["propose"])
+            cluster.execute_at(kind, server, **self._arguments(kind, server))
+        reached = {rng.one_of(cluster.servers) for _ in range(rng.one_of((0, 1, 1, 2)))} - {server}
+        if reached:
+            complete(replicate(cluster, server, [server, *sorted(reached)], self._patience))
+        return iter(())
+
+    def _bad_link(self, leader: str) -> Iterator[None]:
+        """Let a leader work with a quorum, while the messages of one follower are late, repeated and out of order."""
+        cluster = self._cluster
+        rng = self._rng
+        messages = cluster.messages
+        follower = rng.one_of([server for server in cluster.servers if server != leader] or [leader])
+        others = [server for server in self._group(leader, is_quorum=True, avoided=follower) if server != follower]
+        delivered: list[Message] = []
+        for _ in range(BAD_LINK_EVENTS):
+            held = [each for each in messages.waiting if {each.sender, each.to} == {leader, follower}]
+            match rng.one_of(("propose", "commit", "heartbeat", "compact", "repeat", *["deliver"] * 4)):
+                case "propose" | "heartbeat" as do:
+                    cluster.execute_at(do, leader)
+                case "commit":
+                    complete(deliver_until_quiet(cluster, others))
+                case "compact":
+                    cluster.execute_at("compact", rng.one_of((leader, follower)))
+                case "repeat" if delivered:
+                    cluster.deliver(rng.one_of(delivered))
+                case "deliver" if held:
+                    delivered.append(rng.one_of(held))
+                    cluster.deliver(delivered[-1])
+                    yield
 
     def _arguments(self, kind: EventKind, server: str) -> dict[str, Any]:
         cluster = self._cluster
@@ -170,21 +226,25 @@ class RandomMacroSteps:
     def _members_of(self, server: str) -> TraceConfiguration:
         return self._cluster.configurations(self._cluster.logs[server])[-1]
 
-    def _group(self, server: str) -> list[str]:
+    def _group(self, server: str, is_quorum: bool = False, avoided: str | None = None) -> list[str]:
         """Return a server and some others: mostly a bare majority, because that leaves the most servers behind."""
         cluster = self._cluster
         rng = self._rng
-        majority = 1 + len(self._members_of(server).voters) // 2
-        size = majority + rng.one_of((-1 - rng.below(majority), 0, 0, 0, 0, 1, len(cluster.servers)))
-        avoided = {self._laggard}
+        members = self._members_of(server)
+        rare = {avoided or self._laggard}
         if rng.chance(0.7):  # an old leader does harm only as long as it does not learn of a new one
-            avoided |= {other for other in cluster.servers if cluster.states[other].term > cluster.states[server].term}
-            avoided |= set(cluster.running_leaders())
-        group = [server]
+            rare |= {other for other in cluster.servers if cluster.states[other].term > cluster.states[server].term}
+            rare |= set(cluster.running_leaders())
         others = [other for other in cluster.servers if other != server]
-        while others and len(group) < size:
-            group.append(others.pop(rng.weighted([RARELY if other in avoided else 1 for other in others])))
-        return group
+        ordered = [server]
+        while others:
+            ordered.append(others.pop(rng.weighted([RARELY if other in rare else 1 for other in others])))
+        majority = 1 + len(members.voters) // 2
+        if not is_quorum:
+            return ordered[: majority + rng.one_of((-1 - rng.below(majority), 0, 0, 0, 0, 1, len(ordered)))] or [server]
+        voters = [each for each in ordered if each == server or members.is_voter(each)]
+        size = next((size for size in range(1, len(voters)) if members.is_quorum(frozenset(voters[:size]))), None)
+        return voters[:size]
 
     def _read_at_stale_leaders(self) -> None:
         """Read at each leader that has missed a commit. It reaches all servers that do not know better."""
@@ -198,17 +258,18 @@ class RandomMacroSteps:
                 unaware = [server for server in cluster.servers if cluster.states[server].term <= state.term]
                 complete(deliver_until_quiet(cluster, unaware))
 
-    def _shuffle(self, leader: str) -> Iterator[None]:
+    def _shuffle(self, leader: str, group: Sequence[str]) -> Iterator[None]:
         """Give a leader a few writes, and deliver some messages in any order. Its followers end up all different."""
         cluster = self._cluster
         rng = self._rng
-        waiting = cluster.messages.waiting
-        for _ in range(rng.below(MAX_SHUFFLED_WRITES + 1)):
+        for _ in range(1 + rng.below(MAX_SHUFFLED_WRITES)):
             cluster.execute_at("propose", leader)
-        cluster.execute_at("heartbeat", leader)
-        for _ in range(rng.below(SHUFFLED_DELIVERIES * len(cluster.servers))):
-            if waiting:
-                cluster.deliver(rng.one_of(waiting))
+        if rng.chance(0.6):  # only the responses are out of order
+            for message in [each for each in cluster.messages.waiting if each.to in group]:
+                cluster.deliver(message)
+        for _ in range(rng.below(SHUFFLED_DELIVERIES * len(group))):
+            if inside := [each for each in cluster.messages.waiting if each.to in group]:
+                cluster.deliver(rng.one_of(inside))
                 yield
 
     def _deliver_late(self) -> Iterator[Message]:
