@@ -7,11 +7,13 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from raftproof.adapter.driver import LockstepPlan, drive
+from raftproof.adapter.protocol import ClusterSetup
+from raftproof.adapter.recovery import recover
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.errors import FormatError
 from raftproof.oracle.trace.api import judge_trace
 from raftproof.oracle.trace.formats import FormatName
+from tests.checker.adapter.adapters import random_run
 from tests.conftest import ROOT, THOROUGH
 from tests.support.extreme_numbers import changed_values
 from tests.support.fuzzing import fuzz
@@ -26,9 +28,9 @@ EVERY = 1 if THOROUGH else 8
 
 
 def raftproof_trace(servers: int) -> bytes:
-    run = drive(ReferenceAdapter(), LockstepPlan(servers, steps=40, seed=3)).last
-    assert run is not None
-    return msgspec.json.Encoder().encode_lines([run.header, *run.trace])
+    run = random_run(ReferenceAdapter(), ClusterSetup(seed=3).resized(servers), 40)
+    recover(run)
+    return msgspec.json.Encoder().encode_lines([run.header, *run.steps])
 
 
 def samples(form: FormatName) -> list[bytes]:

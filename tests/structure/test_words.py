@@ -24,12 +24,6 @@ ONE_MEANING = {
 }
 """The same thing in two layers that must not share a class."""
 
-TWO_MEANINGS = {
-    "Limits": {"raftimpl/node/limits.py", "raftproof/adapter/suite/search.py"},
-    "View": {"raftproof/adapter/explore/views.py", "raftproof/adapter/suite/predictions.py"},
-}
-"""Clashes that remain until the classes of `adapter` are renamed. Do not add any."""
-
 RETIRED = {
     "calm network": "synchronous network",
     "change of the members": "membership change",
@@ -46,7 +40,7 @@ def test_no_two_classes_share_a_name() -> None:
         for node in ast.parse(path.read_text(encoding="utf-8")).body:
             if isinstance(node, ast.ClassDef):
                 files[node.name].add("/".join(path.relative_to(ROOT).parts[1:]))
-    assert {name: found for name, found in files.items() if len(found) > 1} == ONE_MEANING | TWO_MEANINGS
+    assert {name: found for name, found in files.items() if len(found) > 1} == ONE_MEANING
 
 
 def test_retired_words_do_not_come_back() -> None:

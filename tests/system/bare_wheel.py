@@ -25,7 +25,7 @@ COMMANDS = [
     ("spec", 0, "BecomeLeader"),
     ("judge history {data}/histories/stale-read.log --picture history.html", 1, "REJECT"),
     ("judge trace {data}/traces/cases/20-base.jsonl", 0, "ACCEPT"),
-    ("judge lockstep --rules raftimpl.core.raft:Raft --steps 300 --seed 1", 0, "ACCEPT"),
+    ("judge adapter --rules raftimpl.core.raft:Raft --only scripts --save report", 0, "ACCEPT"),
     ("serve", 2, "[server]"),
     ("explorer --no-browser", 2, "[explorer]"),
 ]

@@ -8,17 +8,16 @@ from typing import Any
 import jsonschema
 import pytest
 
-from raftproof.adapter import judge_lockstep, judge_trace
 from raftproof.adapter.api import judge_adapter
-from raftproof.adapter.driver import LockstepPlan
-from raftproof.adapter.reference import ReferenceAdapter
-from raftproof.adapter.shrinking import read_schedule
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.protocol import ClusterSetup
+from raftproof.adapter.saved import read_schedule, write_schedule
 from raftproof.errors import UsageError
 from raftproof.model import Network
 from raftproof.oracle.steps import FORMAT
+from raftproof.oracle.trace.api import judge_trace
 from raftproof.oracle.trace.network import NETWORKS
-from raftproof.raft import MUTANTS
-from tests.checker.adapter.lockstep.adapters import Ask, Changed
+from tests.checker.adapter.adapters import Ask, Changed, two_leaders
 from tests.checker.adapter.test_schemas import OLD_NETWORKS, PACKAGE
 
 SPELLINGS = [*((network.value, network) for network in Network), *OLD_NETWORKS.items()]
@@ -49,16 +48,15 @@ def test_an_adapter_is_understood(spelling: str, network: Network) -> None:
         response["header"]["network"] = spelling
         return response
 
-    assert LockstepPlan().begin(Changed(change), 1).network is network
+    assert AdapterCluster(Changed(change), ClusterSetup()).network is network
 
 
 @pytest.mark.parametrize(("spelling", "network"), OLD_NETWORKS.items())
 def test_a_saved_schedule_is_read(spelling: str, network: Network, tmp_path: Path) -> None:
     file = tmp_path / "schedule.json"
-    plan = LockstepPlan(seed=1, strict=True, network=network)
-    judge_adapter(ReferenceAdapter(MUTANTS["half-rounded-down"].variant), plan, file)
+    write_schedule(two_leaders(network), file)
     saved = json.loads(file.read_text(encoding="utf-8"))
-    assert (saved["network"], saved["peer"]) == (network.value, "raftimpl")
+    assert (saved["network"], saved["peer"]) == (network.value, "half-rounded-up")
     saved["network"] = spelling
     saved["header"]["network"] = spelling
     file.write_text(json.dumps(saved), encoding="utf-8")
@@ -71,4 +69,4 @@ def test_an_unknown_network_is_a_usage_error() -> None:
     with pytest.raises(UsageError, match=expected):
         judge_trace("unread.jsonl", network="tcp")
     with pytest.raises(UsageError, match=expected):
-        judge_lockstep("never-started", network="tcp")
+        judge_adapter("never-started", network="tcp")

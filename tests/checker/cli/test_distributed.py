@@ -82,7 +82,7 @@ COMMANDS = {
     "simulate": "simulate --seed=1 --steps=200 --walks=6",
     "simulate a mutant": "simulate --seed=1 --steps=200 --walks=60 --mutant=truncate-always",
     "torture": "torture --simulated --seed=1 --runs=3",
-    "lockstep": "judge lockstep --rules=raftimpl.core.raft:Raft --seed=1 --seeds=3 --steps=200",
+    "adapter": "judge adapter --rules=raftimpl.core.raft:Raft --only=random --effort=0.005",
     "mutants": "mutants half-rounded-down forget-log",
     "mutants of own rules": "mutants half-rounded-down --rules=raftproof.raft.mutants:VoteOnlyOnce",
     "prove": "prove raft",

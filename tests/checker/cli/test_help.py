@@ -56,7 +56,7 @@ def test_the_examples_use_options_that_exist(name: str, capsys: Capture) -> None
     examples = out.partition("\nExamples:\n")[2]
     assert f"raftproof {name}" in examples
     known = {option for parameter in parser_of(COMMANDS[name]).params for option in parameter.opts}
-    assert {word for word in examples.split() if word.startswith("--")} <= known
+    assert {word for word in shlex.split(examples) if word.startswith("--")} <= known
 
 
 @pytest.mark.parametrize(
@@ -65,7 +65,7 @@ def test_the_examples_use_options_that_exist(name: str, capsys: Capture) -> None
         ("chekc", "unknown command 'chekc': did you mean 'check'?"),
         ("explore", "unknown command 'explore': did you mean 'explorer'?"),
         ("failures", "unknown command 'failures': did you mean 'fault-tolerance'?"),
-        ("lockstep", "unknown command 'lockstep': did you mean 'judge lockstep'?"),
+        ("adapter", "unknown command 'adapter': did you mean 'judge adapter'?"),
         ("zzz", "unknown command 'zzz': raftproof -h lists all commands"),
         ("judge traces", "unknown judge command 'traces': did you mean 'trace'?"),
         ("--verison", "unknown option '--verison': did you mean '--version'?"),

@@ -14,8 +14,10 @@ BAD_REQUESTS = [
     ["judge", "trace", "missing", "--json"],
     ["judge", "history", "missing", "--format", "edn", "--json"],
     ["judge", "history", "missing", "--format", "edn", "--picture"],
-    ["judge", "lockstep", "--adapter", "no-such-program", "--json"],
-    ["judge", "lockstep", "--adapter", "no-such-program", "--save"],
+    ["judge", "adapter", "no-such-program", "--json"],
+    ["judge", "adapter", "no-such-program", "--save"],
+    ["judge", "adapter", "no-such-program", "--junit"],
+    ["judge", "adapter", "no-such-program", "--write-baseline"],
     ["check", "--mutant", "nonsense", "--json"],
     ["simulate", "--mutant", "nonsense", "--trace"],
 ]

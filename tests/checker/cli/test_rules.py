@@ -44,7 +44,7 @@ def own_module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None
         f"check {SMALL}",
         "simulate --seed 1 --walks 1 --steps 100",
         thorough("fault-tolerance --max-servers 2"),
-        thorough("judge lockstep --seed 1 --steps 400"),
+        thorough("judge adapter --only random --effort 0.001 --fail-fast --workers 1"),
         thorough("mutants vote-only-once"),
         thorough("torture --simulated --seed 1 --runs 1 --keep kept"),
     ],

@@ -5,16 +5,14 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.adapter.api import judge_adapter
-from raftproof.adapter.driver import LockstepPlan
-from raftproof.adapter.reference import ReferenceAdapter
-from raftproof.adapter.shrinking import read_schedule
+from raftproof.adapter.saved import read_schedule, write_schedule
 from raftproof.engine import check
 from raftproof.raft import Bounds, mutant_named, raft_system
 from raftproof.raft.properties import on_request, property_named, safety
 from raftproof.raft.selection import select_properties, suite_property_names
 from raftproof.report.counterexample_file import load, recorded, replay
 from raftspec.properties import CATALOGUE, FORMER_NAMES
+from tests.checker.adapter.adapters import two_leaders
 
 
 def test_each_former_name_stands_for_a_property_of_the_catalogue() -> None:
@@ -51,6 +49,6 @@ def test_a_counterexample_with_a_former_name_replays(tmp_path: Path) -> None:
 
 def test_a_schedule_with_a_former_name_is_read(tmp_path: Path) -> None:
     file = tmp_path / "old.json"
-    judge_adapter(ReferenceAdapter(mutant_named("half-rounded-down").variant), LockstepPlan(seed=1), save=file)
+    write_schedule(two_leaders(), file)
     file.write_text(json.dumps(json.loads(file.read_text()) | {"rule": "One Vote a Term"}))
     assert read_schedule(file).rule == "One Vote per Term"

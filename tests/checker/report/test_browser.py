@@ -212,11 +212,7 @@ def test_a_system_of_ones_own(page: Page) -> None:
     [
         ("trace", "explorer {data}/traces/cases/29-restart-forgets-vote.jsonl --html {out}.html", "breaks"),
         ("etcd", "explorer {data}/traces/cases/00-base.ndjson --html {out}.html", "The trace is accepted"),
-        (
-            "lockstep",
-            "judge lockstep --rules raftproof.raft.mutants:HalfRoundedDown --steps 400 --seed 1 --save {out}",
-            "breaks",
-        ),
+        ("schedule", "explorer {data}/schedules/former-format.json --html {out}.html", "breaks"),
     ],
 )
 def test_recordings_have_the_same_look(page: Page, name: str, command: str, title: str, tmp_path: Path) -> None:

@@ -6,12 +6,13 @@ from pathlib import Path
 import pytest
 
 from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.adapter.saved import write_schedule
 from raftproof.cli.explorer.pages import library_page
 from raftproof.cli.main import main
 from raftproof.raft import MUTANTS, Bounds
 from raftproof.report.web.goals import find
 from raftproof.report.web.library_explorer import LibraryExplorer
-from tests.checker.adapter.lockstep.adapters import COMMAND
+from tests.checker.adapter.adapters import COMMAND, mutant, sampled
 from tests.support.marks import thorough
 
 
@@ -31,18 +32,20 @@ def test_a_way_is_found_and_no_way_is_audited() -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "rule"),
+    "name",
     [
-        thorough("compare-term-only", "Leader Completeness"),
-        ("persist-vote-later", "One Vote per Term"),
-        thorough("read-locally-without-leader", "Linearizable Reads"),
+        thorough("compare-term-only"),
+        "never-persist-vote",
+        thorough("persist-vote-later"),
+        thorough("read-locally-without-leader"),
     ],
 )
-def test_a_schedule_can_be_continued_in_other_ways(name: str, rule: str, tmp_path: Path) -> None:
+def test_a_schedule_can_be_continued_in_other_ways(name: str, tmp_path: Path) -> None:
     file = tmp_path / "found.json"
     adapter = ["--adapter", shlex.join([*COMMAND, "--mutant", name])]
-    assert main(["judge", "lockstep", *adapter, "--steps", "2000", "--seed", "1", "--save", str(file)]) == 1
+    found = sampled(mutant(name), 30_000, fail_fast=True).findings[0].main
+    write_schedule(found.saved, file)
     page, explorer = library_page(ReferenceAdapter(MUTANTS[name].variant), file, None, is_live=True)
-    assert page.narration.title.endswith(f"breaks {rule}")
+    assert page.narration.title.endswith(f"breaks {found.symptom.rule}")
     assert len(explorer.page(".".join(page.ids[:-1])).options) > 1
     assert main(["explorer", str(file), *adapter, "--html", str(tmp_path / "page.html")]) == 0

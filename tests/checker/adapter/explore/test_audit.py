@@ -1,22 +1,21 @@
-"""A hash that leaves out too much, that never repeats, or that grows without end, gets no verdict."""
+"""A hash that leaves out too much, or that never repeats, gets no verdict. One that grows without end is bounded."""
 
 from itertools import count
 
 from raftimpl.core import types as core
-from raftproof.adapter.explore.api import LibraryCheck, property_names
 from raftproof.adapter.reference import ReferenceServer
 from raftproof.kit import Host
 from raftproof.raft import Bounds
-from tests.checker.adapter.explore.support import adapter_of, explored
+from tests.checker.adapter.explore.support import adapter_of, explored, judged
 
 NONCES = count()
 
 
-def doubt_about(server: type[ReferenceServer], bounds: Bounds) -> tuple[str | None, str]:
-    result = explored(adapter_of(server), bounds)
-    assert (result.verdict, result.complete) == ("inconclusive", False)
-    assert all(each.verdict != "holds" for each in result.properties if each.kind.value == "always")
-    return str(result.limit), "\n".join(result.unsound)
+def doubt_about(server: type[ReferenceServer], bounds: Bounds) -> tuple[str, str]:
+    judgement = judged(adapter_of(server), bounds)
+    (summary,) = judgement.explorations
+    assert (judgement.verdict, summary.ending) == ("inconclusive", "unsound hash")
+    return judgement.inconclusive_reason, "\n".join(summary.explanation)
 
 
 class WithoutCommitIndex(ReferenceServer):
@@ -60,10 +59,9 @@ class Counts(ReferenceServer):
         super().receive(sender, message)
 
 
-def test_a_growing_field_is_named() -> None:
-    limit, text = doubt_about(Counts, Bounds(servers=2, terms=1, writes=0))
-    assert limit == "the state of a server grows without end"
-    assert "The field Counts.deliveries differs" in text
+def test_a_growing_field_is_named_and_bounded() -> None:
+    summary = explored(adapter_of(Counts), Bounds(servers=2, terms=1, writes=0, candidates={1: 0}))
+    assert (summary.ending, summary.growing_fields) == ("complete", ("Counts.deliveries",))
 
 
 class Draws(ReferenceServer):
@@ -90,7 +88,6 @@ class RemembersSenders(ReferenceServer):
 
 def test_an_unfinished_search_names_the_field_that_multiplies_the_states() -> None:
     bounds = Bounds(terms=1, writes=0)
-    problem = LibraryCheck("", bounds, property_names(bounds))
-    result = problem.check_running(adapter_of(RemembersSenders), max_states=10)
-    assert result.verdict == "inconclusive"
-    assert result.multiplying[0] == "RemembersSenders.last_senders"
+    judgement = judged(adapter_of(RemembersSenders), bounds, max_states=10)
+    assert judgement.verdict == "inconclusive"
+    assert judgement.explorations[0].multiplying_fields[0] == "RemembersSenders.last_senders"

@@ -9,8 +9,8 @@ import pytest
 
 from raftproof.adapter.protocol import AdapterError
 from raftproof.cli.main import main
+from tests.checker.adapter.adapters import Ask, Changed
 from tests.checker.adapter.explore.support import explored
-from tests.checker.adapter.lockstep.adapters import Ask, Changed
 from tests.support.marks import thorough
 
 Result = dict[str, Any]
@@ -55,39 +55,40 @@ def test_an_invalid_result(spoil: Callable[[Result], object], said: str) -> None
         explored(Changed(change))
 
 
-def test_a_counterexample_that_lockstep_does_not_repeat_is_no_verdict() -> None:
+def test_a_counterexample_that_a_whole_cluster_does_not_repeat_is_no_verdict() -> None:
     def change(request: Mapping[str, Any], ask: Ask) -> Any:
         fails = request["do"] == "run" and request["inputs"][0]["do"] == "deliver"
         return {"results": [{"error": "only in run"}]} if fails else ask(request)
 
     result = explored(Changed(change))
-    assert (result.verdict, str(result.limit)) == ("inconclusive", "a counterexample cannot be repeated")
+    assert (result.ending, result.reason) == ("unsound hash", "a counterexample cannot be repeated")
 
 
 PROGRAM = """
 import json, os, sys, time
 from raftproof.adapter.reference import ReferenceAdapter
 adapter = ReferenceAdapter()
-for number, line in enumerate(sys.stdin):
-    if number == 9:
+for line in sys.stdin:
+    if json.loads(line)["do"] == "run":
         {misdeed}
     print(json.dumps(adapter.ask(json.loads(line))), flush=True)
 """
 
 
 @pytest.mark.parametrize(
-    ("misdeed", "timeout", "said"),
+    ("misdeed", "timeout", "code", "said"),
     [
-        ("os._exit(7)", "60", "ended with exit code 7"),
-        ("print('hello', flush=True); time.sleep(600)", "60", "sent invalid JSON 'hello'"),
-        thorough("time.sleep(600)", "5", "has not responded"),
+        ("os._exit(7)", "60", 2, "ended with exit code 7"),
+        ("print('hello', flush=True); time.sleep(600)", "60", 2, "sent invalid JSON 'hello'"),
+        thorough("time.sleep(600)", "5", 3, "has not responded"),
     ],
 )
 def test_an_adapter_that_crashes_babbles_or_hangs(
-    misdeed: str, timeout: str, said: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    misdeed: str, timeout: str, code: int, said: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     program = tmp_path / "adapter.py"
     program.write_text(PROGRAM.format(misdeed=misdeed))
-    assert main(["check", "--adapter", f"{sys.executable} {program}", "--servers", "2", "--timeout", timeout]) == 2
-    (line,) = (line for line in capsys.readouterr().err.splitlines() if not line.startswith("check:"))
-    assert said in line
+    assert main(["judge", "adapter", f"{sys.executable} {program}", "--terms", "1", "--timeout", timeout]) == code
+    headline = capsys.readouterr().out.splitlines()[0]
+    assert headline.startswith("INCONCLUSIVE")
+    assert said in headline

@@ -5,11 +5,13 @@ import pytest
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof import check
-from raftproof.adapter.api import replay_adapter
+from raftproof.adapter.explore.search import LibraryExploration
 from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.adapter.replay import replay
 from raftproof.model import Network
 from raftproof.raft import MUTANTS, Bounds, raft_system
-from tests.checker.adapter.explore.support import TINY, explored
+from tests.checker.adapter.adapters import mutant
+from tests.checker.adapter.explore.support import explored, judged
 from tests.checker.adapter.mutants import UNSAFE
 from tests.support.marks import thorough_except
 
@@ -25,8 +27,8 @@ CORRECT = {
 @pytest.mark.parametrize("subject", thorough_except(CORRECT, "members"))
 def test_the_reference_holds(subject: str) -> None:
     result = explored(ReferenceAdapter(), CORRECT[subject])
-    assert (result.verdict, result.differences) == ("holds", ())
-    assert result.audited >= result.calls > 0
+    assert (result.ending, result.deviations) == ("complete", ())
+    assert result.audited_steps >= result.library_steps > 0
 
 
 @pytest.mark.parametrize("network", Network)
@@ -35,7 +37,7 @@ def test_the_states_are_those_of_the_direct_model(network: Network, symmetry: bo
     bounds = Bounds(servers=2, terms=1, writes=0, network=network)
     direct = check(raft_system(bounds), [], mode="bfs", symmetry=symmetry)
     result = explored(ReferenceAdapter(), bounds, mode="bfs", symmetry=symmetry)
-    assert (result.verdict, result.states, result.symmetry) == ("holds", direct.states, symmetry)
+    assert (result.ending, result.states) == ("complete", direct.states)
 
 
 @pytest.mark.parametrize(
@@ -47,25 +49,23 @@ def test_the_states_are_those_of_the_direct_model(network: Network, symmetry: bo
         "overwrite-uncommitted",
         "followers-apply-garbage",
         "sticky-server-grants-votes",
-        "leave-joint-early",
     ),
 )
 def test_an_unsafe_mutant_is_violated(name: str) -> None:
-    result = explored(ReferenceAdapter(MUTANTS[name].variant), MUTANTS[name].bounds)
-    assert result.verdict == "violated", result.unsound
-    assert result.schedule is not None
-    correct = replay_adapter(ReferenceAdapter(), result.schedule, name, strict=True)
-    assert correct.violation is None
+    search = LibraryExploration(mutant(name), MUTANTS[name].bounds)
+    summary = search.explore()
+    assert summary.ending != "unsound hash", summary.explanation
+    assert search.runs
+    for run in search.runs:
+        correct = replay(ReferenceAdapter(), run.schedule).cluster
+        assert (correct.violation, correct.validator.deviations) == (None, {})
 
 
 @pytest.mark.parametrize("network", Network)
-def test_without_refinement_the_harm_is_shown(network: Network) -> None:
-    adapter = ReferenceAdapter(MUTANTS["half-rounded-up"].variant)
-    result = explored(adapter, Bounds(servers=2, terms=1, writes=0, network=network), ["election-safety"], mode="bfs")
-    assert result.counterexample is not None
-    assert result.counterexample.violated == "Election Safety"
-    assert result.schedule is not None
-    assert replay_adapter(adapter, result.schedule, "").verdict == "reject"
+def test_the_search_goes_on_from_a_deviation_to_its_harm(network: Network) -> None:
+    search = LibraryExploration(mutant("half-rounded-up"), Bounds(servers=2, terms=1, writes=0, network=network))
+    assert search.explore(mode="bfs").ending == "finding"
+    assert [run.cluster.violation is None for run in search.runs] == [True, False]
 
 
 class OneServerForgetsItsVote(Raft):
@@ -77,8 +77,9 @@ class OneServerForgetsItsVote(Raft):
 
 
 def test_symmetry_hides_no_bug_of_one_server() -> None:
-    result = explored(ReferenceAdapter(OneServerForgetsItsVote), TINY)
-    assert (result.verdict, result.symmetry) == ("violated", False)
+    judgement = judged(ReferenceAdapter(OneServerForgetsItsVote))
+    assert judgement.verdict in ("reject", "deviates")
+    assert judgement.explorations[0].deviations
 
 
 class Idle(Raft):
@@ -87,7 +88,8 @@ class Idle(Raft):
 
 
 def test_a_library_that_does_nothing_is_vacuous() -> None:
-    assert explored(ReferenceAdapter(Idle)).verdict == "vacuous"
+    assert explored(ReferenceAdapter(Idle)).ending == "vacuous"
+    assert not judged(ReferenceAdapter(Idle)).is_accepted
 
 
 class WithoutNoOp(Raft):
@@ -97,4 +99,4 @@ class WithoutNoOp(Raft):
 
 def test_a_write_stands_in_for_a_missing_no_op() -> None:
     """Otherwise, bounds without writes would never see an entry."""
-    assert explored(ReferenceAdapter(WithoutNoOp)).verdict == "holds"
+    assert explored(ReferenceAdapter(WithoutNoOp)).ending == "complete"

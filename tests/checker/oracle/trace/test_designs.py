@@ -10,15 +10,15 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Role, ServerState
-from raftproof.adapter.cluster import LockstepRun
+from raftproof.adapter.protocol import ClusterSetup
 from raftproof.adapter.reference import ReferenceServer
-from raftproof.adapter.schedules.events import LockstepScheduler
 from raftproof.kit import Cluster, Host, Server
 from raftproof.prove.safety.obligations import obligations
 from raftproof.prove.safety.portfolio import MEDIUM_RLIMIT, load_certificate
 from raftspec import raft
 from raftspec.logic import FALSE
 from raftspec.proof import RAFT
+from tests.checker.adapter.adapters import random_run
 from tests.checker.oracle.trace.stories import (
     ABC,
     COMMITMENT,
@@ -280,8 +280,5 @@ VARIANTS: dict[str, tuple[Callable[[Host], Server], int]] = {
 def test_random_runs_of_a_design_do_not_deviate(name: str) -> None:
     new_server, voters = VARIANTS[name]
     for seed in range(8):
-        run = LockstepRun(Cluster(name, new_server), "1234", seed, spares="1234"[voters:], strict=True)
-        scheduler = LockstepScheduler(run, seed)
-        while run.requests < 300 and run.rejection is None:
-            run.execute(scheduler.next())
-        assert run.rejection is None, seed
+        run = random_run(Cluster(name, new_server), ClusterSetup(seed=seed).resized(voters, 4 - voters), 300)
+        assert (run.violation, run.validator.deviations) == (None, {}), seed

@@ -5,13 +5,13 @@ from collections.abc import Sequence
 import msgspec
 import pytest
 
-from raftproof.adapter.cluster import LockstepRun
+from raftproof.adapter.protocol import ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
-from raftproof.adapter.schedules.events import LockstepScheduler
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError
 from raftproof.oracle.steps import TraceHeader, TraceStep
 from raftproof.oracle.trace.validator import SafetyValidator, TraceValidator
 from raftproof.raft.rules import variant_named
+from tests.checker.adapter.adapters import random_run
 from tests.checker.oracle.trace.stories import (
     COMMITMENT,
     SNAPSHOT,
@@ -42,14 +42,11 @@ def outcome(validator: SafetyValidator, steps: Sequence[TraceStep]) -> tuple[int
 )
 def test_both_validators_reject_the_same_step(mutant: str) -> None:
     for seed in range(30):
-        run = LockstepRun(ReferenceAdapter(variant_named(mutant)), "1234", seed, spares="4")
-        scheduler = LockstepScheduler(run, seed)
-        while run.requests < 300 and run.rejection is None:
-            run.execute(scheduler.next())
+        run = random_run(ReferenceAdapter(variant_named(mutant)), ClusterSetup(spares=("4",), seed=seed), 300)
         fast = SafetyValidator(run.header)
         full = TraceValidator(run.header)
-        checked, reason = outcome(fast, run.trace)
-        assert (checked, reason) == outcome(full, run.trace)
+        checked, reason = outcome(fast, run.steps)
+        assert (checked, reason) == outcome(full, run.steps)
         assert [fast.log_of(server) for server in run.servers] == [full.log_of(server) for server in run.servers]
         assert not fast.deviations
         assert not fast.step_deviations

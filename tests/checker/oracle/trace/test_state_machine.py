@@ -9,9 +9,10 @@ import msgspec
 import pytest
 
 from raftimpl import trace
-from raftproof.adapter import ScriptedCluster, judge_trace
+from raftproof.adapter import ScriptedCluster
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.errors import FormatError
+from raftproof.oracle.trace.api import judge_trace
 
 Step = dict[str, Any]
 

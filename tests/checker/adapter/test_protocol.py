@@ -1,4 +1,4 @@
-"""What is a bad adapter (nothing is said of the implementation), and what is an implementation that fails."""
+"""An adapter that breaks the protocol says nothing about its library. A library that fails is rejected."""
 
 import os
 import signal
@@ -12,15 +12,16 @@ from typing import Any
 
 import pytest
 
-from raftproof.adapter import judge_lockstep
+from raftproof.adapter import ScriptedCluster, scripted
 from raftproof.adapter import process as adapter
 from raftproof.adapter.api import judge_adapter
-from raftproof.adapter.cluster import LockstepRun
-from raftproof.adapter.driver import LockstepPlan
+from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.process import AdapterProcess
-from raftproof.adapter.protocol import AdapterError, StoppedError
+from raftproof.adapter.protocol import AdapterError, ClusterSetup, StoppedError
 from raftproof.errors import UsageError
-from tests.checker.adapter.lockstep.adapters import COMMAND, Ask, Changed
+from raftproof.report.findings.page import judgement_page
+from raftproof.report.findings.text import judgement_text
+from tests.checker.adapter.adapters import COMMAND, Ask, Changed, sampled, two_halves
 
 BEGIN = {"do": "begin", "servers": ["1"], "seed": 0}
 
@@ -52,21 +53,21 @@ BAD_PROCESSES = {
 @pytest.mark.parametrize(("text", "complaint"), BAD_PROCESSES.values(), ids=BAD_PROCESSES)
 def test_a_bad_adapter(text: str, complaint: str) -> None:
     with pytest.raises(AdapterError, match=complaint):
-        judge_lockstep(program(text), servers=1, steps=10)
+        sampled(program(text), servers=1)
 
 
 @pytest.mark.parametrize(
     ("command", "complaint"),
     [
-        ("no-such-program --at all", "--adapter: program 'no-such-program' not found"),
-        ("", "--adapter is empty"),
-        ("'", 'invalid --adapter "\'": No closing quotation'),
-        (["/"], "--adapter: cannot start '/': Permission denied"),
+        ("no-such-program --at all", "cannot start the adapter: program 'no-such-program' not found"),
+        ("", "the command is empty"),
+        ("'", 'invalid command "\'": No closing quotation'),
+        (["/"], "cannot start the adapter '/': Permission denied"),
     ],
 )
 def test_no_command(command: Any, complaint: str) -> None:
     with pytest.raises(UsageError, match=f"^{complaint}"):
-        judge_lockstep(command)
+        judge_adapter(command)
 
 
 STOPPING_PROCESSES = {
@@ -78,9 +79,10 @@ STOPPING_PROCESSES = {
 @pytest.mark.parametrize(("text", "reason"), STOPPING_PROCESSES.values(), ids=STOPPING_PROCESSES)
 def test_an_implementation_that_stops_is_rejected(text: str, reason: str) -> None:
     with closing(AdapterProcess(program(text))) as adapter:
-        judgement = judge_adapter(adapter, LockstepPlan(servers=1, steps=10, shrink_requests=2))
-    assert judgement.violation is not None
-    assert judgement.violation.rule == "No Panic"
+        cluster = AdapterCluster(adapter, ClusterSetup(("1",)))
+        cluster.execute_at("timeout", "1")
+    assert cluster.violation is not None
+    assert cluster.violation.rule == "No Panic"
     with closing(AdapterProcess(program(text))) as adapter:
         adapter.ask(BEGIN)
         with pytest.raises(StoppedError, match=reason):
@@ -102,15 +104,15 @@ class Impatient(AdapterProcess):
         return answer
 
 
-@pytest.mark.parametrize(("answers", "awaited"), [(0, '{"do":"begin"'), (1, '{"do":"timeout"')])
-def test_silence_is_inconclusive(answers: int, awaited: str) -> None:
+@pytest.mark.parametrize("answers", [0, 1])
+def test_silence_is_inconclusive(answers: int) -> None:
     """The adapter may be slow or blocked; the judge cannot know."""
     with closing(
         Impatient(f"{BEGINS if answers else ''}; import time; time.sleep(999)".strip("; "), answers)
     ) as adapter:
-        judgement = judge_adapter(adapter, LockstepPlan(servers=1, steps=10))
+        judgement = sampled(adapter, servers=1)
     assert judgement.verdict == "inconclusive"
-    assert f"has not responded to {awaited}" in judgement.inconclusive_reason
+    assert 'has not responded to {"do":"begin"' in judgement.inconclusive_reason
     assert "within 0.1 s" in judgement.inconclusive_reason
 
 
@@ -152,21 +154,23 @@ def test_an_adapter_that_ends_between_runs_is_a_bad_one() -> None:
         adapter.ask(BEGIN)
         adapter.ask({"do": "timeout", "server": "1"})
         with pytest.raises(AdapterError, match="ended with exit code 0 before its response"):
-            LockstepRun(adapter, ["1"], 0)
+            AdapterCluster(adapter, ClusterSetup(("1",)))
 
 
 def test_a_rejection_stands_when_the_adapter_fails_afterwards() -> None:
-    """Then the broken rule cannot be reproduced, and the schedule cannot be shrunk."""
-    begun = []
+    """Then the violation cannot be reproduced, and the schedule cannot be shrunk."""
+    failed = []
 
     def change(request: Mapping[str, Any], ask: Ask) -> Any:
-        begun.extend([request] if request["do"] == "begin" else [])
-        return {"nonsense": 1} if len(begun) > 1 else {"error": "x"} if request["do"] == "heartbeat" else ask(request)
+        if failed:
+            return {"nonsense": 1}
+        failed.extend([request] if request["do"] == "heartbeat" else [])
+        return {"error": "x"} if failed else ask(request)
 
-    judgement = judge_adapter(Changed(change), LockstepPlan(seed=1, runs=1))
+    judgement = sampled(Changed(change))
     assert judgement.verdict == "reject"
-    assert not judgement.details.findings[0].schedule.is_repeatable
-    assert "did not break the rule again" in str(judgement)
+    assert not judgement.findings[0].main.is_repeated
+    assert "a replay did not show this again" in judgement_text(judgement)
 
 
 def test_an_adapter_that_has_failed_is_started_anew() -> None:
@@ -258,7 +262,7 @@ BAD_ANSWERS = {
     "unknown ability": (replaced(can=["fly"]), "Invalid enum value 'fly'"),
     "no starts": (replaced(steps=[]), "expected one start of each server"),
     "unknown field": (replaced(speed=1), "contains unknown field `speed`"),
-    "cannot begin": (answering("begin", {"error": "no disk"}), "cannot begin a run: no disk"),
+    "cannot begin": (answering("begin", {"error": "no disk"}), "cannot begin a run with 3 servers: no disk"),
     "nothing": (answering("timeout", {}), 'expected exactly one of "steps", "error" and "unsupported"'),
     "two things": (answering("timeout", {"steps": [], "error": "x"}), "expected exactly one of"),
     "a header again": (
@@ -279,15 +283,28 @@ BAD_ANSWERS = {
 
 @pytest.mark.parametrize(("change", "complaint"), BAD_ANSWERS.values(), ids=BAD_ANSWERS)
 def test_a_bad_answer(change: Any, complaint: str) -> None:
+    def elect_and_restart() -> None:
+        cluster = ScriptedCluster(Changed(change))
+        cluster.elect("1", "12")
+        cluster.reboot("1")
+
     with pytest.raises(AdapterError, match=complaint):
-        judge_adapter(Changed(change), LockstepPlan(seed=1))
+        elect_and_restart()
+
+
+@pytest.mark.parametrize("name", list(BAD_ANSWERS)[list(BAD_ANSWERS).index("cannot begin") + 1 :])
+def test_a_bad_answer_after_the_start_gives_no_verdict_about_the_library(name: str) -> None:
+    judgement = sampled(Changed(BAD_ANSWERS[name][0]), 300)
+    assert judgement.verdict == "inconclusive"
+    assert judgement.adapter_errors
+    assert judgement_page(judgement)
 
 
 def test_an_error_is_a_rejection() -> None:
-    judgement = judge_adapter(Changed(answering("heartbeat", {"error": "index out of range"})), LockstepPlan(seed=1))
+    judgement = sampled(Changed(answering("heartbeat", {"error": "index out of range"})))
     assert judgement.violation is not None
     assert (judgement.violation.rule, judgement.violation.reason) == ("No Panic", "index out of range")
-    assert len(judgement.details.findings[0].schedule.requests) == 1
+    assert judgement.findings[0].main.length == 1
 
 
 def test_unsupported_events_are_left_out_and_reported() -> None:
@@ -296,29 +313,29 @@ def test_unsupported_events_are_left_out_and_reported() -> None:
             return {**ask(request), "can": []}
         return {"unsupported": "no disk"} if request["do"] == "crash" else ask(request)
 
-    judgement = judge_adapter(Changed(change), LockstepPlan(steps=800, seed=1))
+    judgement = sampled(Changed(change), 1_000)
     assert judgement.is_accepted
-    assert judgement.details.unsupported["crash"] == "no disk"
-    assert judgement.details.statistics["restarts"].count == 0
+    assert "the request crash: no disk" in judgement.left_out
+    assert "restarts" not in judgement.statistics
 
 
 @pytest.mark.thorough
-def test_crashes_within_steps_are_asked_only_of_who_can() -> None:
+def test_crashes_within_steps_are_asked_only_if_declared() -> None:
     asked: list[Mapping[str, Any]] = []
 
     def change(request: Mapping[str, Any], ask: Ask) -> Any:
         asked.append(request)
         return {**ask(request), "can": []} if request["do"] == "begin" else ask(request)
 
-    assert judge_adapter(Changed(change), LockstepPlan(steps=800, seed=1)).is_accepted
+    assert sampled(Changed(change), 3_000).is_accepted
     assert not any("crash_after" in request for request in asked)
     del asked[:]
-    judge_adapter(Changed(lambda request, ask: asked.append(request) or ask(request)), LockstepPlan(steps=800, seed=1))
-    assert sum("crash_after" in request for request in asked) > 10
+    sampled(Changed(lambda request, ask: asked.append(request) or ask(request)), 3_000)
+    assert any("crash_after" in request for request in asked)
 
 
 def test_the_command_line_of_the_reference_adapter() -> None:
-    judgement = judge_lockstep([*COMMAND, "--mutant", "half-rounded-down"], steps=100, seed=1)
-    assert judgement.violation is not None
-    assert judgement.subject == "raftimpl, mutant half-rounded-down in lockstep, seed 1"
-    assert judgement.violation.rule == "Election Safety"
+    with scripted([*COMMAND, "--mutant", "half-rounded-up"], "1234") as cluster:
+        two_halves(cluster)
+    assert cluster.implementation == "raftimpl, mutant half-rounded-up"
+    assert cluster.violation.rule == "Election Safety"

@@ -1,4 +1,4 @@
-"""Each question of `--check-adapter` finds an adapter with its mistake."""
+"""Each question of the self-check finds an adapter with its mistake."""
 
 import json
 from collections.abc import Mapping
@@ -7,12 +7,14 @@ from typing import Any
 import pytest
 
 from raftimpl.core.types import DurableState
+from raftproof.adapter import AdapterJudgement, judge_adapter
+from raftproof.adapter.protocol import Adapter
 from raftproof.adapter.reference import ReferenceAdapter
-from raftproof.adapter.self_check import QUESTIONS, check_adapter
+from raftproof.adapter.self_check import QUESTIONS
 from raftproof.cli.main import main
-from raftproof.oracle.errors import InconclusiveError
-from tests.checker.adapter.lockstep.adapters import Ask, Changed, lying
-from tests.checker.adapter.lockstep.test_cli import PEER, lockstep
+from raftproof.oracle.errors import InconclusiveError, NoResponseError
+from raftproof.report.findings.facts import adapter_facts
+from tests.checker.adapter.adapters import REFERENCE, Ask, Changed, lying, responding
 
 
 class Mistaken(ReferenceAdapter):
@@ -35,12 +37,8 @@ class Mistaken(ReferenceAdapter):
             match self.mistake:
                 case "keeps the disks" if request["do"] == "begin" and before:
                     step["state"]["term"] = before["term"]
-                case "sends in any order" if self.runs % 2:
-                    step.get("sends", []).reverse()
                 case "reports only appends" if "log" in step and step["log"]["keep"] < before["last"]:
                     del step["log"]
-                case "reports next as match" if step["state"].get("match"):
-                    step["state"]["match"] = {server: index + 1 for server, index in step["state"]["match"].items()}
             self.states[step["server"]] = step["state"]
         return response
 
@@ -49,10 +47,20 @@ class Mistaken(ReferenceAdapter):
         match self.mistake, request["do"]:
             case "delivers nothing", "deliver":
                 return {"steps": []}
+            case "stamps values with the time", "propose":
+                request["value"] += f"@{self.runs}"
             case "ignores the value", "propose":
                 request["value"] = "x"
             case "has no idle heartbeats", "heartbeat" if all(s["commit"] == s["last"] for s in self.states.values()):
                 return {"steps": []}
+            case "lets the election timer expire twice", "timeout" if state["last"] and state["role"] != "leader":
+                return {"steps": super().ask(request)["steps"] + super().ask(request)["steps"]}
+            case "has one clock for both timers", "heartbeat" if state["role"] != "leader":
+                request["do"] = "timeout"
+            case "starts a spare as a member", "begin" if "spares" in request:
+                response = super().ask(request)
+                self.members[request["spares"][0]].server.raft.may_campaign = lambda _: True
+                return response
             case "keeps the lease", "timeout" if state["last"]:
                 return {"steps": []}
             case "refuses with error" | "refuses with unsupported", "propose" if state["role"] != "leader":
@@ -75,10 +83,12 @@ class Mistaken(ReferenceAdapter):
 FOUND_BY = {
     "keeps the disks": "begin_again",
     "delivers nothing": "committed",
-    "reports next as match": "specified",
-    "sends in any order": "deterministic",
+    "stamps values with the time": "deterministic",
     "ignores the value": "data",
     "has no idle heartbeats": "heartbeat",
+    "lets the election timer expire twice": "one_timer",
+    "has one clock for both timers": "one_timer",
+    "starts a spare as a member": "spare",
     "keeps the lease": "new_leader",
     "reports only appends": "truncation",
     "refuses with error": "wrong_role",
@@ -92,54 +102,63 @@ FOUND_BY = {
 BY_SCRIPT = {question.script.__name__: question for question in QUESTIONS}
 
 
+def checked(adapter: Adapter, **options: Any) -> AdapterJudgement:
+    return judge_adapter(adapter, only=["self-check"], workers=1, **options)
+
+
+def answers_of(judgement: AdapterJudgement) -> dict[str, str]:
+    return {each.name: each.answer for each in judgement.questions}
+
+
 def test_each_question_has_a_mistake() -> None:
     assert set(FOUND_BY.values()) == set(BY_SCRIPT)
 
 
 @pytest.mark.parametrize("mistake", FOUND_BY)
 def test_the_first_advice_is_about_the_mistake(mistake: str) -> None:
-    judgement = check_adapter(Mistaken(mistake))
+    judgement = checked(Mistaken(mistake))
     question = BY_SCRIPT[FOUND_BY[mistake]]
-    assert judgement.violation is not None, str(judgement)
-    assert judgement.violation.event == question.text, str(judgement)
-    assert f"\n    advice: {question.advice}" in str(judgement)
+    assert judgement.verdict == "inconclusive"
+    first = next(row.text for row in adapter_facts(judgement) if row.label == "no")
+    assert first.startswith(question.text)
+    assert first.endswith(question.advice)
 
 
 @pytest.mark.parametrize("fault", ["forget-vote", "forget-term", "lose-entry-on-restart"])
 def test_each_part_of_the_disk_is_checked(fault: str) -> None:
-    answers = {each.name: each.answer for each in check_adapter(lying(fault)).details.questions}
-    assert answers["durable"] == "no"
+    assert answers_of(checked(lying(fault)))["durable"] == "no"
 
 
 def test_questions_that_need_a_working_cluster_are_not_asked() -> None:
-    results = check_adapter(Mistaken("delivers nothing")).details.questions
-    assert [result.answer for result in results] == ["yes", "no"] + ["not_asked"] * (len(QUESTIONS) - 2)
+    answers = answers_of(checked(Mistaken("delivers nothing")))
+    assert answers == dict.fromkeys(BY_SCRIPT, "not_asked") | {"begin_again": "yes", "committed": "no", "spare": "yes"}
 
 
-@pytest.mark.parametrize("is_silent", [False, True])
-def test_a_question_that_was_not_asked_is_no_pass(is_silent: bool) -> None:
+@pytest.mark.parametrize("error", [InconclusiveError, NoResponseError])
+def test_a_question_that_was_not_asked_is_no_pass(error: type[Exception]) -> None:
     def change(request: Mapping[str, Any], ask: Ask) -> Any:
-        if request["do"] == "restart" and is_silent:
-            raise InconclusiveError("no response")
-        return {"unsupported": "no disk"} if request["do"] == "restart" else ask(request)
+        if request["do"] == "restart":
+            raise error("no response")
+        return ask(request)
 
-    judgement = check_adapter(Changed(change))
-    assert (judgement.verdict, judgement.checked) == ("inconclusive", len(QUESTIONS) - 3)
+    assert checked(Changed(change)).verdict == "inconclusive"
 
 
-def test_options() -> None:
-    judgement = check_adapter(Mistaken("deletes messages"), "unordered")
-    assert (judgement.verdict, judgement.checked) == ("accept", len(QUESTIONS) - 1)
-    assert "does not apply: the network is unordered" in str(judgement)
-    assert check_adapter(Mistaken("reports next as match"), allow=["count-acknowledgements-nobody-sent"]).is_accepted
+def test_an_adapter_without_restarts_is_told_so() -> None:
+    judgement = checked(responding("restart", {"unsupported": "no disk"}))
+    assert [answers_of(judgement)[name] for name in ("durable", "volatile")] == ["not_applicable"] * 2
+
+
+def test_a_question_about_another_network_does_not_apply() -> None:
+    judgement = checked(Mistaken("deletes messages"), network="unordered")
+    assert (judgement.verdict, answers_of(judgement)["duplicate"]) == ("accept", "not_applicable")
 
 
 @pytest.mark.thorough
 def test_the_command(capsys: pytest.CaptureFixture[str]) -> None:
-    assert lockstep("--check-adapter", "--json", "-") == 0
+    command = ["judge", "adapter", "--only", "self-check"]
+    assert main([*command, REFERENCE, "--json", "-"]) == 0
     results = json.loads(capsys.readouterr().out)["details"]["questions"]
     assert [(each["question"], each["answer"]) for each in results] == [(each.text, "yes") for each in QUESTIONS]
-    assert lockstep("--check-adapter", "--replay", "found.json") == 2
-    assert "cannot be combined" in capsys.readouterr().err
-    for adapter, code in ((f"{PEER} --mutant forget-log", 1), ("echo hello", 2)):
-        assert main(["judge", "lockstep", "--check-adapter", "--adapter", adapter]) == code
+    assert main([*command, f"{REFERENCE} --mutant forget-log"]) == 3
+    assert main([*command, "echo hello"]) == 2

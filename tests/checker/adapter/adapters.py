@@ -1,0 +1,107 @@
+"""Faulty adapters, and short ways to judge an adapter."""
+
+import shlex
+import sys
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from adapters.faulty import FAULTS
+from raftimpl.core.raft import Raft
+from raftproof.adapter.api import AdapterOrCommand, judge_adapter, judgement_of_replay
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.protocol import Adapter, ClusterSetup
+from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.adapter.replay import Schedule, replay
+from raftproof.adapter.saved import SavedSchedule
+from raftproof.adapter.schedules.events import EventScheduler
+from raftproof.adapter.schedules.scripted import ScriptedCluster
+from raftproof.adapter.suite import REQUESTS
+from raftproof.adapter.verdict import AdapterJudgement
+from raftproof.model import Network
+from raftproof.raft import MUTANTS
+
+COMMAND = [sys.executable, "-m", "raftproof.adapter.reference"]
+REFERENCE = shlex.join(COMMAND)
+
+
+Ask = Callable[[Mapping[str, Any]], dict[str, Any]]
+
+
+class Changed(ReferenceAdapter):
+    """The reference, behind a function that may change requests and responses."""
+
+    def __init__(self, change: Callable[[Mapping[str, Any], Ask], Any], variant: type[Raft] = Raft) -> None:
+        super().__init__(variant)
+        self._change = change
+
+    def ask(self, request: Mapping[str, Any]) -> Any:
+        return self._change(request, super().ask)
+
+
+def lying(fault: str) -> Changed:
+    """Return the reference with a fault in what it says: see `adapters.faulty`."""
+    as_sent: dict[int, Any] = {}
+
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        answer = ask(request)
+        for step in answer["steps"]:
+            if "message" in step:
+                step["message"] = as_sent[request["message"]]
+            FAULTS[fault](step)
+            as_sent.update({message["id"]: message for message in step.get("sends", ())})
+        return answer
+
+    return Changed(change)
+
+
+def responding(do: str, response: dict[str, Any]) -> Changed:
+    """Return the reference, but with a fixed response to one kind of request."""
+    return Changed(lambda request, ask: response if request["do"] == do else ask(request))
+
+
+def mutant(name: str) -> ReferenceAdapter:
+    return ReferenceAdapter(MUTANTS[name].variant, name)
+
+
+def sampled(adapter: AdapterOrCommand, requests: int = 500, **options: Any) -> AdapterJudgement:
+    """Judge with a small budget; by default, only random runs of three servers."""
+    return judge_adapter(
+        adapter, effort=requests / REQUESTS, **{"only": ["random"], "servers": 3, "workers": 1} | options
+    )
+
+
+def by_scripts(adapter: AdapterOrCommand, servers: int, **options: Any) -> AdapterJudgement:
+    """Judge with the scripts for this number of servers: 4 for competing changes, 5 for Figure 8."""
+    return judge_adapter(adapter, only=["scripts"], servers=servers, workers=1, **options)
+
+
+def random_run(adapter: Adapter, setup: ClusterSetup, length: int) -> AdapterCluster:
+    """Execute random events, up to the first violation."""
+    cluster = AdapterCluster(adapter, setup)
+    scheduler = EventScheduler(cluster, setup.seed)
+    while len(cluster.executed) < length and cluster.violation is None:
+        cluster.execute(scheduler.next())
+    return cluster
+
+
+def schedule_of(script: Callable[[ScriptedCluster], object], adapter: Adapter, servers: str = "123") -> Schedule:
+    cluster = ScriptedCluster(adapter, servers, judged=False)
+    script(cluster)
+    return Schedule(cluster.setup, tuple(cluster.events))
+
+
+def two_halves(cluster: ScriptedCluster) -> None:
+    """With the mutant half-rounded-up and four servers, this violates Election Safety."""
+    cluster.elect("1", "12")
+    cluster.elect("3", "34")
+
+
+def replayed(adapter: Adapter, schedule: Schedule) -> AdapterJudgement:
+    return judgement_of_replay(replay(adapter, schedule), ())
+
+
+def two_leaders(network: Network | None = None) -> SavedSchedule:
+    """Return a schedule in which the mutant half-rounded-up violates Election Safety."""
+    adapter = mutant("half-rounded-up")
+    setup, events, _ = schedule_of(two_halves, adapter, "1234")
+    return replayed(adapter, Schedule(setup._replace(network=network), events)).findings[0].main.saved

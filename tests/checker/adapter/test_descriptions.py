@@ -1,0 +1,37 @@
+"""Schedules in words show the real fields, and have a bounded length."""
+
+import re
+from typing import Any
+
+from raftproof.adapter.api import judgement_of_replay
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.protocol import ClusterSetup
+from raftproof.adapter.replay import FinishedRun
+from raftproof.oracle import steps as msg
+from raftproof.report.findings.text import SHOWN_FIRST, SHOWN_LAST, schedule_lines
+from tests.checker.adapter.adapters import lying
+
+
+def test_messages_have_no_invented_fields() -> None:
+    link: dict[str, Any] = {"sender": "1", "to": "2", "term": 1}
+    for message, fields in (
+        (msg.RequestVote(0, 0, **link), "last_index 0, last_term 0"),
+        (msg.PreVoteResponse(False, **link), "granted False"),
+        (msg.RequestVoteResponse(True, 3, 1, **link), "granted True, commit 3, commit_term 1"),
+        (msg.AppendEntriesResponse(False, **link), "success False"),
+        (msg.AppendEntriesResponse(True, **link), "success True, index 0"),
+        (msg.Heartbeat(**link), "commit 0"),
+    ):
+        assert f"(term 1, {fields})" in str(message)
+
+
+def test_a_long_schedule_is_cut_in_the_report_only() -> None:
+    run = AdapterCluster(lying("forget-term"), ClusterSetup())
+    for _ in range(98):
+        run.execute_at("timeout", "1")
+    run.execute_at("crash", "1")
+    run.execute_at("restart", "1")
+    found = judgement_of_replay(FinishedRun(run), ()).findings[0].main
+    numbers = re.findall(r"^ *(\d+)\. ", "\n".join(schedule_lines(found)), re.MULTILINE)
+    assert list(map(int, numbers)) == [*range(1, SHOWN_FIRST + 1), *range(101 - SHOWN_LAST, 101)]
+    assert found.length == 100

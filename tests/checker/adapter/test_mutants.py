@@ -1,0 +1,61 @@
+"""With no option but `fail_fast`, the judge rejects each mutant that is unsafe or stops. It rejects no harmless one."""
+
+import pytest
+
+from adapters.faulty import FAULTS
+from raftproof.adapter import AdapterJudgement, judge_adapter, replay_schedule
+from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.raft import MUTANTS
+from raftspec import properties
+from tests.checker.adapter.adapters import by_scripts, lying, mutant, sampled
+from tests.checker.adapter.mutants import UNSAFE
+from tests.support.marks import thorough_except
+
+ABOUT_LIVENESS = (properties.AVAILABILITY.name, properties.LIVENESS.name)
+STUCK = [name for name, each in MUTANTS.items() if each.violates in ABOUT_LIVENESS]
+HARMLESS = [name for name, each in MUTANTS.items() if each.violates is None]
+
+MAX_REQUESTS = 80
+"""No shrunk schedule is longer. That of the paper's Figure 8 has about 30 requests."""
+
+
+def assert_rejected(name: str, judgement: AdapterJudgement) -> None:
+    """Its schedule must show the bug again, and none in the reference."""
+    assert judgement.verdict == "reject", str(judgement)
+    found = judgement.findings[0].main
+    assert found.length <= MAX_REQUESTS
+    assert replay_schedule(mutant(name), found.saved).verdict == "reject"
+    assert replay_schedule(ReferenceAdapter(), found.saved).findings == ()
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", [*UNSAFE, *STUCK])
+def test_a_mutant_is_rejected(name: str) -> None:
+    assert_rejected(name, judge_adapter(mutant(name), fail_fast=True))
+
+
+def test_a_script_rejects_a_deep_bug() -> None:
+    name = "change-before-own-commit"
+    assert_rejected(name, by_scripts(mutant(name), 4, fail_fast=True))
+
+
+@pytest.mark.parametrize("name", ["forget-log", "never-persist-vote"])
+def test_a_few_random_runs_reject_a_shallow_bug(name: str) -> None:
+    assert_rejected(name, sampled(mutant(name), 5_000, fail_fast=True))
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", HARMLESS)
+def test_a_harmless_mutant_is_not_rejected(name: str) -> None:
+    judgement = judge_adapter(mutant(name), effort=0.1)
+    assert judgement.verdict in ("accept", "deviates"), str(judgement)
+
+
+@pytest.mark.parametrize(
+    "fault",
+    thorough_except([fault for fault in FAULTS if fault != "double-vote"], "drop-vote", "lose-entry-on-restart"),
+)
+def test_a_lying_adapter_is_found(fault: str) -> None:
+    """Without "double-vote": it changes responses that the reference does not send."""
+    judgement = sampled(lying(fault), 3_000, fail_fast=True)
+    assert judgement.verdict in ("reject", "deviates" if fault in ("raise-match", "wrong-term") else ""), str(judgement)

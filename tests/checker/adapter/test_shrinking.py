@@ -1,0 +1,67 @@
+"""A shrunk schedule is short, has only necessary events, and shows the same fault."""
+
+from collections.abc import Mapping
+from typing import Any
+
+import pytest
+
+from raftproof.adapter.protocol import ClusterSetup
+from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.adapter.replay import FinishedRun, replay
+from raftproof.adapter.reproductions import Symptom, deviation_symptoms, reproduce, schedule_showing, violation_symptom
+from tests.checker.adapter.adapters import Ask, Changed, mutant, random_run, sampled
+from tests.support.marks import thorough_except
+
+MAX_LENGTHS = {
+    "compare-term-only": 15,
+    "count-old-votes": 12,
+    "forget-log": 10,
+    "commit-old-terms": 25,
+    "truncate-always": 30,
+    "match-goes-back": 15,
+    "read-locally-without-leader": 12,
+    "snapshot-not-restored": 25,
+    "step-aside-clears-vote": 10,
+}
+"""The most requests in the shrunk schedule of a mutant's first fault."""
+
+
+def first_fault(name: str) -> tuple[FinishedRun, Symptom]:
+    for seed in range(300):
+        run = FinishedRun(random_run(mutant(name), ClusterSetup(seed=seed), 300))
+        deviations = (symptom for symptom, _ in deviation_symptoms(run.cluster))
+        if symptom := next(deviations, violation_symptom(run)):
+            return run, symptom
+    pytest.fail("no run has a fault")
+
+
+@pytest.mark.parametrize(
+    "name", thorough_except(MAX_LENGTHS, "compare-term-only", "forget-log", "read-locally-without-leader")
+)
+def test_no_event_of_a_shrunk_schedule_can_be_left_out(name: str) -> None:
+    run, symptom = first_fault(name)
+    found = reproduce(mutant(name), run, symptom, "")
+    assert found.is_repeated
+    assert found.length <= min(MAX_LENGTHS[name], found.original_length)
+    schedule = found.saved.schedule
+    assert tuple(replay(mutant(name), schedule).cluster.steps) == found.saved.trace
+    for position in range(found.length):
+        fewer = schedule._replace(events=schedule.events[:position] + schedule.events[position + 1 :])
+        assert not schedule_showing(replay(mutant(name), fewer), symptom), f"event {position + 1} is not needed"
+    correct = replay(ReferenceAdapter(), schedule).cluster
+    assert (correct.violation, correct.validator.deviations) == (None, {})
+
+
+def test_a_needed_event_without_a_visible_effect_stays_in_the_schedule() -> None:
+    beats = []
+
+    def fails_after_a_heartbeat(request: Mapping[str, Any], ask: Ask) -> Any:
+        if request["do"] == "begin":
+            beats.clear()
+        if request["do"] == "heartbeat":
+            beats.append(request)
+            return {"steps": []}
+        return {"error": "boom"} if request["do"] == "timeout" and beats else ask(request)
+
+    judgement = sampled(Changed(fails_after_a_heartbeat), fail_fast=True)
+    assert judgement.findings[0].main.length == 2

@@ -1,0 +1,152 @@
+"""The suite as a whole: its verdicts, and adapters that lack capabilities or fail."""
+
+import sys
+from collections.abc import Mapping
+from contextlib import closing
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from raftproof.adapter import judge_adapter
+from raftproof.adapter import reference as reference_adapter
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.process import AdapterProcess
+from raftproof.adapter.protocol import ClusterSetup
+from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.oracle.errors import NoResponseError
+from tests.checker.adapter.adapters import COMMAND, Ask, Changed, by_scripts, sampled
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("servers", [None, 1, 2, 3])
+def test_the_reference_is_accepted(servers: int | None) -> None:
+    judgement = judge_adapter(ReferenceAdapter(), effort=0.02, servers=servers)
+    assert judgement.is_accepted, str(judgement)
+    assert not any("script" in line for line in judgement.left_out)
+
+
+def plain(request: Mapping[str, Any], ask: Ask) -> Any:
+    """An adapter with no capability, which fails on a field that it does not know."""
+    assert not request.keys() & {"batch", "pre_vote", "hears_leader", "crash_after"}
+    assert request["do"] in ("begin", "timeout", "heartbeat", "propose", "deliver", "crash", "restart")
+    if "spares" in request:
+        return {"error": "what are spares?"}
+    return ask(request) | ({"can": []} if request["do"] == "begin" else {})
+
+
+def test_the_report_names_missing_capabilities() -> None:
+    judgement = sampled(Changed(plain), only=())
+    assert judgement.is_accepted, str(judgement)
+    assert any(line.startswith("all that needs change, learners, ") for line in judgement.left_out)
+    assert any("no state hash" in line for line in judgement.left_out)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("ignored", "reason"),
+    [("read", "answers no read"), ("change", "membership changes: 0"), ("propose", "commits no write")],
+)
+def test_an_adapter_that_ignores_a_request_is_not_accepted(
+    ignored: str, reason: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("raftproof.adapter.verdict.ENOUGH_STEPS", 2_000)
+    adapter = Changed(lambda request, ask: {"steps": []} if request["do"].startswith(ignored) else ask(request))
+    judgement = sampled(adapter, 15_000, fail_fast=True)
+    assert judgement.verdict in ("inconclusive", "reject")
+    assert reason in str(judgement)
+
+
+ONLY_THE_REPLAY_COUNTS = pytest.mark.xfail(reason="a failure that the replay of the script does not repeat is dropped")
+
+
+def failing_once(do: str, failure: Any) -> Changed:
+    """Return the reference, but the first such request gets this response, or raises it."""
+    failures = [failure]
+
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        if request["do"] != do or not failures:
+            return ask(request)
+        if isinstance(failure, Exception):
+            raise failures.pop()
+        return failures.pop()
+
+    return Changed(change)
+
+
+@pytest.mark.parametrize(
+    "failure",
+    [
+        pytest.param({"error": "boom"}, marks=ONLY_THE_REPLAY_COUNTS),
+        pytest.param({"boom": 1}, marks=ONLY_THE_REPLAY_COUNTS),
+        NoResponseError("boom"),
+    ],
+    ids=str,
+)
+def test_a_failure_in_a_script_is_not_lost(failure: Any) -> None:
+    judgement = by_scripts(failing_once("propose", failure), 5)
+    assert not judgement.is_accepted
+    assert "boom" in str(judgement)
+
+
+def test_a_script_that_the_library_cannot_follow_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(reference_adapter, "BATCH", 64)
+    judgement = by_scripts(Changed(plain), 5)
+    assert judgement.verdict == "inconclusive"
+    assert any("script figure-8: server 2 acknowledges no old entry" in line for line in judgement.left_out)
+
+
+@pytest.mark.thorough
+def test_a_panic_in_an_undeclared_change_is_rejected() -> None:
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        assert request.get("to") != "learner"
+        if request["do"] == "change":
+            return {"error": "boom"}
+        return ask(request) | ({"can": []} if request["do"] == "begin" else {})
+
+    assert sampled(Changed(change), 5_000, fail_fast=True).violation.reason == "boom"
+
+
+@pytest.mark.parametrize("has_bug", [True, False])
+def test_a_size_that_cannot_begin_is_left_out(has_bug: bool) -> None:
+    def only_three(request: Mapping[str, Any], ask: Ask) -> Any:
+        if len(request.get("servers", "")) > 3:
+            return {"unsupported": "only 3"}
+        return {"error": "boom"} if has_bug and request["do"] == "heartbeat" else ask(request)
+
+    judgement = sampled(Changed(only_three), 100, servers=None)
+    assert judgement.verdict == ("reject" if has_bug else "accept")
+    assert any(line.endswith("5 servers: only 3") for line in judgement.left_out)
+
+
+ENDS_AFTER_AN_ERROR = """
+import json, sys
+from raftproof.adapter.reference import ReferenceAdapter
+adapter = ReferenceAdapter()
+for request in map(json.loads, sys.stdin):
+    if request["do"] == "timeout":
+        sys.exit(print(json.dumps({"error": "boom"})))
+    print(json.dumps(adapter.ask(request)), flush=True)
+"""
+
+
+def test_an_adapter_that_ends_after_an_error_is_started_again() -> None:
+    with closing(AdapterProcess([sys.executable, "-c", ENDS_AFTER_AN_ERROR])) as adapter:
+        for _ in range(2):
+            run = AdapterCluster(adapter, ClusterSetup())
+            run.execute_at("timeout", "1")
+            assert run.violation.reason == "boom"
+
+
+def test_no_time_is_no_accept() -> None:
+    judgement = judge_adapter(ReferenceAdapter(), max_seconds=0)
+    assert judgement.verdict == "inconclusive"
+    assert "time limit" in judgement.inconclusive_reason
+
+
+@pytest.mark.thorough
+def test_workers_change_no_result() -> None:
+    buggy = [*COMMAND, "--mutant", "compare-term-only"]
+    one, two = (sampled(buggy, 10_000, workers=workers) for workers in (1, 2))
+    assert one.violation is not None
+    assert replace(one, seconds=0) == replace(two, seconds=0)
