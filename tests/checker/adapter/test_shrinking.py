@@ -5,11 +5,19 @@ from typing import Any
 
 import pytest
 
-from raftproof.adapter.protocol import ClusterSetup
+from raftproof.adapter.protocol import ClusterEvent, ClusterOptions, ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
-from raftproof.adapter.replay import FinishedRun, replay
+from raftproof.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.adapter.reproductions import Symptom, deviation_symptoms, reproduce, schedule_showing, violation_symptom
-from tests.checker.adapter.adapters import Ask, Changed, mutant, random_run, sampled
+from raftproof.raft import MUTANTS
+from tests.checker.adapter.adapters import (
+    Ask,
+    Changed,
+    mutant,
+    random_run,
+    responding,
+    sampled,
+)
 from tests.support.marks import thorough_except
 
 MAX_LENGTHS = {
@@ -65,3 +73,36 @@ def test_a_needed_event_without_a_visible_effect_stays_in_the_schedule() -> None
 
     judgement = sampled(Changed(fails_after_a_heartbeat), fail_fast=True)
     assert judgement.findings[0].main.length == 2
+
+
+def test_servers_options_and_faults_that_do_not_matter_are_left_out() -> None:
+    adapter = responding("heartbeat", {"error": "boom"})
+    events = (ClusterEvent(1, "timeout", "2"), ClusterEvent(2, "heartbeat", "4", crash_after=1))
+    run = replay(adapter, Schedule(ClusterSetup(options=ClusterOptions(pre_vote=True)).resized(5, 1), events))
+    setup, shrunk, _ = reproduce(adapter, run, violation_symptom(run), "").saved.schedule
+    assert (setup.servers, setup.options.pre_vote, shrunk) == (("1",), False, (ClusterEvent(2, "heartbeat", "1"),))
+
+
+def test_shrinking_ends_at_its_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftproof.adapter.reproductions.MAX_SHRINK_REQUESTS", 1)
+    run, symptom = first_fault("forget-log")
+    asked = []
+    counting = Changed(lambda request, ask: asked.append(request) or ask(request), MUTANTS["forget-log"].variant)
+    assert reproduce(counting, run, symptom, "").is_repeated
+    assert len(asked) <= 2 * len(run.cluster.requests)
+
+
+def test_shrinking_does_not_slip_to_another_panic() -> None:
+    seen = set()
+
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        if request["do"] == "begin":
+            seen.clear()
+        seen.add(request["do"])
+        return {"error": "deep" if "timeout" in seen else "shallow"} if request["do"] == "heartbeat" else ask(request)
+
+    run = replay(
+        Changed(change), Schedule(ClusterSetup(), (ClusterEvent(1, "timeout", "1"), ClusterEvent(2, "heartbeat", "1")))
+    )
+    found = reproduce(Changed(change), run, violation_symptom(run), "")
+    assert (found.violation.reason, found.length, found.is_repeated) == ("deep", 2, True)

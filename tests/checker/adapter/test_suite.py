@@ -4,6 +4,7 @@ import sys
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import replace
+from itertools import count
 from typing import Any
 
 import pytest
@@ -15,7 +16,7 @@ from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.oracle.errors import NoResponseError
-from tests.checker.adapter.adapters import COMMAND, Ask, Changed, by_scripts, sampled
+from tests.checker.adapter.adapters import COMMAND, Ask, Changed, by_scripts, responding, sampled
 
 
 @pytest.mark.thorough
@@ -67,7 +68,7 @@ def failing_once(do: str, failure: Any) -> Changed:
     def change(request: Mapping[str, Any], ask: Ask) -> Any:
         if request["do"] != do or not failures:
             return ask(request)
-        if isinstance(failure, Exception):
+        if isinstance(failure, BaseException):
             raise failures.pop()
         return failures.pop()
 
@@ -150,3 +151,72 @@ def test_workers_change_no_result() -> None:
     one, two = (sampled(buggy, 10_000, workers=workers) for workers in (1, 2))
     assert one.violation is not None
     assert replace(one, seconds=0) == replace(two, seconds=0)
+
+
+def test_a_library_that_takes_no_writes_is_not_accepted() -> None:
+    assert not sampled(responding("propose", {"unsupported": "no clients"}), only=["self-check", "random"]).is_accepted
+
+
+def test_ctrl_c_without_a_finding_is_no_accept() -> None:
+    judgement = sampled(failing_once("propose", KeyboardInterrupt()))
+    assert (judgement.verdict, judgement.inconclusive_reason) == ("inconclusive", "interrupted")
+
+
+@pytest.mark.xfail(reason="a batch keeps only the faults that it has shrunk")
+def test_ctrl_c_keeps_a_violation_that_is_not_shrunk_yet() -> None:
+    has_failed = False
+
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        nonlocal has_failed
+        if has_failed:
+            raise KeyboardInterrupt
+        has_failed = request["do"] == "heartbeat"
+        return {"error": "boom"} if has_failed else ask(request)
+
+    assert sampled(Changed(change)).verdict == "reject"
+
+
+def test_the_suite_goes_on_after_an_invalid_response() -> None:
+    judgement = sampled(failing_once("propose", {"nonsense": 1}))
+    assert (judgement.verdict, [each.kind for each in judgement.findings]) == ("inconclusive", ["adapter"])
+    assert "nonsense" in judgement.adapter_errors[0]
+    assert len(judgement.sampled) == len(sampled(ReferenceAdapter(), 10).sampled)
+
+
+def test_an_invalid_response_hides_no_violation() -> None:
+    responses = {"compact": {"nonsense": 1}, "read": {"error": "boom"}}
+    judgement = sampled(Changed(lambda request, ask: responses.get(request["do"]) or ask(request)), 2_000)
+    assert (judgement.verdict, [each.kind for each in judgement.findings]) == ("reject", ["panic", "adapter"])
+
+
+EXITS_AT_A_READ = """
+import json, os, sys
+from raftproof.adapter.reference import ReferenceAdapter
+adapter = ReferenceAdapter()
+for request in map(json.loads, sys.stdin):
+    if request["do"] == "read":
+        os._exit(7)
+    print(json.dumps(adapter.ask(request)), flush=True)
+"""
+
+
+@pytest.mark.thorough
+def test_the_suite_goes_on_after_the_adapter_has_crashed() -> None:
+    judgement = sampled([sys.executable, "-c", EXITS_AT_A_READ], 10, servers=1)
+    (finding,) = judgement.findings
+    assert (finding.kind, finding.main.length, finding.main.is_repeated) == ("panic", 1, True)
+    assert "exit code 7" in finding.main.violation.reason
+
+
+@pytest.mark.parametrize("response", [{"error": "no disk"}, {"unsupported": "no disk"}], ids=str)
+@pytest.mark.xfail(raises=TypeError, reason="the suite puts an exploration without runs into a set")
+def test_the_suite_ends_if_no_further_run_can_begin(response: dict[str, str]) -> None:
+    begins = count()
+
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        is_late = request["do"] == "begin" and (number := next(begins)) > 0
+        assert not is_late or number < 1_000, "it does not end"
+        return response if is_late else ask(request)
+
+    judgement = judge_adapter(Changed(change))
+    assert judgement.verdict == "inconclusive"

@@ -11,10 +11,13 @@ from raftimpl.core.raft import Raft
 from raftproof.adapter.explore.search import LibraryExploration
 from raftproof.adapter.protocol import AdapterError
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
+from raftproof.kit import Host
 from raftproof.model import Network
 from raftproof.raft import Bounds
+from raftproof.report.findings.text import judgement_text
+from raftproof.report.narration.recordings import narrate_schedule
 from tests.checker.adapter.adapters import Ask, Changed
-from tests.checker.adapter.explore.support import TINY, adapter_of, explored
+from tests.checker.adapter.explore.support import TINY, adapter_of, explored, judged
 from tests.support.marks import thorough
 
 
@@ -122,3 +125,58 @@ def test_a_snapshot_without_its_entries_is_a_fault_of_the_adapter() -> None:
 
     with pytest.raises(AdapterError, match='expected the field "log"'):
         explored(Changed(change), Bounds(terms=1, writes=0, compactions=1, heartbeats=1, candidates={1: 0}))
+
+
+class FailsAtAppendEntries(ReferenceServer):
+    def receive(self, sender: str, message: core.Message) -> None:
+        assert not isinstance(message, core.AppendEntries), "the follower fails"
+        super().receive(sender, message)
+
+
+def test_the_step_in_which_a_library_fails_is_shown_and_drawn() -> None:
+    judgement = judged(adapter_of(FailsAtAppendEntries))
+    (finding,) = judgement.findings
+    assert finding.kind == "panic"
+    shown = judgement_text(judgement).partition("✗ it fails in this request")[0]
+    assert f"{finding.main.length}. {finding.main.saved.failed.server} receives AppendEntries" in shown
+    narration = narrate_schedule(finding.main.saved)
+    last = narration.steps[-1]
+    assert (last.kind, narration.lanes[last.lane]) == ("receive", finding.main.saved.failed.server)
+    assert narration.messages[last.message].to == last.lane
+
+
+class NumbersItsRequests(ReferenceServer):
+    """Each AppendEntries has a new number, and a follower ignores one that is older than the last."""
+
+    def __init__(self, variant: type[Raft], host: Host) -> None:
+        super().__init__(variant, host)
+        self.sent = 0
+        self.received = 0
+
+    def _step(self, input: core.Input) -> None:
+        send = self.host.send
+
+        def send_numbered(to: str, message: core.Message) -> None:
+            self.sent += isinstance(message, core.AppendEntries)
+            send(to, (self.sent if isinstance(message, core.AppendEntries) else 0, message))
+
+        self.host.send = send_numbered
+        super()._step(input)
+        del self.host.send
+
+    def receive(self, sender: str, message: Any) -> None:
+        number, content = message
+        if not 0 < number < self.received:
+            self.received = max(self.received, number)
+            super().receive(sender, content)
+
+    def describe(self, message: Any) -> Any:
+        return super().describe(message[1])
+
+
+def test_a_counter_in_messages_is_bounded_and_accepted() -> None:
+    judgement = judged(adapter_of(NumbersItsRequests), with_fields(TINY, candidates={1: 0}), max_states=20_000)
+    (summary,) = judgement.explorations
+    assert (judgement.verdict, summary.ending) == ("accept", "complete")
+    assert "NumbersItsRequests.sent" in summary.growing_fields
+    assert "change only hidden state" in " ".join(judgement_text(judgement).split())

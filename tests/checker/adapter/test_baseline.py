@@ -1,0 +1,155 @@
+"""A baseline and `allow` accept deviations, as narrowly as their entries say. They never hide a violation."""
+
+from collections.abc import Mapping
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from raftproof.adapter import judge_adapter, replay_schedule
+from raftproof.adapter.baseline import BaselineEntry, DeviationKind, read_baseline, write_baseline
+from raftproof.adapter.saved import SavedSchedule, write_schedule
+from raftproof.cli.main import main
+from raftproof.errors import UsageError
+from raftproof.report.findings.text import judgement_text
+from tests.checker.adapter.adapters import (
+    REFERENCE,
+    Ask,
+    Changed,
+    by_scripts,
+    mutant,
+    replayed,
+    sampled,
+    schedule_of,
+    two_leaders,
+)
+
+GUARD = "lead-without-a-quorum"
+KIND = DeviationKind(GUARD, "candidate", "RequestVoteResponse", "same")
+
+
+def leader_of_a_half() -> SavedSchedule:
+    """Return a schedule in which the mutant half-rounded-up has a deviation of `KIND`, and no violation."""
+    adapter = mutant("half-rounded-up")
+    return (
+        replayed(adapter, schedule_of(lambda cluster: cluster.elect("1", "12"), adapter, "1234")).findings[0].main.saved
+    )
+
+
+def baseline_with(directory: Path, *entries: BaselineEntry) -> Path:
+    write_baseline(directory / "baseline.toml", entries, ())
+    return directory / "baseline.toml"
+
+
+@pytest.mark.parametrize(
+    ("entry", "verdict"),
+    [
+        (BaselineEntry(*KIND), "accept"),
+        (BaselineEntry(GUARD), "accept"),
+        (BaselineEntry("skip-terms"), "deviates"),
+        (BaselineEntry(GUARD, role="follower"), "deviates"),
+        (BaselineEntry(GUARD, input="timeout"), "deviates"),
+        (BaselineEntry(GUARD, message_term="older"), "deviates"),
+    ],
+)
+def test_an_entry_accepts_only_its_kind_of_step(entry: BaselineEntry, verdict: str, tmp_path: Path) -> None:
+    judgement = replay_schedule(mutant("half-rounded-up"), leader_of_a_half(), baseline=baseline_with(tmp_path, entry))
+    assert (judgement.verdict, len(judgement.findings)) == (verdict, int(verdict == "deviates"))
+    assert ("did not occur" in judgement_text(judgement)) == (verdict == "deviates")
+
+
+def test_a_baseline_hides_no_violation(tmp_path: Path) -> None:
+    baseline = baseline_with(tmp_path, BaselineEntry(GUARD))
+    judgement = replay_schedule(mutant("half-rounded-up"), two_leaders(), baseline=baseline)
+    assert (judgement.verdict, judgement.findings[0].main.guards) == ("reject", {GUARD})
+    assert by_scripts(mutant("half-rounded-up"), 4, baseline=baseline, fail_fast=True).verdict == "reject"
+
+
+def test_the_name_of_an_action_allows_no_unsafe_guard() -> None:
+    assert replay_schedule(mutant("half-rounded-up"), leader_of_a_half(), allow=["BecomeLeader"]).verdict == "deviates"
+    assert replay_schedule(mutant("half-rounded-up"), leader_of_a_half(), allow=[GUARD]).verdict == "accept"
+
+
+def test_an_unknown_name_is_refused_before_the_adapter_starts() -> None:
+    with pytest.raises(UsageError, match="unknown guard or action 'Timeouts'"):
+        judge_adapter("no-such-program", allow=["Timeouts"])
+
+
+def test_an_allowed_deviation_does_not_excuse_an_adapter_that_does_nothing() -> None:
+    terms = count(2, 2)
+
+    def skip_terms(request: Mapping[str, Any], ask: Ask) -> Any:
+        if request["do"] != "timeout":
+            return ask(request) if request["do"] == "begin" else {"unsupported": "only timeouts"}
+        state = {"term": next(terms), "vote": None, "role": "follower", "commit": 0, "last": 0}
+        return {"steps": [{"server": request["server"], "event": "other", "state": state}]}
+
+    assert not sampled(Changed(skip_terms), allow=["skip-terms"]).is_accepted
+
+
+@pytest.mark.thorough
+def test_the_harm_of_an_allowed_deviation_is_found() -> None:
+    judgement = sampled(mutant("vote-for-whoever-asks-first"), 20_000, allow=["no-up-to-date-check"], fail_fast=True)
+    assert judgement.verdict == "reject"
+
+
+@pytest.mark.thorough
+def test_a_written_baseline_accepts_the_same_runs_and_a_narrower_one_does_not(tmp_path: Path) -> None:
+    file = tmp_path / "baseline.toml"
+    first = sampled(mutant("match-goes-back"), 5_000)
+    assert first.verdict == "deviates"
+    assert f"--allow {first.findings[0].rule}" in judgement_text(first)
+    write_baseline(file, (), first.deviation_counts)
+    assert sampled(mutant("match-goes-back"), 5_000, baseline=file).is_accepted
+    write_baseline(file, [BaselineEntry(first.findings[0].rule, input="crash")], ())
+    assert sampled(mutant("match-goes-back"), 5_000, baseline=file).findings
+
+
+@pytest.mark.parametrize("reason", ["reviewed", 'a "quote", a \\ and\na second line', "\x7f \x00 ü 😀"], ids=ascii)
+def test_writing_keeps_reviewed_entries(reason: str, tmp_path: Path) -> None:
+    file = tmp_path / "baseline.toml"
+    reviewed = (BaselineEntry("skip-terms", reason=reason),)
+    assert write_baseline(file, reviewed, [KIND, KIND._replace(guard="skip-terms")]) == 1
+    assert read_baseline(file) == (*reviewed, BaselineEntry(*KIND))
+    assert file.read_text(encoding="utf-8").count("# unsafe") == 1
+    assert write_baseline(file, read_baseline(file), [KIND]) == 0
+
+
+def test_the_command_adds_entries_to_a_baseline(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    reviewed = BaselineEntry("skip-terms", reason="reviewed")
+    file = baseline_with(tmp_path, reviewed)
+    write_schedule(leader_of_a_half(), tmp_path / "found.json")
+    command = ["judge", "adapter", f"{REFERENCE} --mutant half-rounded-up", "--replay", str(tmp_path / "found.json")]
+    assert main([*command, "--write-baseline", str(file)]) == 5
+    out = capsys.readouterr().out
+    assert f"--allow {GUARD}" in out
+    assert "has 1 new entry to review" in out
+    assert read_baseline(file) == (reviewed, BaselineEntry(*KIND))
+
+
+INVALID = {
+    "no TOML": (b"hello", "invalid baseline"),
+    "no text": (b"\xff", "invalid baseline"),
+    "unknown table": (b"[[allow]]", "unknown field `allow`"),
+    "no guard": (b"[[accept]]", "missing required field `guard`"),
+    "unknown field": (b'[[accept]]\nguard = "skip-terms"\nrol = "leader"', "unknown field `rol`"),
+    "unknown role": (b'[[accept]]\nguard = "skip-terms"\nrole = "king"', "'king'"),
+    "unknown guard": (b'[[accept]]\nguard = "skip-term"', "entry 1: unknown guard or action 'skip-term'"),
+    "an action": (b'[[accept]]\nguard = "Timeout"', "expected the name of one guard"),
+    "a property": (b'[[accept]]\nguard = "Election Safety"', "entry 1: "),
+    "deep": (b"a = " + b"[" * 5_000, "invalid baseline"),
+}
+
+
+@pytest.mark.parametrize("option", ["--baseline", "--write-baseline"])
+@pytest.mark.parametrize(("content", "complaint"), INVALID.values(), ids=INVALID)
+def test_an_invalid_baseline_gets_one_line(
+    content: bytes, complaint: str, option: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file = tmp_path / "baseline.toml"
+    file.write_bytes(content)
+    assert main(["judge", "adapter", "never-started", option, str(file)]) == 2
+    (line,) = capsys.readouterr().err.splitlines()
+    assert complaint in line
+    assert file.read_bytes() == content

@@ -1,0 +1,129 @@
+"""One finding for each cause, and only the guards that a violation needs as its causes."""
+
+from collections.abc import Callable
+from dataclasses import replace
+
+import pytest
+
+from raftproof.adapter import ScriptedCluster
+from raftproof.adapter.causes import DeviatingStep
+from raftproof.adapter.findings import merged
+from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.adapter.reproductions import FaultClass, Reproduction, Symptom
+from raftproof.judgement import Deviation, Violation
+from raftproof.raft import MUTANTS
+from tests.checker.adapter.adapters import mutant, replayed, sampled, schedule_of, two_halves, two_leaders
+
+
+def with_bugs(*names: str) -> ReferenceAdapter:
+    return ReferenceAdapter(type("Buggy", tuple(MUTANTS[name].variant for name in names), {}))
+
+
+def a_late_vote(cluster: ScriptedCluster) -> None:
+    cluster.ask("timeout", "1")
+    cluster.pass_on("1", "2")
+    late = cluster.take("2", "1")
+    cluster.ask("timeout", "1")
+    cluster.waiting.clear()
+    cluster.elect("2", "23")
+    cluster.deliver(late[0])
+
+
+@pytest.mark.parametrize(
+    ("name", "servers", "script", "needs"),
+    [
+        ("half-rounded-up", "1234", two_halves, "an even number of servers"),
+        ("count-old-votes", "123", a_late_vote, "a message of an older term"),
+    ],
+)
+def test_two_ways_to_miscount_votes_differ(
+    name: str, servers: str, script: Callable[[ScriptedCluster], None], needs: str
+) -> None:
+    (finding,) = replayed(mutant(name), schedule_of(script, mutant(name), servers)).findings
+    assert (finding.rule, finding.main.guards) == ("Election Safety", {"lead-without-a-quorum"})
+    assert finding.main.needs == (needs,)
+
+
+def test_an_unrelated_unsafe_deviation_is_no_cause() -> None:
+    adapter = with_bugs("count-old-votes", "vote-for-whoever-asks-first")
+
+    def elect_a_stale_log_then_two(cluster: ScriptedCluster) -> None:
+        cluster.elect("3", "23")
+        cluster.waiting.clear()
+        cluster.ask("timeout", "1")
+        cluster.ask("timeout", "1")
+        cluster.pass_on("1", "3")  # 3 votes for a shorter log
+        late = cluster.take("3", "1")
+        cluster.ask("timeout", "1")
+        cluster.ask("timeout", "2")
+        cluster.waiting.clear()
+        cluster.ask("timeout", "2")
+        cluster.waiting = cluster.link("2", "3")
+        cluster.exchange("2", "3")
+        cluster.deliver(late[-1])
+
+    judgement = replayed(adapter, schedule_of(elect_a_stale_log_then_two, adapter))
+    assert {each.guard for each in judgement.deviations if each.is_unsafe} == {
+        "no-up-to-date-check",
+        "lead-without-a-quorum",
+    }
+    assert (judgement.findings[0].rule, judgement.findings[0].main.guards) == (
+        "Election Safety",
+        {"lead-without-a-quorum"},
+    )
+    assert [each.rule for each in judgement.findings[1:]] == ["no-up-to-date-check"]
+
+
+def found(kind: FaultClass, rule: str, guards: str = "", detail: str = "", needs: str = "") -> Reproduction:
+    """Return a reproduction with a guard, and a circumstance, for each character."""
+    violation = Violation("", "", rule, "")
+    causes = tuple(DeviatingStep(1, Deviation(violation, guard, is_unsafe=True)) for guard in guards)
+    return Reproduction(
+        Symptom(kind, rule, detail), violation, causes, tuple(needs), two_leaders(), (), None, (), "", 0
+    )
+
+
+GROUPS = {
+    "one cause, two properties": ([("safety", "A", "a"), ("safety", "B", "a")], [["A", "B"]]),
+    "two causes, one property": ([("safety", "A", "a"), ("safety", "A", "b")], [["A"], ["A"]]),
+    "a cause with one more guard": ([("safety", "B", "ab"), ("safety", "A", "a")], [["A", "B"]]),
+    "a deviation and its harm": ([("deviation", "a", "a"), ("safety", "A", "a")], [["A"]]),
+    "an unrelated deviation": ([("deviation", "b", "b"), ("safety", "A", "a")], [["A"], ["b"]]),
+    "a deviation after another": ([("deviation", "a", "a"), ("deviation", "b", "ab")], [["a", "b"]]),
+    "the same panic twice": ([("panic", "P", "", "x"), ("panic", "P", "", "x")], [["P"]]),
+    "two panics": ([("panic", "P", "", "x"), ("panic", "P", "", "y")], [["P"], ["P"]]),
+    "a panic that needs no guard": ([("panic", "P", "a", "x"), ("panic", "P", "", "x")], [["P"]]),
+    "a stuck follower": ([("standstill", "A", "", "commit"), ("standstill", "L", "", "catch-up")], [["A", "L"]]),
+    "two standstills": ([("standstill", "A", "", "election"), ("standstill", "L", "", "read")], [["A"], ["L"]]),
+    "other circumstances": ([("safety", "A", "a", "", "r"), ("safety", "A", "a", "", "s")], [["A", "A"]]),
+    "more circumstances": ([("safety", "A", "a", "", "r"), ("safety", "A", "a", "", "rs")], [["A"]]),
+    "the most severe first": ([("standstill", "L"), ("panic", "P"), ("safety", "A")], [["A"], ["P"], ["L"]]),
+}
+"""The arguments of some reproductions, and the rules of each finding's reproductions."""
+
+
+@pytest.mark.parametrize(("reproductions", "rules"), GROUPS.values(), ids=GROUPS)
+def test_reproductions_are_merged_by_their_cause(reproductions: list[tuple[str, ...]], rules: list[list[str]]) -> None:
+    findings = merged(found(*each) for each in reproductions)
+    assert [[each.symptom.rule for each in finding.reproductions] for finding in findings] == rules
+
+
+def test_a_repeatable_reproduction_is_the_main_one() -> None:
+    (finding,) = merged([replace(found("safety", "A", "a"), is_repeated=False), found("safety", "B", "a")])
+    assert finding.rule == "B"
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    "bugs",
+    [
+        ("compare-term-only",),
+        ("half-rounded-down",),
+        ("forget-log",),
+        ("compare-term-only", "read-locally-without-leader"),
+    ],
+    ids=" and ".join,
+)
+def test_the_suite_has_one_finding_for_each_bug(bugs: tuple[str, ...]) -> None:
+    judgement = sampled(with_bugs(*bugs), 20_000)
+    assert [finding.kind for finding in judgement.findings] == ["safety"] * len(bugs), str(judgement)

@@ -1,0 +1,259 @@
+"""A library that stops is a standstill. One that is only slow, or that has no quorum, is not."""
+
+from collections.abc import Callable, Mapping
+from functools import partial
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftproof.adapter import ScriptedCluster, replay_schedule
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.protocol import Adapter, ClusterOptions, ClusterSetup
+from raftproof.adapter.recovery import MAX_LOOP_EVENTS, recover
+from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
+from raftproof.adapter.replay import FinishedRun, Schedule, replay
+from raftproof.adapter.reproductions import reproduce, violation_symptom
+from raftproof.adapter.saved import write_schedule
+from raftproof.kit import Cluster, Host
+from raftproof.report.findings.text import judgement_text
+from raftproof.report.narration.recordings import narrate_schedule
+from tests.checker.adapter.adapters import Ask, Changed, mutant, replayed, responding, sampled, schedule_of
+
+Script = Callable[[ScriptedCluster], object]
+
+IDLE = Schedule(ClusterSetup(), (), down=())
+
+
+def after(script: Script, adapter: Adapter, down: str = "", servers: str = "123") -> FinishedRun:
+    """Return the recovery after a script."""
+    return replay(adapter, schedule_of(script, adapter, servers)._replace(down=tuple(down)))
+
+
+def leave_one_behind(cluster: ScriptedCluster) -> None:
+    cluster.elect("1", "123")
+    cluster.replicate("1", "123", "a")
+    cluster.replicate("1", "12", "b", "c", "d")
+
+
+def leave_two_leaders(cluster: ScriptedCluster) -> None:
+    leave_one_behind(cluster)
+    cluster.ask("propose", "1", value="lost")
+    cluster.take_over("2", "23")
+
+
+def test_a_recovery_restarts_servers_and_ends_when_all_have_a_new_entry() -> None:
+    cluster = AdapterCluster(ReferenceAdapter(), ClusterSetup())
+    cluster.execute_at("timeout", "1")
+    cluster.execute_at("crash", "3")
+    assert recover(cluster) is None
+    assert not cluster.crashed
+    assert {state.commit for state in cluster.states.values()} == {2}
+
+
+def test_a_server_that_is_down_gets_no_event() -> None:
+    cluster, standstill = replay(ReferenceAdapter(), IDLE._replace(down=("1",)))
+    assert standstill is None
+    assert {event.server for event in cluster.events} == {"2", "3"}
+
+
+# Standstills
+
+
+class IgnoresRejections(Raft):
+    """A follower that has missed an entry never gets it."""
+
+    def handle_rejection(self, state: core.ServerState, *_: Any) -> core.Step:
+        return core.Step(state)
+
+
+class NeverLeavesJointConsensus(Raft):
+    def may_change(self, state: core.ServerState) -> bool:
+        return super().may_change(state) and not self.configuration(state).outgoing
+
+
+def in_joint_consensus() -> FinishedRun:
+    def script(cluster: ScriptedCluster) -> None:
+        leave_one_behind(cluster)
+        cluster.ask("change_voters", "1", add=[], remove=["3"])
+
+    return after(script, ReferenceAdapter(NeverLeavesJointConsensus))
+
+
+STANDSTILLS: dict[str, tuple[Callable[[], FinishedRun], str, str]] = {
+    "election": (lambda: replay(responding("timeout", {"steps": []}), IDLE), "Availability", "no leader is elected"),
+    "commit": (lambda: replay(responding("propose", {"steps": []}), IDLE), "Availability", "leader 1 commits no write"),
+    "catch-up": (
+        lambda: after(leave_one_behind, ReferenceAdapter(IgnoresRejections)),
+        "Liveness Under Synchrony",
+        "server 3 does not catch up",
+    ),
+    "joint consensus": (in_joint_consensus, "Liveness Under Synchrony", "leader 1 does not leave joint consensus"),
+    "read": (lambda: replay(responding("read", {"steps": []}), IDLE), "Liveness Under Synchrony", "1 answers no read"),
+    "transfer": (
+        lambda: replay(
+            mutant("stickiness-blocks-transfer"), Schedule(ClusterSetup(options=ClusterOptions(True)), (), ())
+        ),
+        "Liveness Under Synchrony",
+        "server 2 campaigns at the request of its leader, but is not elected",
+    ),
+}
+
+
+@pytest.mark.parametrize("goal", STANDSTILLS)
+def test_each_goal_can_be_missed(goal: str) -> None:
+    run, rule, reason = STANDSTILLS[goal]
+    cluster, standstill = run()
+    assert standstill is not None
+    assert (standstill.goal, cluster.violation.rule) == (goal, rule)
+    assert reason in cluster.violation.reason
+    assert standstill.start <= standstill.loop.start
+    assert len(standstill.loop) <= MAX_LOOP_EVENTS
+
+
+class WaitsForAll(Raft):
+    def quorum(self, voters: int) -> int:
+        return voters
+
+
+def test_a_standstill_may_need_a_server_that_is_down() -> None:
+    assert replay(ReferenceAdapter(WaitsForAll), IDLE).standstill is None
+    assert replay(ReferenceAdapter(WaitsForAll), IDLE._replace(down=("2",))).standstill.down == ("2",)
+
+
+@pytest.mark.thorough
+def test_the_suite_tries_recoveries_without_a_minority() -> None:
+    judgement = sampled(ReferenceAdapter(WaitsForAll), 3_000, fail_fast=True)
+    assert judgement.findings[0].kind == "standstill"
+    assert len(judgement.findings[0].main.saved.down) == 1
+
+
+@pytest.mark.parametrize(("servers", "down"), [(3, "12"), (4, "12"), (2, "1"), (1, "1")])
+def test_no_recovery_is_owed_without_a_quorum(servers: int, down: str) -> None:
+    cluster, standstill = replay(ReferenceAdapter(), Schedule(ClusterSetup().resized(servers), (), tuple(down)))
+    assert (standstill, cluster.violation) == (None, None)
+
+
+def test_no_recovery_is_owed_without_a_quorum_of_an_uncommitted_configuration() -> None:
+    def remove_a_follower(cluster: ScriptedCluster) -> None:
+        leave_one_behind(cluster)
+        cluster.ask("change", "1", member="3", to="removed")
+
+    cluster, standstill = after(remove_a_follower, ReferenceAdapter(), down="2")
+    assert (standstill, cluster.violation) == (None, None)
+
+
+def test_endless_messages_end_the_recovery() -> None:
+    ids = count()
+    state = {"term": 0, "vote": None, "role": "follower", "commit": 0, "last": 0}
+
+    def chatter(request: Mapping[str, Any], ask: Ask) -> Any:
+        if request["do"] == "begin":
+            return ask(request)
+        message = {"type": "Other", "id": next(ids), "from": "1", "to": "1", "term": 0}
+        return {"steps": [{"server": "1", "event": "other", "state": state, "sends": [message]}]}
+
+    schedule = Schedule(ClusterSetup().resized(1), (), ())
+    assert replay(Changed(chatter), schedule, patience=1).standstill.goal == "election"
+
+
+def test_a_saved_standstill_is_repeated_and_drawn_with_its_loop(tmp_path: Path) -> None:
+    adapter = ReferenceAdapter(IgnoresRejections)
+    file = tmp_path / "found.json"
+    saved = replayed(adapter, after(leave_one_behind, adapter).schedule).findings[0].main.saved
+    write_schedule(saved, file)
+    judgement = replay_schedule(adapter, file)
+    assert judgement.findings[0].main.saved == saved
+    assert "AppendEntriesResponse(term 1, success False" in judgement_text(judgement).partition("This repeats:")[2]
+    loop = [step for step in narrate_schedule(saved).steps if step.repeats]
+    assert 0 < len(loop) == len(saved.trace) - saved.loop_start
+    assert "These steps repeat" in loop[0].heading
+    assert replay_schedule(ReferenceAdapter(), file).is_accepted
+
+
+@pytest.mark.thorough
+def test_a_standstill_is_shrunk() -> None:
+    adapter = ReferenceAdapter(IgnoresRejections)
+    run = after(leave_one_behind, adapter)
+    found = reproduce(adapter, run, violation_symptom(run), "")
+    assert found.is_repeated
+    assert found.length <= 12 < found.original_length
+
+
+# Correct libraries with other habits
+
+
+class ResendsRarely(ReferenceServer):
+    """Only every 20th heartbeat timeout of a server has an effect."""
+
+    heartbeats = 0
+
+    def heartbeat(self) -> None:
+        self.heartbeats += 1
+        if self.heartbeats % 20 == 0:
+            super().heartbeat()
+
+
+class StepsDownAtTimeout(Raft):
+    def handle_election_timeout(self, state: core.ServerState) -> core.Step:
+        is_leader = state.role is core.Role.LEADER
+        return self.handle_check_quorum(state) if is_leader else super().handle_election_timeout(state)
+
+
+class NeverRests(Raft):
+    """Each response causes a new request."""
+
+    def handle_append_entries_response(
+        self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse
+    ) -> core.Step:
+        after, outputs = super().handle_append_entries_response(state, follower, response)
+        is_sent = any(isinstance(each, core.Send) and each.to == follower for each in outputs)
+        if after.role is core.Role.LEADER and follower in self.peers(after) and not is_sent:
+            outputs += (self.send_append_or_snapshot(after, follower),)
+        return core.Step(after, outputs)
+
+
+class StickyLeader(ReferenceServer):
+    """A leader ignores vote requests (thesis, 4.2.3). Only the responses to its heartbeats tell it a newer term."""
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        if self.server.role is not core.Role.LEADER or not isinstance(message, core.RequestVote):
+            super().receive(sender, message)
+
+
+HABITS: dict[str, Callable[[Host], ReferenceServer]] = {
+    "resends rarely": partial(ResendsRarely, Raft),
+    "steps down at a timeout": partial(ReferenceServer, StepsDownAtTimeout),
+    "never rests": partial(ReferenceServer, NeverRests),
+    "sticky leader": partial(StickyLeader, Raft),
+}
+
+
+@pytest.mark.parametrize("down", ["", "1", "2"])
+@pytest.mark.parametrize("script", [leave_one_behind, leave_two_leaders])
+@pytest.mark.parametrize("habit", HABITS)
+def test_a_habit_is_no_standstill(habit: str, script: Script, down: str) -> None:
+    cluster = after(script, Cluster(habit, HABITS[habit]), down).cluster
+    assert cluster.violation is None
+    live = [server for server in cluster.servers if server not in down]
+    assert all(cluster.committed_log[-1].data.startswith("w") and cluster.states[server].commit for server in live)
+
+
+def test_a_sticky_leader_of_an_old_term_gets_heartbeats() -> None:
+    def outrun_the_leader(cluster: ScriptedCluster) -> None:
+        leave_one_behind(cluster)
+        cluster.ask("timeout", "3")
+
+    cluster = after(outrun_the_leader, Cluster("sticky", HABITS["sticky leader"]), down="2").cluster
+    assert cluster.violation is None
+    assert cluster.states["1"].term == cluster.states["3"].term > 1
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("habit", HABITS)
+def test_the_suite_accepts_a_habit(habit: str) -> None:
+    judgement = sampled(Cluster(habit, HABITS[habit]), 25_000, servers=None)
+    assert judgement.is_accepted, judgement_text(judgement)
