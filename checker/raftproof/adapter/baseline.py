@@ -102,8 +102,13 @@ def write_baseline(path: Path, kept: Sequence[BaselineEntry], kinds: Iterable[De
     tables = []
     for entry in (*kept, *new):
         fields = msgspec.to_builtins(entry) | {"reason": entry.reason}
-        lines = [f"{name} = {json.dumps(value, ensure_ascii=False)}" for name, value in fields.items()]
+        lines = [f"{name} = {toml_string(value)}" for name, value in fields.items()]
         remark = "  # unsafe: the proof needs this guard" if GUARDS[entry.guard].is_needed else ""
         tables.append("\n".join(["", f"[[accept]]{remark}", *lines, ""]))
     write_file(path, HEADING + "".join(tables))
     return len(new)
+
+
+def toml_string(text: str) -> str:
+    """Return a quoted text. TOML has the escapes of JSON, but also forbids a raw DEL."""
+    return json.dumps(text, ensure_ascii=False).replace("\x7f", "\\u007f")
