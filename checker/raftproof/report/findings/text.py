@@ -11,6 +11,7 @@ from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.report.findings import facts
 from raftproof.report.findings.facts import ReportRow
 from raftproof.report.findings.files import PAGE_NAME, schedule_path
+from raftproof.report.labels import printable
 from raftproof.report.wrapping import wrapped
 
 INDENT = "   "
@@ -38,7 +39,7 @@ def judgement_text(judgement: AdapterJudgement, directory: Path | None = None) -
     blocks.append(list(next_steps(judgement, directory)))
     if len(findings) > 1 or judgement.sampled:  # the first line has left the screen
         blocks.append([judgement.headline])
-    return "\n\n".join("\n".join(block) for block in blocks if block)
+    return "\n\n".join("\n".join(map(printable, block)) for block in blocks if block)
 
 
 def row_lines(rows: Sequence[ReportRow]) -> Iterator[str]:
