@@ -1,5 +1,6 @@
 """Events and steps in words, for the schedule in a report."""
 
+import zlib
 from collections.abc import Iterator, Mapping, Sequence
 
 from raftproof.adapter.protocol import ClusterEvent, EventKind
@@ -22,6 +23,7 @@ EVENT_WORDS: Mapping[EventKind, str] = {
 }
 
 MAX_SHOWN_ENTRIES = 8
+MAX_DATA_CHARACTERS = 20
 
 
 def describe_event(event: ClusterEvent, message: Message | None) -> str:
@@ -75,7 +77,15 @@ def effects_of(step: TraceStep, before: TraceState | None) -> Iterator[str]:
 
 def entries_text(entries: Sequence[TracedEntry]) -> str:
     """Return entries as term:data, or as term:members."""
-    texts = [f"{entry.term}:{entry.configuration or (entry.data or '-')[:20]}" for entry in entries]
+    texts = [f"{entry.term}:{entry.configuration or short_data(entry.data or '-')}" for entry in entries]
     if len(texts) > MAX_SHOWN_ENTRIES:
         texts[1 : 2 - MAX_SHOWN_ENTRIES] = ["..."]
     return f"[{' '.join(texts)}]"
+
+
+def short_data(data: str) -> str:
+    """Shorten long data to its start and a checksum, so that different entries still look different."""
+    if len(data) <= MAX_DATA_CHARACTERS:
+        return data
+    checksum = f"#{zlib.crc32(data.encode(errors='replace')):08x}"
+    return data[: MAX_DATA_CHARACTERS - len(checksum)] + checksum
