@@ -8,7 +8,7 @@ from typing import Annotated, Any
 import typer
 
 from raftproof.adapter.api import judge_adapter, replay_schedule
-from raftproof.adapter.baseline import read_baseline, write_baseline
+from raftproof.adapter.baseline import BaselineEntry, read_baseline, write_baseline
 from raftproof.adapter.process import RESPONSE_TIMEOUT_S
 from raftproof.adapter.suite import METHODS
 from raftproof.adapter.verdict import AdapterJudgement
@@ -19,10 +19,11 @@ from raftproof.cli.judge.options import JUDGING, AllowOption, NetworkOption
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import status_on_stderr
 from raftproof.errors import UsageError
-from raftproof.files import require_directory, require_writable, write_file
+from raftproof.files import require_writable, write_file
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.rules import variant_name, variant_options
 from raftproof.report.findings.documents import judgement_document, junit_xml
+from raftproof.report.findings.files import PAGE_NAME
 from raftproof.report.findings.page import save_report
 from raftproof.report.findings.text import judgement_text
 from raftproof.wording import counted
@@ -109,14 +110,11 @@ def adapter(
       raftproof judge adapter "python -m raftproof.adapter.reference --mutant commit-old-terms"
     """
     program = adapter_command(command, rules)
-    given = [each.name for each in context.command.params if each.name and is_given(context, each.name)]
-    bounds = [name for name in given if name in (*bound_options, "candidates", "cut")]
-    refuse_conflicts(given, bounds)
-    require_writable(json, junit, new_baseline)
-    require_directory(save, "--save")
-    reviewed = read_baseline(new_baseline) if new_baseline and new_baseline.is_file() else ()
+    has_bounds = require_compatible(context, (*bound_options, "candidates", "cut"))
+    require_writable(json, junit, new_baseline, save and save / PAGE_NAME)
+    reviewed_entries(new_baseline)  # refuse an invalid file before the long run
     explore: Bounds | str | None = exploration
-    if bounds:
+    if has_bounds:
         links = {"candidates": o.parse_candidates(candidates), "cut": o.parse_cut(cut)}
         explore = parse_bounds(bound_options, servers=3 if servers is None else servers, **links)
     if replay is not None:
@@ -141,11 +139,7 @@ def adapter(
                 ray=ray,
                 progress=lambda progress: (status.announce if progress.is_news else status.show)(progress.text),
             )
-    exit_code = print_reports(judgement, save, json, junit)
-    if new_baseline:
-        added = write_baseline(new_baseline, reviewed, judgement.deviation_counts)
-        print_text(f"\n{new_baseline} has {counted(added, 'new entry', 'new entries')} to review.", json)
-    return exit_code
+    return print_reports(judgement, save, json, junit, new_baseline)
 
 
 def is_given(context: typer.Context, name: str) -> bool:
@@ -153,8 +147,10 @@ def is_given(context: typer.Context, name: str) -> bool:
     return source is not None and source.name == "COMMANDLINE"
 
 
-def refuse_conflicts(given: list[str], bounds: list[str]) -> None:
-    """Raise UsageError for options that would have no effect."""
+def require_compatible(context: typer.Context, all_bounds: tuple[str, ...]) -> bool:
+    """Raise UsageError for options that would have no effect. Return whether a bound is given."""
+    given = [each.name for each in context.command.params if each.name and is_given(context, each.name)]
+    bounds = [name for name in given if name in all_bounds]
     of_suite = ["effort", "only"]
     single = [*bounds, *(["exploration"] if "exploration" in given else [])]
     conflicts = {
@@ -168,6 +164,7 @@ def refuse_conflicts(given: list[str], bounds: list[str]) -> None:
                 raise UsageError(f"--{name} cannot be combined with --{other}".replace("_", "-"))
     if "max_states" in given and not single:
         raise UsageError("--max-states is for one exploration: give a bound, such as --terms 2")
+    return bool(bounds)
 
 
 def adapter_command(command: str | None, rules: str | None) -> str:
@@ -179,7 +176,13 @@ def adapter_command(command: str | None, rules: str | None) -> str:
     return shlex.join([sys.executable, "-m", REFERENCE_ADAPTER, *variant_options(variant_name(None, rules))])
 
 
-def print_reports(judgement: AdapterJudgement, save: Path | None, json: str | None, junit: Path | None) -> int:
+def reviewed_entries(baseline: Path | None) -> tuple[BaselineEntry, ...]:
+    return read_baseline(baseline) if baseline and baseline.is_file() else ()
+
+
+def print_reports(
+    judgement: AdapterJudgement, save: Path | None, json: str | None, junit: Path | None, baseline: Path | None
+) -> int:
     """Print the text first: if a file cannot be written, the findings are not lost. Return the exit code."""
     print_text(judgement_text(judgement, save), json)
     write_document("judge", judgement_document(judgement), json)
@@ -187,5 +190,8 @@ def print_reports(judgement: AdapterJudgement, save: Path | None, json: str | No
         write_file(junit, junit_xml(judgement))
     if save:
         save_report(judgement, save)
+    if baseline:
+        added = write_baseline(baseline, reviewed_entries(baseline), judgement.deviation_counts)
+        print_text(f"\n{baseline} has {counted(added, 'new entry', 'new entries')} to review.", json)
     is_faulty = judgement.adapter_errors and judgement.verdict != "reject"
     return USAGE_ERROR if is_faulty else EXIT_CODES[judgement.verdict]
