@@ -28,7 +28,7 @@ class Demonstration(NamedTuple):
         return f"raftproof check {options} --property {shlex.quote(self.violated)}"
 
 
-class ClusterSetup(NamedTuple):
+class QuorumSetup(NamedTuple):
     """The first voters, the servers that can join, and their rules. A quorum is a list; its first server leads it."""
 
     election_rule: str
@@ -69,19 +69,19 @@ def demonstration_of_rule(result: RuleResult) -> Demonstration | None:
     if result.verdict != "refuted" or "election" not in result.rules:
         return None
     election, commit = (result.rules[kind].replace("majority(n)", "n // 2 + 1") for kind in ("election", "commit"))
-    clusters = [ClusterSetup(election, commit, servers) for servers in range(2, MAX_SERVERS + 1)]
+    clusters = [QuorumSetup(election, commit, servers) for servers in range(2, MAX_SERVERS + 1)]
     kinds = [with_fixed_members] if result.fixed_members else [with_fixed_members, with_a_change]
     return next((found for kind in kinds for cluster in clusters for found in kind(cluster)), None)
 
 
-def sizes(cluster: ClusterSetup) -> tuple[int, int]:
+def sizes(cluster: QuorumSetup) -> tuple[int, int]:
     """Return the sizes of an election quorum and a commit quorum. A server always counts itself."""
     rules = (cluster.election_rule, cluster.commit_rule)
     election, commit = (max(1, executed(*function_of(rule), cluster.servers)) for rule in rules)
     return election, commit
 
 
-def with_fixed_members(cluster: ClusterSetup) -> Iterator[Demonstration]:
+def with_fixed_members(cluster: QuorumSetup) -> Iterator[Demonstration]:
     election, commit = sizes(cluster)
     electing = range(cluster.servers - election, cluster.servers)
     if 2 * election <= cluster.servers:
@@ -90,7 +90,7 @@ def with_fixed_members(cluster: ClusterSetup) -> Iterator[Demonstration]:
         yield cluster.lost_entry(range(commit), electing)
 
 
-def with_a_change(large: ClusterSetup) -> Iterator[Demonstration]:
+def with_a_change(large: QuorumSetup) -> Iterator[Demonstration]:
     """The last server is removed or added. The servers that miss the change elect under the old rule.
 
     Election quorums need no such case: if they overlap in both clusters, they also do across the change.
@@ -120,7 +120,7 @@ def demonstration_of_deployment(result: DeploymentResult) -> Demonstration | Non
     second = [voters.index(server) for server in split.second] or unused[:1]
     if not second or not all(system.parts for system in systems):
         return None
-    cluster = ClusterSetup(str(systems[0]), str(systems[1]), len(voters))
+    cluster = QuorumSetup(str(systems[0]), str(systems[1]), len(voters))
     if split.overlap.second == "election":
         return cluster.two_leaders(electing, second)
     return cluster.lost_entry(second, electing)

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from raftproof.adapter.explore.library import Library, LibraryState
-from raftproof.adapter.explore.views import ServerView
+from raftproof.adapter.explore.views import ReportedView
 
 MAX_SHOWN_FIELDS = 3
 MAX_SHOWN_CHARACTERS = 40
@@ -16,7 +16,7 @@ TOP = "at the top"
 
 def multiplying_fields(library: Library) -> tuple[str, ...]:
     """Return the fields in which states with the same view differ most often. They make a search large."""
-    latest: dict[ServerView, LibraryState] = {}
+    latest: dict[ReportedView, LibraryState] = {}
     pairs = []
     for state in library.states.values():
         if state.view in latest:

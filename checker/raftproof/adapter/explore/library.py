@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from raftproof.adapter.descriptions import describe_input
-from raftproof.adapter.explore.views import ServerView, Viewer
+from raftproof.adapter.explore.views import ReportedView, Viewer
 from raftproof.adapter.protocol import (
     Adapter,
     AdapterError,
@@ -75,7 +75,7 @@ class LibraryState:
 
     server: str
     hash: str
-    view: ServerView
+    view: ReportedView
     history: tuple[LibraryInput, ...]
     outcomes: dict[LibraryInput, "Outcome | None"] = field(default_factory=dict)
     """The result of each move that was asked; None if the adapter does not support it."""
@@ -133,10 +133,10 @@ class Library:
         self.on_new_state: Callable[[LibraryState], None] = lambda _: None
         self._reports: dict[bytes, ReportedSteps] = {}
         self._messages: dict[str | int | None, Message] = {}
-        self._views: dict[ServerView, ServerView] = {}
+        self._views: dict[ReportedView, ReportedView] = {}
         self.move = cache(self._new_move)
         self.empty_disk = cache(self._new_empty_disk)
-        self._views_after: dict[tuple[int, ReportedSteps], tuple[ServerView, ...]] = {}
+        self._views_after: dict[tuple[int, ReportedSteps], tuple[ReportedView, ...]] = {}
 
     def _new_move(self, event: ClusterEvent, message_id: str | int | None = None) -> LibraryInput:
         request = event.request(message_id)
@@ -174,7 +174,7 @@ class Library:
             raise too_coarse(state.server, state.history, (*before.history, move), [finding])
         return Outcome(state, reply.report)
 
-    def views_after(self, view: ServerView, report: ReportedSteps) -> tuple[ServerView, ...]:
+    def views_after(self, view: ReportedView, report: ReportedSteps) -> tuple[ReportedView, ...]:
         """Return a view, followed by the view after each step of a report."""
         key = (id(view), report)
         if key not in self._views_after:

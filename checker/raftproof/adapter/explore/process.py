@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftproof.adapter.cluster import mismatch
 from raftproof.adapter.explore.library import Library, LibraryInput, LibraryState, ReportedSteps, UnsoundHashError
-from raftproof.adapter.explore.views import ServerView
+from raftproof.adapter.explore.views import ReportedView
 from raftproof.adapter.protocol import AdapterError, ClusterEvent, EventKind, Membership
 from raftproof.engine.protocol import SearchAborted
 from raftproof.model import DEFER, Deferral, Deliver, Network, Send, Step
@@ -403,7 +403,7 @@ def require_matching(server: str, move: LibraryInput, report: ReportedSteps) -> 
 
 
 def label_of(
-    move: LibraryInput, steps: Sequence[msg.TraceStep], views: Sequence[ServerView], context: StepContext
+    move: LibraryInput, steps: Sequence[msg.TraceStep], views: Sequence[ReportedView], context: StepContext
 ) -> ActionLabel:
     """Return the facts about a move that the bounds count and the history records. `views` begin before its steps."""
     do = move.event.do

@@ -10,7 +10,7 @@ from raftproof.raft.process import ModelNode
 from raftproof.wording import counted
 
 
-class ServerView(NamedTuple):
+class ReportedView(NamedTuple):
     """A server as its steps have reported it: `log` in their words, `node` in those of our model."""
 
     log: tuple[TracedEntry, ...]
@@ -31,10 +31,10 @@ class Viewer:
         self._first_members = frozenset(range(voters))
         self._reports_applied = reports_applied
 
-    def empty(self, pid: int) -> ServerView:
-        return ServerView((), ModelNode(core.ServerState(pid), core.EMPTY_DISK))
+    def empty(self, pid: int) -> ReportedView:
+        return ReportedView((), ModelNode(core.ServerState(pid), core.EMPTY_DISK))
 
-    def after(self, before: ServerView, step: TraceStep) -> ServerView:
+    def after(self, before: ReportedView, step: TraceStep) -> ReportedView:
         """Return the view after a step. Raises MalformedStepError."""
         log = before.log if step.log is None else changed(before.log, step.log)
         if isinstance(step.message, InstallSnapshot) and step.log is None and step.state.last > len(log):
@@ -54,7 +54,7 @@ class Viewer:
             applied = step.applied.keep + len(step.applied.entries)
         # The judge compares the applied entries with the log.
         machine = entries[: applied if self._reports_applied else state.commit]
-        return ServerView(log, ModelNode(server, core.durable(server), applied=machine))
+        return ReportedView(log, ModelNode(server, core.durable(server), applied=machine))
 
     def pid(self, name: str) -> int:
         if name not in self._names:

@@ -7,7 +7,7 @@ import pytest
 from raftproof import check
 from raftproof.prove import check_quorum_rule
 from raftproof.raft import Bounds, raft_properties, raft_system
-from raftproof.raft.demonstrations import ClusterSetup, with_a_change
+from raftproof.raft.demonstrations import QuorumSetup, with_a_change
 from raftproof.raft.properties import property_named
 
 NO_CONFLICT = "A conflicting suffix is truncated"
@@ -47,7 +47,7 @@ def test_every_demonstration_with_a_change_loses_an_entry(servers: int) -> None:
         found
         for small, large in product(*sizes)
         for found in with_a_change(
-            ClusterSetup(*(f"{a} if n < {servers} else {b}" for a, b in zip(small, large, strict=True)), servers)
+            QuorumSetup(*(f"{a} if n < {servers} else {b}" for a, b in zip(small, large, strict=True)), servers)
         )
     ]
     assert shown
