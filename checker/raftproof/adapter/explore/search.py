@@ -99,6 +99,7 @@ class LibraryExploration:
         options = ClusterOptions(bounds.pre_vote, bounds.batch)
         self._setup = ClusterSetup(options=options, network=bounds.network).resized(bounds.servers, bounds.spares)
         self._growing_fields: tuple[str, ...] | None = None
+        self._model_violation = ""
         self._begin()
 
     def _begin(self) -> None:
@@ -139,6 +140,8 @@ class LibraryExploration:
                 self._steps = self._new_steps()
             elif failure is not None and not isinstance(failure, StepLimitError):
                 raise failure
+            elif result.counterexample is None and self._model_violation and result.limit != INTERRUPTED:
+                return replace(summary, ending="finding", reason=f"{self._model_violation} is violated")
             elif result.counterexample is None:
                 return self._without_counterexample(summary, result)
             elif ending := self._follow(result.counterexample):
@@ -179,6 +182,12 @@ class LibraryExploration:
             # The validator of traces remembers less than a whole state, so it does not see every violation.
             reason = f'"{properties.CATALOGUE[found.violated].description.removesuffix(".")}" is false now'
             cluster.violation = Violation(f"step {len(cluster.steps)}", str(cluster.steps[-1]), found.violated, reason)
+            self.runs.append(run)
+            # No replay can show or shrink this violation. So look for its effects, too.
+            self._model_violation = found.violated
+            self._properties = [each for each in self._properties if each.name != found.violated]
+            self._begin()
+            return ""
         if cluster.violation is None and not (unsafe and found.error):
             lines = [f"The exploration has found a violation of {found.error or found.violated}."]
             lines.append('But the same requests to a whole cluster violate nothing. Expected the steps of "run".')

@@ -1,6 +1,7 @@
 """Libraries with other habits than our own Raft. Each of these once got a wrong verdict."""
 
 from dataclasses import replace as with_fields
+from functools import partial
 from typing import Any
 
 import pytest
@@ -11,13 +12,14 @@ from raftimpl.core.raft import Raft
 from raftproof.adapter.explore.search import LibraryExploration
 from raftproof.adapter.protocol import AdapterError
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
-from raftproof.kit import Host
+from raftproof.kit import Cluster, Host
 from raftproof.model import Network
 from raftproof.raft import Bounds
 from raftproof.report.findings.text import judgement_text
 from raftproof.report.narration.recordings import narrate_schedule
 from tests.checker.adapter.adapters import Ask, Changed
 from tests.checker.adapter.explore.support import TINY, adapter_of, explored, judged
+from tests.checker.adapter.test_recovery import NeverRests
 from tests.support.marks import thorough
 
 
@@ -175,7 +177,11 @@ class NumbersItsRequests(ReferenceServer):
 
 
 def test_a_counter_in_messages_is_bounded_and_accepted() -> None:
-    judgement = judged(adapter_of(NumbersItsRequests), with_fields(TINY, candidates={1: 0}), max_states=20_000)
+    judgement = judged(
+        Cluster("numbered", partial(NumbersItsRequests, NeverRests)),
+        with_fields(TINY, candidates={1: 0}),
+        max_states=20_000,
+    )
     (summary,) = judgement.explorations
     assert (judgement.verdict, summary.ending) == ("accept", "complete")
     assert "NumbersItsRequests.sent" in summary.growing_fields

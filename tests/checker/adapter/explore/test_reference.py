@@ -65,7 +65,8 @@ def test_an_unsafe_mutant_is_violated(name: str) -> None:
 def test_the_search_goes_on_from_a_deviation_to_its_harm(network: Network) -> None:
     search = LibraryExploration(mutant("half-rounded-up"), Bounds(servers=2, terms=1, writes=0, network=network))
     assert search.explore(mode="bfs").ending == "finding"
-    assert [run.cluster.violation is None for run in search.runs] == [True, False]
+    assert search.runs[0].cluster.violation is None
+    assert replay(mutant("half-rounded-up"), search.runs[-1].schedule).cluster.violation is not None
 
 
 class OneServerForgetsItsVote(Raft):
