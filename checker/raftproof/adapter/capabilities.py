@@ -43,9 +43,7 @@ def capabilities_of(adapter: Adapter, setup: ClusterSetup = ClusterSetup()) -> C
     if "change" not in can:
         with suppress(AdapterError):  # it may know nothing of spares
             trial = AdapterCluster(adapter, setup.resized(len(setup.members), 1), "nothing")
-            if (
-                trial.execute_at("change", trial.servers[0], member=trial.servers[-1], to="voter")
-                and not trial.violation
-            ):
+            # If the library fails here, it has the request, and the suite must report the failure.
+            if trial.execute_at("change", trial.servers[0], member=trial.servers[-1], to="voter"):
                 can |= {"change"}
     return Capabilities(cluster.implementation, cluster.network, can, cluster.validator.assumptions)
