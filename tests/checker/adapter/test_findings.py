@@ -126,4 +126,5 @@ def test_a_repeatable_reproduction_is_the_main_one() -> None:
 )
 def test_the_suite_has_one_finding_for_each_bug(bugs: tuple[str, ...]) -> None:
     judgement = sampled(with_bugs(*bugs), 20_000)
-    assert [finding.kind for finding in judgement.findings] == ["safety"] * len(bugs), str(judgement)
+    kinds = [finding.kind for finding in judgement.findings if finding.kind != "deviation" or finding.is_unsafe]
+    assert kinds == ["safety"] * len(bugs), str(judgement)

@@ -126,7 +126,7 @@ def test_a_standstill_may_need_a_server_that_is_down() -> None:
 
 @pytest.mark.thorough
 def test_the_suite_tries_recoveries_without_a_minority() -> None:
-    judgement = sampled(ReferenceAdapter(WaitsForAll), 3_000, fail_fast=True)
+    judgement = sampled(ReferenceAdapter(WaitsForAll), 20_000, fail_fast=True)
     assert judgement.findings[0].kind == "standstill"
     assert len(judgement.findings[0].main.saved.down) == 1
 
@@ -220,7 +220,8 @@ class StickyLeader(ReferenceServer):
     """A leader ignores vote requests (thesis, 4.2.3). Only the responses to its heartbeats tell it a newer term."""
 
     def receive(self, sender: str, message: core.Message) -> None:
-        if self.server.role is not core.Role.LEADER or not isinstance(message, core.RequestVote):
+        is_unasked = isinstance(message, core.RequestVote) and not message.is_transfer
+        if self.server.role is not core.Role.LEADER or not is_unasked:
             super().receive(sender, message)
 
 

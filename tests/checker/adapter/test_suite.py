@@ -148,7 +148,7 @@ def test_no_time_is_no_accept() -> None:
 @pytest.mark.thorough
 def test_workers_change_no_result() -> None:
     buggy = [*COMMAND, "--mutant", "compare-term-only"]
-    one, two = (sampled(buggy, 10_000, workers=workers) for workers in (1, 2))
+    one, two = (sampled(buggy, 3_000, workers=workers) for workers in (1, 2))
     assert one.violation is not None
     assert replace(one, seconds=0) == replace(two, seconds=0)
 

@@ -28,6 +28,7 @@ def test_an_exploration_of_the_suite_runs_by_its_name(capsys: pytest.CaptureFixt
     assert summary["audited_steps"] >= summary["library_steps"] > 0
 
 
+@pytest.mark.thorough
 def test_a_violation_names_its_guard_and_is_replayed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     buggy = f"{REFERENCE} --mutant half-rounded-up"
     assert main(["judge", "adapter", buggy, *TINY, "--save", str(tmp_path)]) == 1

@@ -17,7 +17,7 @@ from raftproof.model import Network
 from raftproof.raft import Bounds
 from raftproof.report.findings.text import judgement_text
 from raftproof.report.narration.recordings import narrate_schedule
-from tests.checker.adapter.adapters import Ask, Changed
+from tests.checker.adapter.adapters import Ask, Changed, mutant
 from tests.checker.adapter.explore.support import TINY, adapter_of, explored, judged
 from tests.checker.adapter.test_recovery import NeverRests
 from tests.support.marks import thorough
@@ -186,3 +186,8 @@ def test_a_counter_in_messages_is_bounded_and_accepted() -> None:
     assert (judgement.verdict, summary.ending) == ("accept", "complete")
     assert "NumbersItsRequests.sent" in summary.growing_fields
     assert "change only hidden state" in " ".join(judgement_text(judgement).split())
+
+
+def test_an_exploration_names_the_guard_of_a_deviation() -> None:
+    judgement = judged(mutant("half-rounded-up"), with_fields(TINY, candidates={1: 0}))
+    assert "deviates: lead-without-a-quorum" in judgement_text(judgement)
