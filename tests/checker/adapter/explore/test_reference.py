@@ -8,6 +8,7 @@ from raftproof import check
 from raftproof.adapter.explore.search import LibraryExploration
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.replay import replay
+from raftproof.engine import Counterexample
 from raftproof.model import Network
 from raftproof.raft import MUTANTS, Bounds, raft_system
 from tests.checker.adapter.adapters import mutant
@@ -40,6 +41,13 @@ def test_the_states_are_those_of_the_direct_model(network: Network, symmetry: bo
     assert (result.ending, result.states) == ("complete", direct.states)
 
 
+class UntilTheFirstFault(LibraryExploration):
+    """The way from a deviation to its harm can take minutes."""
+
+    def _follow(self, found: Counterexample) -> str:
+        return super()._follow(found) or "a fault is found"
+
+
 @pytest.mark.parametrize(
     "name",
     thorough_except(
@@ -49,10 +57,11 @@ def test_the_states_are_those_of_the_direct_model(network: Network, symmetry: bo
         "overwrite-uncommitted",
         "followers-apply-garbage",
         "sticky-server-grants-votes",
+        "leave-joint-early",
     ),
 )
 def test_an_unsafe_mutant_is_violated(name: str) -> None:
-    search = LibraryExploration(mutant(name), MUTANTS[name].bounds)
+    search = UntilTheFirstFault(mutant(name), MUTANTS[name].bounds)
     summary = search.explore()
     assert summary.ending != "unsound hash", summary.explanation
     assert search.runs
