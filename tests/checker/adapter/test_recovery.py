@@ -186,15 +186,22 @@ def test_a_standstill_is_shrunk() -> None:
 # Correct libraries with other habits
 
 
-class ResendsRarely(ReferenceServer):
-    """Only every 20th heartbeat timeout of a server has an effect."""
+def is_rejection(message: core.Message) -> bool:
+    return isinstance(message, core.AppendEntriesResponse) and not message.success
 
-    heartbeats = 0
+
+class ResendsRarely(ReferenceServer):
+    """A leader keeps its followers quiet with heartbeats, but resends entries only at every 20th."""
+
+    heartbeats = 1
 
     def heartbeat(self) -> None:
         self.heartbeats += 1
-        if self.heartbeats % 20 == 0:
-            super().heartbeat()
+        super().heartbeat()
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        if self.heartbeats % 20 == 0 or not is_rejection(message) or message.term > self.server.current_term:
+            super().receive(sender, message)
 
 
 class StepsDownAtTimeout(Raft):
@@ -228,6 +235,7 @@ class StickyLeader(ReferenceServer):
 HABITS: dict[str, Callable[[Host], ReferenceServer]] = {
     "resends rarely": partial(ResendsRarely, Raft),
     "steps down at a timeout": partial(ReferenceServer, StepsDownAtTimeout),
+    "resends rarely and steps down": partial(ResendsRarely, StepsDownAtTimeout),
     "never rests": partial(ReferenceServer, NeverRests),
     "sticky leader": partial(StickyLeader, Raft),
 }
@@ -241,6 +249,46 @@ def test_a_habit_is_no_standstill(habit: str, script: Script, down: str) -> None
     assert cluster.violation is None
     live = [server for server in cluster.servers if server not in down]
     assert all(cluster.committed_log[-1].data.startswith("w") and cluster.states[server].commit for server in live)
+
+
+def test_each_leader_has_heartbeat_timeouts() -> None:
+    schedule = schedule_of(leave_two_leaders, ReferenceAdapter())
+    events = replay(ReferenceAdapter(), schedule._replace(down=())).cluster.events[len(schedule.events) :]
+    assert {event.server for event in events if event.do == "heartbeat"} == {"1", "2"}
+
+
+def test_a_removed_server_takes_no_part() -> None:
+    def remove_one_and_leave_one_behind(cluster: ScriptedCluster) -> None:
+        cluster.elect("1", "1234")
+        cluster.replicate("1", "1234")
+        cluster.ask("change", "1", member="4", to="removed")
+        cluster.replicate("1", "12", "a")
+
+    adapter = Cluster("slow", HABITS["resends rarely"])
+    schedule = schedule_of(remove_one_and_leave_one_behind, adapter, "1234")
+    cluster = replay(adapter, schedule._replace(down=())).cluster
+    assert cluster.violation is None
+    assert {event.server for event in cluster.events[len(schedule.events) :]} == {"1", "2", "3"}
+
+
+class ResendsOnlyAfterAWrite(ReferenceServer):
+    has_new_write = False
+
+    def propose(self, value: str) -> None:
+        self.has_new_write = True
+        super().propose(value)
+
+    def heartbeat(self) -> None:
+        self.has_new_write = False
+        super().heartbeat()
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        if self.has_new_write or not is_rejection(message):
+            super().receive(sender, message)
+
+
+def test_a_follower_must_catch_up_without_a_new_write() -> None:
+    assert after(leave_one_behind, Cluster("lazy", partial(ResendsOnlyAfterAWrite, Raft))).standstill.goal == "catch-up"
 
 
 def test_a_sticky_leader_of_an_old_term_gets_heartbeats() -> None:
