@@ -1,6 +1,6 @@
 """Shrinks a behaviour that violates a property, by leaving out events as long as the violation stays.
 
-`shrink` is the general algorithm, a form of delta debugging; lockstep uses it too. `SequenceShrinker` executes its
+`shrink` is the general algorithm, a form of delta debugging; adapters use it too. `SequenceShrinker` executes its
 candidates for a model, and `shrink_behaviour` joins the two.
 """
 

@@ -1,1 +1,1 @@
-"""`raftproof judge history`, `judge trace` and `judge lockstep`."""
+"""`raftproof judge history`, `judge trace` and `judge adapter`."""
