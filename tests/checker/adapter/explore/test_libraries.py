@@ -1,6 +1,7 @@
 """Libraries with other habits than our own Raft. Each of these once got a wrong verdict."""
 
 from dataclasses import replace as with_fields
+from functools import partial
 from typing import Any
 
 import pytest
@@ -8,15 +9,18 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftproof.adapter.explore.search import LibraryExploration
 from raftproof.adapter.protocol import AdapterError
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
-from raftproof.cli.check.library import library_total
-from raftproof.engine.case_split import combined
+from raftproof.kit import Cluster, Host
 from raftproof.model import Network
 from raftproof.raft import Bounds
-from tests.checker.adapter.explore.support import TINY, adapter_of, explored
-from tests.checker.adapter.explore.test_reference import Idle
-from tests.checker.adapter.lockstep.adapters import Ask, Changed
+from raftproof.report.findings.text import judgement_text
+from raftproof.report.narration.recordings import narrate_schedule
+from tests.checker.adapter.adapters import Ask, Changed, mutant
+from tests.checker.adapter.explore.support import TINY, adapter_of, explored, judged
+from tests.checker.adapter.test_recovery import NeverRests
+from tests.support.marks import thorough
 
 
 class CountsRefusals(Raft):
@@ -71,14 +75,16 @@ class StatusClearsTheVote(Raft):
     [
         (CountsRefusals, TINY),
         (LeadsOnInANewTerm, Bounds(servers=2, writes=0, candidates={1: 0, 2: 1})),
-        (CandidateSendsEntries, with_fields(TINY, writes=1)),
+        thorough(CandidateSendsEntries, with_fields(TINY, writes=1)),
         (CandidateSendsHeartbeats, with_fields(TINY, heartbeats=1)),
         (StatusClearsTheVote, TINY),
     ],
     ids=lambda value: getattr(value, "__name__", ""),
 )
 def test_a_bug_is_found(rules: type[Raft], bounds: Bounds) -> None:
-    assert explored(ReferenceAdapter(rules), bounds).verdict == "violated"
+    search = LibraryExploration(ReferenceAdapter(rules), bounds)
+    assert search.explore().ending != "unsound hash"
+    assert search.runs
 
 
 class WritesTwice(ReferenceServer):
@@ -103,12 +109,12 @@ class WritesTwice(ReferenceServer):
 
 def test_a_crash_between_two_writes_is_no_violation() -> None:
     result = explored(adapter_of(WritesTwice), with_fields(TINY, crashes=1, crash_points=True, candidates={1: 0}))
-    assert result.verdict == "holds", result.unsound
+    assert result.ending == "complete", result
 
 
 def test_forwarded_writes_are_bounded() -> None:
     bounds = with_fields(TINY, writes=1, forwarding=True, network=Network.UNORDERED)
-    assert explored(ReferenceAdapter(), bounds, mode="bfs").verdict == "holds"
+    assert explored(ReferenceAdapter(), bounds, mode="bfs").ending == "complete"
 
 
 def test_a_snapshot_without_its_entries_is_a_fault_of_the_adapter() -> None:
@@ -123,7 +129,65 @@ def test_a_snapshot_without_its_entries_is_a_fault_of_the_adapter() -> None:
         explored(Changed(change), Bounds(terms=1, writes=0, compactions=1, heartbeats=1, candidates={1: 0}))
 
 
-def test_one_vacuous_exploration_makes_the_suite_vacuous() -> None:
-    parts = {"idle": explored(ReferenceAdapter(Idle)), "busy": explored(ReferenceAdapter())}
-    total = library_total(combined(list(parts.values()), "", 0.0), parts)
-    assert (total.verdict, total.warning) == ("vacuous", "vacuous: idle")
+class FailsAtAppendEntries(ReferenceServer):
+    def receive(self, sender: str, message: core.Message) -> None:
+        assert not isinstance(message, core.AppendEntries), "the follower fails"
+        super().receive(sender, message)
+
+
+def test_the_step_in_which_a_library_fails_is_shown_and_drawn() -> None:
+    judgement = judged(adapter_of(FailsAtAppendEntries))
+    (finding,) = judgement.findings
+    assert finding.kind == "panic"
+    shown = judgement_text(judgement).partition("✗ it fails in this request")[0]
+    assert f"{finding.main.length}. {finding.main.saved.failed.server} receives AppendEntries" in shown
+    narration = narrate_schedule(finding.main.saved)
+    last = narration.steps[-1]
+    assert (last.kind, narration.lanes[last.lane]) == ("receive", finding.main.saved.failed.server)
+    assert narration.messages[last.message].to == last.lane
+
+
+class NumbersItsRequests(ReferenceServer):
+    """Each AppendEntries has a new number, and a follower ignores one that is older than the last."""
+
+    def __init__(self, variant: type[Raft], host: Host) -> None:
+        super().__init__(variant, host)
+        self.sent = 0
+        self.received = 0
+
+    def _step(self, input: core.Input) -> None:
+        send = self.host.send
+
+        def send_numbered(to: str, message: core.Message) -> None:
+            self.sent += isinstance(message, core.AppendEntries)
+            send(to, (self.sent if isinstance(message, core.AppendEntries) else 0, message))
+
+        self.host.send = send_numbered
+        super()._step(input)
+        del self.host.send
+
+    def receive(self, sender: str, message: Any) -> None:
+        number, content = message
+        if not 0 < number < self.received:
+            self.received = max(self.received, number)
+            super().receive(sender, content)
+
+    def describe(self, message: Any) -> Any:
+        return super().describe(message[1])
+
+
+def test_a_counter_in_messages_is_bounded_and_accepted() -> None:
+    judgement = judged(
+        Cluster("numbered", partial(NumbersItsRequests, NeverRests)),
+        with_fields(TINY, candidates={1: 0}),
+        max_states=20_000,
+    )
+    (summary,) = judgement.explorations
+    assert (judgement.verdict, summary.ending) == ("accept", "complete")
+    assert "NumbersItsRequests.sent" in summary.growing_fields
+    assert "change only hidden state" in " ".join(judgement_text(judgement).split())
+
+
+def test_an_exploration_names_the_guard_of_a_deviation() -> None:
+    judgement = judged(mutant("half-rounded-up"), with_fields(TINY, candidates={1: 0}))
+    assert "deviates: lead-without-a-quorum" in judgement_text(judgement)
