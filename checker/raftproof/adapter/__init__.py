@@ -2,11 +2,10 @@
 
 From the outside in:
 
-- `api` and `verdict`: the call and its answer. `suite` spends one budget on the `parts`, in `batches`.
-- `self_check` tests the adapter. `schedules` and `explore` choose the events for its library.
-- `recovery` decides liveness, from the states that `situations` chooses.
-- `reproductions` shrinks and explains a fault, with `replay`, `shrinking` and `causes`. `findings` merges those of one
-  cause, and a `baseline` accepts known deviations. `saved` is a schedule as a file.
+- `api` and `verdict`: the call and its answer. The `suite` spends one budget on all methods.
+- `self_check` tests the adapter, whose `capabilities` say what is possible. `schedules` and `explore` choose events.
+- `recovery` decides liveness.
+- `findings` explains and merges the faults, with `replay` and `shrinking`. `descriptions` puts events into words.
 - `cluster` is the one driver: it sends each event to the adapter, and each step of the response to the oracle.
   `network` has its messages.
 - `protocol` has the requests and responses, `process` the child process that answers them.

@@ -8,17 +8,17 @@ from dataclasses import replace
 from pathlib import Path
 
 from raftimpl.core.raft import MAX_SERVERS
-from raftproof.adapter.baseline import BaselineEntry, entries_for, is_accepted, read_baseline
 from raftproof.adapter.capabilities import Capabilities, capabilities_of
 from raftproof.adapter.explore.bounds import fitted, require_capable
-from raftproof.adapter.findings import merged
-from raftproof.adapter.parts import EXPLORATIONS, ExplorationPart
+from raftproof.adapter.findings.baseline import BaselineEntry, entries_for, is_accepted, read_baseline
+from raftproof.adapter.findings.merging import merged
+from raftproof.adapter.findings.reproductions import VIOLATIONS, deviation_symptoms, reproduction_of, violation_symptom
+from raftproof.adapter.findings.saved import SavedSchedule, read_schedule
 from raftproof.adapter.process import RESPONSE_TIMEOUT_S, AdapterProcess
 from raftproof.adapter.protocol import Adapter, ClusterSetup
 from raftproof.adapter.replay import FinishedRun, replay
-from raftproof.adapter.reproductions import VIOLATIONS, deviation_symptoms, reproduction_of, violation_symptom
-from raftproof.adapter.saved import SavedSchedule, read_schedule
-from raftproof.adapter.suite import METHODS, AdapterSuite, SuitePlan, SuiteProgress
+from raftproof.adapter.suite.parts import EXPLORATIONS, ExplorationPart
+from raftproof.adapter.suite.rounds import METHODS, AdapterSuite, SuitePlan, SuiteProgress
 from raftproof.adapter.verdict import AdapterJudgement, deviations_of, judgement_of
 from raftproof.errors import UsageError, unknown_name
 from raftproof.model import Network

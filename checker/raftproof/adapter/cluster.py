@@ -33,6 +33,8 @@ VALID_RESPONSES = "Valid Responses"
 TIMELY_RESPONSES = "Timely Responses"
 """The two rules of the protocol. A violation says nothing about the safety of the implementation."""
 
+NEW_SERVER = TraceState(term=0, vote=None, role="follower", commit=0, last=0)
+
 SPONTANEOUS = ("timeout", "heartbeat", "other")
 """Events that may follow from any request."""
 
@@ -75,6 +77,7 @@ class AdapterCluster:
         committed_log: The longest log that any server has committed.
         crashed: The servers that do not run.
         changes: The number of steps that have changed a state or a log.
+        start: The first steps of all servers.
         executed: The events that were possible, with their results.
         steps: All reported steps.
         requests: All requests to the adapter.
@@ -110,7 +113,8 @@ class AdapterCluster:
         self.violation: Violation | None = None
         self._is_judged = checks != "nothing"
         self._undeclared = set(get_args(OptionalKind)) - self.can
-        self._record(ClusterEvent(BEGIN, "restart", ""), response.steps or (), None)
+        self.start = Executed(ClusterEvent(BEGIN, "restart", ""), NEW_SERVER, None, False, [], [])
+        self._record(self.start, response.steps or ())
         if sorted(self.states) != sorted(self.servers):
             raise AdapterError(f"{adapter.name}: invalid response to begin: expected one start of each server")
 
@@ -217,7 +221,7 @@ class AdapterCluster:
             self.crashed.discard(event.server)
         elif event.do == "compact":
             self.snapshots[event.server] = self.states[event.server].commit
-        self._record(event, response.steps, message)
+        self._record(self.executed[-1], response.steps)
 
     def _fail(self, rule: str, reason: str) -> None:
         last = self.executed[-1]
@@ -226,32 +230,32 @@ class AdapterCluster:
             f"step {len(self.steps) + 1:,}", event, rule, reason, last.before.described()
         )
 
-    def _record(self, event: ClusterEvent, steps: Sequence[TraceStep], message: Message | None) -> None:
+    def _record(self, executed: Executed, steps: Sequence[TraceStep]) -> None:
         """Judge the steps of a response, and keep their results."""
+        event = executed.event
         try:
-            if fault := mismatch(event, steps, message):
+            if fault := mismatch(event, steps, executed.message):
                 raise MalformedStepError(fault)
             for step in steps:
                 if step.server not in self.logs:
                     raise MalformedStepError(f"unknown server {step.server!r}")
                 self.messages.send(event.number, step.sends)
-                self._judge(step)
+                self._judge(step, executed)
                 self._update(step)
         except MalformedStepError as error:
             raise AdapterError(f"{self.adapter.name}: invalid response to {request_name(event)}: {error}") from error
 
-    def _judge(self, step: TraceStep) -> None:
+    def _judge(self, step: TraceStep, executed: Executed) -> None:
         if self.is_stopped:
             return
         self.steps.append(step)
-        if self.executed:
-            self.executed[-1].steps.append(step)
+        executed.steps.append(step)
         if self._is_judged and self.violation is None:
             try:
                 self.violation = self.validator.step(step)
             finally:  # a deviation may also leave the state unknown
-                if self.executed and self.validator.deviations:
-                    self.executed[-1].deviations.extend(self.validator.step_deviations)
+                if self.validator.deviations:
+                    executed.deviations.extend(self.validator.step_deviations)
 
     def _update(self, step: TraceStep) -> None:
         server = step.server

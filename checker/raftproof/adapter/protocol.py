@@ -155,7 +155,7 @@ class AdapterError(RaftproofError):
     """Raised when an adapter breaks the protocol. This says nothing about the implementation behind it."""
 
 
-class UnsupportedError(AdapterError):
+class UnsupportedSetupError(AdapterError):
     """Raised when an adapter declines to begin a run with some setup."""
 
 
@@ -210,15 +210,15 @@ def shown(said: Any) -> str:
 
 
 def begin_run(adapter: Adapter, setup: ClusterSetup) -> AdapterResponse:
-    """Send "begin"; return a response with a header. Raises UnsupportedError, and AdapterError for other failures."""
+    """Send "begin"; return a response with a header. Raises AdapterError, such as UnsupportedSetupError."""
     try:
         response = ask_adapter(adapter, setup.request())
     except StoppedError as error:
         raise AdapterError(str(error)) from error
     if response.unsupported is not None:
-        raise UnsupportedError(f"{adapter.name} cannot begin a run with {setup}: {response.unsupported}")
+        raise UnsupportedSetupError(f"{adapter.name} cannot begin a run with {setup}: {response.unsupported}")
     if response.header is None:
         raise AdapterError(f"{adapter.name} cannot begin a run with {setup}: {response.error}")
     if setup.options.pre_vote and "pre_vote" not in response.can:
-        raise UnsupportedError(f'{adapter.name} cannot begin a run with PreVote: expected "pre_vote" in "can"')
+        raise UnsupportedSetupError(f'{adapter.name} cannot begin a run with PreVote: expected "pre_vote" in "can"')
     return response

@@ -232,7 +232,7 @@ class Recovery:
         leader = self._leaders()[0]
         voters = cluster.configurations(cluster.logs[leader])[-1].voters
         successor = next((server for server in self._live if server in voters and server != leader), None)
-        if successor is None:
+        if successor is None or len(voters) < 3:  # with two, it needs the leader's own vote, which may come later
             return None
         self._round_starts = [len(cluster.executed)]
         cluster.execute_at("transfer", leader, member=successor)
@@ -337,9 +337,7 @@ class Recovery:
             loop = repeating_events(cluster.executed, self._round_starts)
             reason += f" in {counted(len(self._round_starts) - 1, 'round')} without faults"
         without = f" without {listed(self._down)}" if self._down else ""
-        cluster.violation = Violation(
-            f"the recovery{without}", "all messages arrive, and all timers fire", rule.name, reason
-        )
+        cluster.violation = Violation(f"the recovery{without}", "no more faults", rule.name, reason)
         return Standstill(unmet.goal, self._down, self._start, loop)
 
 

@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any, Literal, NamedTuple
 
 from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.descriptions import describe_event
+from raftproof.adapter.descriptions import describe_event, describe_result
 from raftproof.adapter.protocol import (
     Adapter,
     AdapterError,
@@ -21,7 +21,6 @@ from raftproof.adapter.protocol import (
     ask_adapter,
 )
 from raftproof.adapter.recovery import recover
-from raftproof.adapter.reproductions import request_in_words
 from raftproof.adapter.schedules.events import MAX_CRASH_AFTER
 from raftproof.adapter.schedules.macro_steps import complete, deliver_until_quiet
 from raftproof.model import Network
@@ -124,7 +123,7 @@ class QuestionScripts:
                 expect(not (step.state.term or step.state.last), f"{step.server} starts with a term or entries")
 
     def deterministic(self) -> None:
-        first, second = (map(request_in_words, self.working().cluster.executed) for _ in range(2))
+        first, second = (map(step_in_words, self.working().cluster.steps) for _ in range(2))
         for one, other in zip(first, second, strict=False):
             expect(one == other, f"first {one}; then {other}")
 
@@ -212,6 +211,10 @@ class QuestionScripts:
             steps = cluster.steps_of("timeout", spare)
             is_passive = cluster.states[spare].role == "follower" and not vote_requests(steps)
             expect(is_passive, f"{spare} campaigns, although it has never been a member")
+
+
+def step_in_words(step: TraceStep) -> str:
+    return f"{step} -> {describe_result(step)} to {', '.join(message.to for message in step.sends) or 'nobody'}"
 
 
 def reboot(cluster: CheckedCluster, server: str) -> None:

@@ -5,16 +5,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from raftproof.adapter.activity import NEEDED_REQUESTS
-from raftproof.adapter.baseline import BaselineEntry, DeviationKind, is_accepted
-from raftproof.adapter.batches import BatchResult
+from raftproof.adapter import recovery
 from raftproof.adapter.capabilities import WANTED, Capabilities
 from raftproof.adapter.explore.search import ExplorationSummary
-from raftproof.adapter.findings import Finding
-from raftproof.adapter.parts import ExplorationPart, RandomPart
-from raftproof.adapter.reproductions import VIOLATIONS
+from raftproof.adapter.findings.baseline import BaselineEntry, DeviationKind, is_accepted
+from raftproof.adapter.findings.merging import Finding
+from raftproof.adapter.findings.reproductions import VIOLATIONS
 from raftproof.adapter.self_check import QuestionResult
-from raftproof.adapter.suite import METHODS, AdapterSuite
+from raftproof.adapter.suite.activity import NEEDED_REQUESTS
+from raftproof.adapter.suite.batches import BatchResult
+from raftproof.adapter.suite.parts import ExplorationPart, RandomPart
+from raftproof.adapter.suite.rounds import METHODS, AdapterSuite
 from raftproof.judgement import Deviation, Judgement
 from raftproof.oracle.trace.validator import TraceValidator
 from raftproof.verdict import Verdict
@@ -80,7 +81,7 @@ class AdapterJudgement(Judgement):
         found = listed([counted(kinds[kind], noun) for kind, noun in nouns.items() if kinds[kind]])  # type: ignore[index]
         return {
             "reject": found,
-            "deviates": f"{found or 'deviations'}; no property is violated in {counted(self.checked, 'step')}",
+            "deviates": f"{found}; no property is violated in {counted(self.checked, 'step')}",
             "inconclusive": self.inconclusive_reason,
             "vacuous": "a situation that should occur never did",
         }.get(self.verdict, "no finding")
@@ -137,10 +138,8 @@ def deviations_of(
     deviations = []
     for guard, example in sorted(examples.items()):
         kinds = [kind for kind in counts if kind.guard == guard]
-        is_allowed = all(
-            is_accepted(kind, baseline) for kind in kinds or [DeviationKind(guard, "follower", "begin", "none")]
-        )
-        deviations.append(replace(example, count=sum(counts[kind] for kind in kinds) or 1, is_allowed=is_allowed))
+        is_allowed = all(is_accepted(kind, baseline) for kind in kinds)
+        deviations.append(replace(example, count=sum(counts[kind] for kind in kinds), is_allowed=is_allowed))
     return tuple(deviations)
 
 
@@ -167,6 +166,8 @@ def doubts(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
     for exploration in judgement.explorations:
         if exploration.ending == "unsound hash" or (suite.plan.single and exploration.ending == "limit"):
             yield exploration.reason
+    for do in sorted({do for result in suite.results for do in result.unsupported if do in recovery.NEEDED_REQUESTS}):
+        yield f"the adapter does not support {do}, which every cluster needs"
     if sampled_steps(suite.results) >= ENOUGH_STEPS:
         yield from (f"{name}: 0 in all runs, although the adapter takes the requests" for name in never_happened(suite))
     is_tested = judgement.explorations or any(result.runs and not result.left_out for result in suite.results)

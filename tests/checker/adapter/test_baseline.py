@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from raftproof.adapter import judge_adapter, replay_schedule
-from raftproof.adapter.baseline import BaselineEntry, DeviationKind, read_baseline, write_baseline
-from raftproof.adapter.saved import SavedSchedule, write_schedule
+from raftproof.adapter.findings.baseline import BaselineEntry, DeviationKind, read_baseline, write_baseline
+from raftproof.adapter.findings.saved import SavedSchedule, write_schedule
 from raftproof.cli.main import main
 from raftproof.errors import UsageError
 from raftproof.report.findings.text import judgement_text

@@ -12,8 +12,8 @@ import msgspec
 import pytest
 
 from raftproof.adapter import replay_schedule
+from raftproof.adapter.findings.saved import FORMER_FORMAT, read_schedule
 from raftproof.adapter.reference import ReferenceAdapter
-from raftproof.adapter.saved import FORMER_FORMAT, read_schedule
 from raftproof.cli.main import main
 from raftproof.oracle.trace.api import judge_trace
 from tests.checker.adapter.adapters import REFERENCE, mutant, two_leaders

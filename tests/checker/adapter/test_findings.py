@@ -6,10 +6,10 @@ from dataclasses import replace
 import pytest
 
 from raftproof.adapter import ScriptedCluster
-from raftproof.adapter.causes import DeviatingStep
-from raftproof.adapter.findings import merged
+from raftproof.adapter.findings.causes import DeviatingStep
+from raftproof.adapter.findings.merging import merged
+from raftproof.adapter.findings.reproductions import FaultClass, Reproduction, Symptom
 from raftproof.adapter.reference import ReferenceAdapter
-from raftproof.adapter.reproductions import FaultClass, Reproduction, Symptom
 from raftproof.judgement import Deviation, Violation
 from raftproof.raft import MUTANTS
 from tests.checker.adapter.adapters import mutant, replayed, sampled, schedule_of, two_halves, two_leaders

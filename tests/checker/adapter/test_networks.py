@@ -10,8 +10,8 @@ import pytest
 
 from raftproof.adapter.api import judge_adapter
 from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.findings.saved import read_schedule, write_schedule
 from raftproof.adapter.protocol import ClusterSetup
-from raftproof.adapter.saved import read_schedule, write_schedule
 from raftproof.errors import UsageError
 from raftproof.model import Network
 from raftproof.oracle.steps import FORMAT

@@ -238,7 +238,7 @@ def same_ids(request: Mapping[str, Any], ask: Ask) -> Any:
     answer = ask(request)
     for step in answer["steps"]:
         for message in step.get("sends", ()):
-            message["id"] = "x"
+            message["id"] = 0
     return answer
 
 
@@ -275,7 +275,7 @@ BAD_ANSWERS = {
     "proposes unasked": (first_step("timeout", event="propose"), 'unexpected step "propose"'),
     "no restart": (answering("restart", {"steps": []}), 'expected a step "start"'),
     "no ids": (without_ids, "a sent message has no id"),
-    "the same ids": (same_ids, "duplicate message id 'x'"),
+    "the same ids": (same_ids, "duplicate message id 0"),
     "another message": (other_message, "the received message is not the delivered one"),
     "wrong sender": (first_step("timeout", sends=[{**OTHER, "id": 1, "from": "9"}]), "sends a message from 9"),
 }

@@ -12,12 +12,12 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.adapter import ScriptedCluster, replay_schedule
 from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.findings.reproductions import reproduce, violation_symptom
+from raftproof.adapter.findings.saved import write_schedule
 from raftproof.adapter.protocol import Adapter, ClusterOptions, ClusterSetup
 from raftproof.adapter.recovery import MAX_LOOP_EVENTS, recover
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.adapter.replay import FinishedRun, Schedule, replay
-from raftproof.adapter.reproductions import reproduce, violation_symptom
-from raftproof.adapter.saved import write_schedule
 from raftproof.kit import Cluster, Host
 from raftproof.report.findings.text import judgement_text
 from raftproof.report.narration.recordings import narrate_schedule

@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from raftproof.adapter.activity import NEEDED_REQUESTS
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import ClusterEvent, ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.adapter.suite.activity import NEEDED_REQUESTS
 from raftproof.model import Network
 from tests.checker.adapter.adapters import COMMAND, Ask, Changed, sampled
 from tests.support.marks import thorough, thorough_except

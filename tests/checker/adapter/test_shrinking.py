@@ -5,10 +5,16 @@ from typing import Any
 
 import pytest
 
+from raftproof.adapter.findings.reproductions import (
+    Symptom,
+    deviation_symptoms,
+    reproduce,
+    schedule_showing,
+    violation_symptom,
+)
 from raftproof.adapter.protocol import ClusterEvent, ClusterOptions, ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.replay import FinishedRun, Schedule, replay
-from raftproof.adapter.reproductions import Symptom, deviation_symptoms, reproduce, schedule_showing, violation_symptom
 from raftproof.raft import MUTANTS
 from tests.checker.adapter.adapters import (
     Ask,
@@ -84,7 +90,7 @@ def test_servers_options_and_faults_that_do_not_matter_are_left_out() -> None:
 
 
 def test_shrinking_ends_at_its_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftproof.adapter.reproductions.MAX_SHRINK_REQUESTS", 1)
+    monkeypatch.setattr("raftproof.adapter.findings.reproductions.MAX_SHRINK_REQUESTS", 1)
     run, symptom = first_fault("forget-log")
     asked = []
     counting = Changed(lambda request, ask: asked.append(request) or ask(request), MUTANTS["forget-log"].variant)

@@ -58,9 +58,6 @@ def test_an_adapter_that_ignores_a_request_is_not_accepted(
     assert reason in str(judgement)
 
 
-ONLY_THE_REPLAY_COUNTS = pytest.mark.xfail(reason="a failure that the replay of the script does not repeat is dropped")
-
-
 def failing_once(do: str, failure: Any) -> Changed:
     """Return the reference, but the first such request gets this response, or raises it."""
     failures = [failure]
@@ -78,8 +75,8 @@ def failing_once(do: str, failure: Any) -> Changed:
 @pytest.mark.parametrize(
     "failure",
     [
-        pytest.param({"error": "boom"}, marks=ONLY_THE_REPLAY_COUNTS),
-        pytest.param({"boom": 1}, marks=ONLY_THE_REPLAY_COUNTS),
+        {"error": "boom"},
+        {"boom": 1},
         NoResponseError("boom"),
     ],
     ids=str,
@@ -162,7 +159,6 @@ def test_ctrl_c_without_a_finding_is_no_accept() -> None:
     assert (judgement.verdict, judgement.inconclusive_reason) == ("inconclusive", "interrupted")
 
 
-@pytest.mark.xfail(reason="a batch keeps only the faults that it has shrunk")
 def test_ctrl_c_keeps_a_violation_that_is_not_shrunk_yet() -> None:
     has_failed = False
 
@@ -209,7 +205,6 @@ def test_the_suite_goes_on_after_the_adapter_has_crashed() -> None:
 
 
 @pytest.mark.parametrize("response", [{"error": "no disk"}, {"unsupported": "no disk"}], ids=str)
-@pytest.mark.xfail(raises=TypeError, reason="the suite puts an exploration without runs into a set")
 def test_the_suite_ends_if_no_further_run_can_begin(response: dict[str, str]) -> None:
     begins = count()
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.adapter.saved import read_schedule, write_schedule
+from raftproof.adapter.findings.saved import read_schedule, write_schedule
 from raftproof.engine import check
 from raftproof.raft import Bounds, mutant_named, raft_system
 from raftproof.raft.properties import on_request, property_named, safety

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from raftproof.adapter.findings.saved import write_schedule
 from raftproof.adapter.reference import ReferenceAdapter
-from raftproof.adapter.saved import write_schedule
 from raftproof.cli.explorer.pages import library_page
 from raftproof.cli.main import main
 from raftproof.raft import MUTANTS, Bounds

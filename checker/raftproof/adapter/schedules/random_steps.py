@@ -44,6 +44,8 @@ IN_EVERY_RUN = ("elect", "replicate")
 
 OF_LEADERS = ("replicate", "bad link", "shuffle", "propose", "change", "change_voters", "transfer", "check_quorum")
 
+REQUESTS_OF_A_TERM: tuple[EventKind, ...] = ("propose", "change", "change", "change_voters")
+
 PREFIXES = (0, 0, 1, 1, 2, 3, 5)
 """The numbers of deliveries, or of visible changes, after which a macro step may end early."""
 
@@ -61,10 +63,11 @@ RARELY = 0.1
 
 
 def random_macro_steps(cluster: AdapterCluster, seed: int) -> Iterator[None]:
-    """Execute random macro steps without end; yield after each."""
+    """Execute random macro steps without end; yield after each, and within some."""
     steps = RandomMacroSteps(cluster, seed)
+    steps.maybe_add_learner()
     while True:
-        steps.execute_one()
+        yield from steps.execute_one()
         yield
 
 
@@ -102,7 +105,17 @@ class RandomMacroSteps:
     def _is_possible(self, kind: MacroKind) -> bool:
         return self._cluster.supports(kind) and (bool(self._cluster.setup.spares) or not kind.startswith("change"))
 
-    def execute_one(self) -> None:
+    def maybe_add_learner(self) -> None:
+        """Some runs begin with a learner, because all that follows its promotion takes many steps."""
+        cluster = self._cluster
+        if cluster.setup.spares and "learners" in cluster.can and not cluster.executed and self._rng.chance(0.4):
+            leader = self._rng.one_of(cluster.setup.members)
+            if campaign(cluster, leader, cluster.servers):
+                complete(replicate(cluster, leader, cluster.setup.members))
+                cluster.execute_at("change", leader, member=cluster.setup.spares[0], to="learner")
+                complete(replicate(cluster, leader, cluster.servers, patience=1))
+
+    def execute_one(self) -> Iterator[None]:
         cluster = self._cluster
         rng = self._rng
         if rng.chance(0.15):
@@ -113,8 +126,12 @@ class RandomMacroSteps:
         leaders = cluster.running_leaders()
         kinds = [kind for kind in self._rates if leaders or kind not in OF_LEADERS]
         kind = kinds[rng.weighted([self._rates[kind] for kind in kinds])]
-        prefix = rng.one_of(PREFIXES) if rng.chance(self._prefix_chance) and kind != "bad link" else None
-        complete(islice(self._begin(kind, self._actor(kind, leaders)), prefix))
+        server = self._actor(kind, leaders)
+        if kind == "bad link":  # its most unusual states last only until the next message
+            yield from self._bad_link(server)
+        else:
+            prefix = rng.one_of(PREFIXES) if rng.chance(self._prefix_chance) else None
+            complete(islice(self._begin(kind, server), prefix))
         if "read" in cluster.can:
             self._read_at_stale_leaders()
 
@@ -137,7 +154,6 @@ class RandomMacroSteps:
             "elect": partial(self._elect, server, group),
             "replicate": partial(self._replicate, server, group),
             "short term": partial(self._short_term, server),
-            "bad link": partial(self._bad_link, server),
             "shuffle": partial(self._shuffle, server, group),
             "late": self._deliver_late,
             "backlog": self._deliver_backlog,
@@ -174,10 +190,10 @@ class RandomMacroSteps:
             return iter(())
         if rng.chance(0.5):
             complete(replicate(cluster, server, self._group(server, is_quorum=True), self._patience))
-            kinds: list[EventKind] = ["propose", "change", "change", "change_voters"]
-            kind = rng.one_of([each for each in kinds if each in self._rates] or ["propose"])
+            kinds: list[EventKind] = [kind for kind in REQUESTS_OF_A_TERM if kind in self._rates]
+            kind = rng.one_of(kinds) if kinds else "propose"
             cluster.execute_at(kind, server, **self._arguments(kind, server))
-        reached = {rng.one_of(cluster.servers) for _ in range(rng.one_of((0, 1, 1, 2)))} - {server}
+        reached = {rng.one_of(cluster.servers) for _ in range(rng.one_of((0, 0, 1, 1, 1, 2)))} - {server}
         if reached:
             complete(replicate(cluster, server, [server, *sorted(reached)], self._patience))
         return iter(())
@@ -219,7 +235,7 @@ class RandomMacroSteps:
         if kind == "change":
             possible = list(changes(configurations, cluster.servers, "learners" in cluster.can)) or [(server, "voter")]
             # There are more ways to remove a server than to add one.
-            member, to = possible[rng.weighted([1 if to == "removed" else 2 for _, to in possible])]
+            member, to = possible[rng.weighted([1 if to == "removed" else len(voters) for _, to in possible])]
             return {"member": member, "to": to}
         return {}
 

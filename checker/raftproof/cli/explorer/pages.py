@@ -8,8 +8,8 @@ import msgspec
 
 from raftproof.adapter.capabilities import capabilities_of
 from raftproof.adapter.explore.bounds import in_words, require_capable
+from raftproof.adapter.findings.saved import read_schedule
 from raftproof.adapter.protocol import Adapter
-from raftproof.adapter.saved import read_schedule
 from raftproof.errors import UsageError
 from raftproof.files import read_file
 from raftproof.lines import open_lines

@@ -8,9 +8,9 @@ from typing import Annotated, Any
 import typer
 
 from raftproof.adapter.api import judge_adapter, replay_schedule
-from raftproof.adapter.baseline import BaselineEntry, read_baseline, write_baseline
+from raftproof.adapter.findings.baseline import BaselineEntry, read_baseline, write_baseline
 from raftproof.adapter.process import RESPONSE_TIMEOUT_S
-from raftproof.adapter.suite import METHODS
+from raftproof.adapter.suite.rounds import METHODS
 from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.cli import options as o
 from raftproof.cli.bounds import parse_bounds, parse_network, with_bounds

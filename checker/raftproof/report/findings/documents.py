@@ -4,7 +4,7 @@ from dataclasses import asdict
 from typing import Any
 from xml.etree import ElementTree
 
-from raftproof.adapter.reproductions import Reproduction
+from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.judgement import document_of
 from raftproof.report.findings import facts

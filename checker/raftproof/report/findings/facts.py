@@ -4,11 +4,11 @@ from collections.abc import Iterator
 from string import ascii_lowercase
 from typing import NamedTuple
 
-from raftproof.adapter.baseline import is_accepted
 from raftproof.adapter.explore.bounds import in_words
 from raftproof.adapter.explore.search import MAX_HIDDEN_STEPS, ExplorationSummary
-from raftproof.adapter.findings import Finding
-from raftproof.adapter.reproductions import Reproduction
+from raftproof.adapter.findings.baseline import is_accepted
+from raftproof.adapter.findings.merging import Finding
+from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.wording import counted, listed
 
@@ -82,7 +82,8 @@ def schedule_headings(found: Reproduction) -> dict[int, str]:
     start, loop_start = found.recovery
     down = found.saved.down
     stay = f", and {listed(down)} {'stays' if len(down) == 1 else 'stay'} down" if down else ""
-    headings = {start: f"Waiting messages are lost{stay}. From here on, all messages arrive and all timers fire."}
+    timers = "" if found.symptom.detail == "transfer" else " and all timers fire"
+    headings = {start: f"Waiting messages are lost{stay}. From here on, all messages arrive{timers}."}
     if loop_start < len(found.requests):
         headings[loop_start] = f"{headings.get(loop_start, '')} This repeats:".strip()
     return headings

@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from raftproof.adapter.reproductions import Reproduction
+from raftproof.adapter.findings.reproductions import Reproduction
 
 PAGE_NAME = "report.html"
 

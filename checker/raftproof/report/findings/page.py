@@ -6,9 +6,9 @@ from contextlib import suppress
 from html import escape
 from pathlib import Path
 
-from raftproof.adapter.findings import Finding
-from raftproof.adapter.reproductions import Reproduction
-from raftproof.adapter.saved import write_schedule
+from raftproof.adapter.findings.merging import Finding
+from raftproof.adapter.findings.reproductions import Reproduction
+from raftproof.adapter.findings.saved import write_schedule
 from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.files import write_file
 from raftproof.oracle.errors import MalformedStepError

@@ -5,8 +5,8 @@ import shlex
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from raftproof.adapter.findings import Finding
-from raftproof.adapter.reproductions import Reproduction
+from raftproof.adapter.findings.merging import Finding
+from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.report.findings import facts
 from raftproof.report.findings.facts import ReportRow

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from msgspec.structs import astuple
 
-from raftproof.adapter.saved import SavedSchedule
+from raftproof.adapter.findings.saved import SavedSchedule
 from raftproof.errors import UsageError
 from raftproof.judgement import Violation
 from raftproof.oracle import steps as trace

@@ -12,6 +12,7 @@ from raftproof.adapter.explore.audit import audit, replay_new_state
 from raftproof.adapter.explore.library import Library, UnsoundHashError
 from raftproof.adapter.explore.process import EndlessStateError, LibraryMessage, LibrarySteps
 from raftproof.adapter.explore.system import library_properties, library_system, of_library
+from raftproof.adapter.findings.saved import SavedSchedule
 from raftproof.adapter.protocol import (
     BEGIN,
     Adapter,
@@ -21,7 +22,6 @@ from raftproof.adapter.protocol import (
     ClusterSetup,
     begin_run,
 )
-from raftproof.adapter.saved import SavedSchedule
 from raftproof.engine import Event
 from raftproof.engine.protocol import SearchAborted
 from raftproof.errors import UsageError

@@ -8,7 +8,7 @@ import pytest
 
 from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.explore.bounds import require_capable
-from raftproof.adapter.parts import explorations_for
+from raftproof.adapter.suite.parts import explorations_for
 from raftproof.cli.main import main
 from raftproof.errors import UsageError
 from raftproof.model import Network

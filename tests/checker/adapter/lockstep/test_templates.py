@@ -7,13 +7,13 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
+from raftproof.adapter.driver import LockstepPlan
+from raftproof.adapter.explore.api import LibraryCheck, property_names
+from raftproof.adapter.scripts.api import judge_script_on
 
 from adapters.catalogue import ADAPTERS
 from raftproof.adapter.api import judge_adapter
-from raftproof.adapter.driver import LockstepPlan
-from raftproof.adapter.explore.api import LibraryCheck, property_names
 from raftproof.adapter.process import AdapterProcess
-from raftproof.adapter.scripts.api import judge_script_on
 from raftproof.adapter.self_check import QUESTIONS, check_adapter
 from raftproof.cli.main import main
 from raftproof.raft import Bounds

@@ -8,6 +8,7 @@ from raftproof.adapter.explore.bounds import fitted
 from raftproof.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
 from raftproof.adapter.schedules import figure_8, membership
 from raftproof.adapter.schedules.scripted import ScriptedCluster
+from raftproof.raft.bounds import Bounds
 from raftproof.raft.suite import BY_HAND, Exploration
 from raftproof.raft.suite.explorations import for_writes_among
 
@@ -58,7 +59,10 @@ RANDOM_SHARES = (
 )
 """The most productive first. Most bugs show with three servers, and there each request does the most."""
 
-EXPLORATIONS = {each.name: each for each in (*BY_HAND, for_writes_among(7))}
+LATE_SNAPSHOTS = Exploration("late snapshots", Bounds(terms=1, writes=2, compactions=1, candidates={1: 0}))
+"""Without heartbeats, it has a third of the steps of "snapshots and pipelining"."""
+
+EXPLORATIONS = {each.name: each for each in (*BY_HAND, LATE_SNAPSHOTS, for_writes_among(7))}
 
 FIRST_EXPLORATIONS = (
     "one server",
@@ -71,12 +75,11 @@ FIRST_EXPLORATIONS = (
     "flow control",
     "joint consensus",
     "lost snapshots",
-    "snapshots and pipelining",
+    "late snapshots",
     "reads of a deposed leader",
     "learners and snapshots",
     "PreVote",
     "writes with 7 voters",
-    "a promotion is undone",
     "replication",
     "five servers",
     "members and crashes",

@@ -13,21 +13,21 @@ from functools import cache, partial
 from itertools import count
 from typing import Literal, NamedTuple, get_args
 
-from raftproof.adapter.baseline import BaselineEntry, is_accepted
-from raftproof.adapter.batches import Batch, BatchResult, BatchRunner, Knowledge
 from raftproof.adapter.capabilities import Capabilities
-from raftproof.adapter.findings import Finding, merged
-from raftproof.adapter.parts import (
+from raftproof.adapter.findings.baseline import BaselineEntry, is_accepted
+from raftproof.adapter.findings.merging import Finding, merged
+from raftproof.adapter.findings.reproductions import VIOLATIONS, Reproduction
+from raftproof.adapter.process import AdapterProcess
+from raftproof.adapter.protocol import Adapter, ClusterSetup
+from raftproof.adapter.self_check import QuestionResult, check_adapter
+from raftproof.adapter.suite.batches import BatchResult, BatchRunner, Knowledge, SuiteBatch
+from raftproof.adapter.suite.parts import (
     ExplorationPart,
     SuitePart,
     explorations_for,
     random_parts,
     script_parts,
 )
-from raftproof.adapter.process import AdapterProcess
-from raftproof.adapter.protocol import Adapter, ClusterSetup
-from raftproof.adapter.reproductions import VIOLATIONS, Reproduction
-from raftproof.adapter.self_check import QuestionResult, check_adapter
 from raftproof.budget import SearchProgress
 from raftproof.engine.simulation.walks import seed_of_walk
 from raftproof.oracle.errors import NoResponseError
@@ -55,7 +55,7 @@ LARGEST_EXPLORATION = 1 / 12
 """The share of their budget after which one exploration ends."""
 
 MIN_EXPLORED_STEPS = 2_000
-STATES_PER_STEP = 3
+STATES_PER_STEP = 4
 """The limit of an exploration's states, for each step that it may ask for."""
 
 
@@ -86,7 +86,7 @@ def adapter_of_worker(command: str, timeout: float) -> AdapterProcess:
     return AdapterProcess(command, timeout)
 
 
-def run_in_worker(command: str, timeout: float, batch: Batch) -> BatchResult:
+def run_in_worker(command: str, timeout: float, batch: SuiteBatch) -> BatchResult:
     return BatchRunner(adapter_of_worker(command, timeout), batch).run()
 
 
@@ -202,7 +202,7 @@ class AdapterSuite:
         )
         seeds = (seed_of_walk(plan.setup.seed, position) for position in self._positions)
         batches = [
-            Batch(part, seed, requests, knowledge, plan.baseline, plan.fail_fast, plan.deadline)
+            SuiteBatch(part, seed, requests, knowledge, plan.baseline, plan.fail_fast, plan.deadline)
             for (part, requests), seed in zip(parts, seeds, strict=False)
         ]
         earlier = list(self.results)
@@ -215,7 +215,9 @@ class AdapterSuite:
                 if self.early_end:
                     return
 
-    def _completed(self, tasks: Tasks, batches: Sequence[Batch]) -> Generator[tuple[Batch, BatchResult], None, None]:
+    def _completed(
+        self, tasks: Tasks, batches: Sequence[SuiteBatch]
+    ) -> Generator[tuple[SuiteBatch, BatchResult], None, None]:
         adapter = self._adapter
         if (
             isinstance(adapter, AdapterProcess)

@@ -14,27 +14,28 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from raftproof.adapter.activity import statistics_of
-from raftproof.adapter.baseline import BaselineEntry, DeviationKind, is_accepted
 from raftproof.adapter.cluster import TIMELY_RESPONSES, AdapterCluster
 from raftproof.adapter.explore.search import ExplorationSummary, LibraryExploration
-from raftproof.adapter.parts import SCRIPTS, ExplorationPart, RandomPart, ScriptPart, SuitePart
-from raftproof.adapter.protocol import Adapter, AdapterError, StoppedError, UnsupportedError
-from raftproof.adapter.recovery import recover
-from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
-from raftproof.adapter.reproductions import (
+from raftproof.adapter.findings.baseline import BaselineEntry, DeviationKind, is_accepted
+from raftproof.adapter.findings.reproductions import (
     VIOLATIONS,
     Reproduction,
     Symptom,
     deviation_symptoms,
     reproduce,
+    reproduction_of,
     violation_symptom,
 )
+from raftproof.adapter.protocol import Adapter, AdapterError, StoppedError, UnsupportedSetupError
+from raftproof.adapter.recovery import recover
+from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
 from raftproof.adapter.schedules.events import random_events
 from raftproof.adapter.schedules.macro_steps import complete
 from raftproof.adapter.schedules.random_steps import random_macro_steps, random_split
 from raftproof.adapter.schedules.scripted import ScriptedCluster
-from raftproof.adapter.situations import Features, RecoveryStarts
+from raftproof.adapter.suite.activity import statistics_of
+from raftproof.adapter.suite.parts import SCRIPTS, ExplorationPart, RandomPart, ScriptPart, SuitePart
+from raftproof.adapter.suite.situations import Features, RecoveryStarts
 from raftproof.budget import SearchProgress
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.judgement import Deviation
@@ -91,7 +92,7 @@ class Knowledge(NamedTuple):
     """Those of them that are known to cause a safety violation."""
 
 
-class Batch(NamedTuple):
+class SuiteBatch(NamedTuple):
     """`requests` is its budget, without shrinking. `deadline` is a value of `time.time()`."""
 
     part: SuitePart
@@ -149,10 +150,10 @@ class CountingAdapter:
 
 
 class BatchRunner:
-    """Executes a batch. `result` is valid at any time, so also after KeyboardInterrupt."""
+    """Executes a batch."""
 
     def __init__(
-        self, adapter: Adapter, batch: Batch, progress: Callable[[SearchProgress], None] | None = None
+        self, adapter: Adapter, batch: SuiteBatch, progress: Callable[[SearchProgress], None] | None = None
     ) -> None:
         self.result = BatchResult(batch.part)
         self._adapter = CountingAdapter(adapter)
@@ -169,19 +170,30 @@ class BatchRunner:
         self._has_violation = False
 
     def run(self) -> BatchResult:
+        """After KeyboardInterrupt, `result` has the new faults, too, but they may not be shrunk."""
+        result = self.result
+        try:
+            self._find_faults()
+            self._shrink_new_faults()
+        finally:
+            unshrunk = {symptom[:3]: (run, symptom) for _, run, symptom in self._faults.values()}
+            for run, symptom in unshrunk.values():
+                if not self._times_shrunk(symptom):
+                    result.reproductions.append(reproduction_of(run, symptom, str(self._batch.part)))
+            result.requests = self._adapter.requests
+            result.features = self._features - self._batch.knowledge.features
+        return result
+
+    def _find_faults(self) -> None:
         result = self.result
         try:
             self._run_part()
             self._search_for_violations()
-        except UnsupportedError as error:
+        except UnsupportedSetupError as error:
             result.left_out = str(error).removeprefix(f"{self._adapter.name} ")
         except END_OF_RUN as error:
             result.error = str(error)
             result.is_silent = isinstance(error, NoResponseError)
-        self._shrink_new_faults()
-        result.requests = self._adapter.requests
-        result.features = self._features - self._batch.knowledge.features
-        return result
 
     def _is_late(self) -> bool:
         return self._batch.deadline is not None and time.time() > self._batch.deadline
@@ -210,8 +222,8 @@ class BatchRunner:
             raise
         except InconclusiveError as error:
             self.result.left_out = str(error) + (f' (after "{cluster.notes[-1]}")' if cluster.notes else "")
-        except (StoppedError, AdapterError):  # the replay shows it again
-            pass
+        except (StoppedError, AdapterError):
+            self._collect(FinishedRun(cluster))  # the replay may not show it again
         self._run_schedules([Schedule(part.setup._replace(seed=cluster.setup.seed), tuple(cluster.events))])
 
     def _run_schedules(self, schedules: Iterable[Schedule]) -> None:
@@ -345,12 +357,12 @@ class BatchRunner:
             self._has_violation |= ending.kind in VIOLATIONS
             result.is_silent |= ending.rule == TIMELY_RESPONSES
             schedule = run.schedule
-            last = None if run.standstill else cluster.executed[-1].event
+            last = cluster.executed[-1].event if cluster.executed and not run.standstill else None
             shape = (last and last.do, last and last.message_type, len(cluster.setup.members), bool(schedule.down))
             self._keep((ending, shape, frozenset(unsafe)), len(schedule.events), run, ending)
 
     def _keep_as_start(self, guard: str, cluster: AdapterCluster, length: int) -> None:
-        deviating = cluster.executed[length - 1]
+        deviating = [cluster.start, *cluster.executed][length]
         key = (guard, deviating.event.server, deviating.steps[-1].state.configuration)
         is_shorter = key not in self._deviating or length < len(self._deviating[key].events)
         if is_shorter and guard not in self._batch.knowledge.causes:
@@ -361,25 +373,26 @@ class BatchRunner:
         if is_new and (signature not in self._faults or length < self._faults[signature][0]):
             self._faults[signature] = (length, run, symptom)
 
-    def _shrink_new_faults(self) -> None:
-        """Shrink one run for each new symptom, and a few more: violations first, then the rarest, then the shortest."""
-        result = self.result
+    def _times_shrunk(self, symptom: Symptom) -> int:
+        return self._batch.knowledge.shrunk[symptom[:3]] + self.result.shrunk[symptom[:3]]
 
-        def times_shrunk(symptom: Symptom) -> int:
-            return self._batch.knowledge.shrunk[symptom[:3]] + result.shrunk[symptom[:3]]
+    def _shrink_new_faults(self) -> None:
+        """Shrink one run for each new symptom, and a few more: the rarest first, then violations, then the shortest."""
+        result = self.result
 
         def priority(signature: Hashable) -> tuple[int, bool, int]:
             length, _, symptom = self._faults[signature]
-            return times_shrunk(symptom), symptom.kind == "deviation", length
+            return self._times_shrunk(symptom), symptom.kind == "deviation", length
+
+        def must_stop() -> bool:
+            return result.is_silent or self._is_late()
 
         while self._faults:
             signature = min(self._faults, key=priority)
-            _, run, symptom = self._faults.pop(signature)
+            _, run, symptom = self._faults[signature]
             has_answer = self._batch.fail_fast and any(each.symptom.kind in VIOLATIONS for each in result.reproductions)
-            if times_shrunk(symptom) and (has_answer or len(result.reproductions) >= MAX_SHRUNK):
-                continue
-            found = reproduce(
-                self._adapter, run, symptom, str(self._batch.part), lambda: self._is_late() or result.is_silent
-            )
-            result.reproductions.append(found)
+            if self._times_shrunk(symptom) and (has_answer or len(result.reproductions) >= MAX_SHRUNK):
+                return
+            result.reproductions.append(reproduce(self._adapter, run, symptom, str(self._batch.part), must_stop))
             result.shrunk.update([signature, symptom[:3]])
+            del self._faults[signature]

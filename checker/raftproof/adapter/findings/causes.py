@@ -76,14 +76,15 @@ LAYER_OF_GUARD = {
 
 
 class DeviatingStep(NamedTuple):
-    """A deviation, and the number of its request in a schedule, from 1."""
+    """A deviation, and the number of its request in a schedule, from 1. The start has the number 0."""
 
     request: int
     deviation: Deviation
 
 
 def deviating_steps(run: Sequence[Executed]) -> list[DeviatingStep]:
-    return [DeviatingStep(number, each) for number, executed in enumerate(run, 1) for each in executed.deviations]
+    """Here and below, a run begins with the start of its cluster."""
+    return [DeviatingStep(number, each) for number, executed in enumerate(run) for each in executed.deviations]
 
 
 def causes_of(rule: str, run: Sequence[Executed]) -> tuple[DeviatingStep, ...]:
@@ -94,7 +95,7 @@ def causes_of(rule: str, run: Sequence[Executed]) -> tuple[DeviatingStep, ...]:
         layer = LAYER_OF_PROPERTY.get(rule, ProofLayer.COMMITS)
         unsafe = [step for step in unsafe if layer_of(step.deviation) <= layer]
     if rule in OF_ONE_SERVER:  # a step that breaks the rules and its server's own promise needs no earlier fault
-        unsafe = [step for step in unsafe if step.request == len(run)] or unsafe
+        unsafe = [step for step in unsafe if step.request == len(run) - 1] or unsafe
     first = {step.deviation.guard: step for step in reversed(unsafe)}
     return tuple(sorted(first.values(), key=lambda step: step.request))
 

@@ -5,7 +5,7 @@ from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import get_args
 
-from raftproof.adapter.reproductions import VIOLATIONS, FaultClass, Reproduction
+from raftproof.adapter.findings.reproductions import VIOLATIONS, FaultClass, Reproduction
 
 MAX_VARIANTS = 5
 

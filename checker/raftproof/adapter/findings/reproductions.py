@@ -7,14 +7,14 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Literal, NamedTuple
 
-from raftproof.adapter.baseline import DeviationKind, deviation_kind
-from raftproof.adapter.causes import DeviatingStep, causes_of, circumstances_of, deviating_steps
 from raftproof.adapter.cluster import TIMELY_RESPONSES, VALID_RESPONSES, AdapterCluster, Executed
 from raftproof.adapter.descriptions import describe_event, describe_input, describe_result, entries_text
+from raftproof.adapter.findings.baseline import DeviationKind, deviation_kind
+from raftproof.adapter.findings.causes import DeviatingStep, causes_of, circumstances_of, deviating_steps
+from raftproof.adapter.findings.saved import FailedRequest, SavedSchedule, saved_schedule
 from raftproof.adapter.protocol import Adapter
 from raftproof.adapter.recovery import FULL_PATIENCE
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
-from raftproof.adapter.saved import FailedRequest, SavedSchedule, saved_schedule
 from raftproof.adapter.shrinking import LimitReachedError, shrunk
 from raftproof.judgement import Violation
 from raftspec import properties
@@ -98,8 +98,9 @@ def without_values(text: str) -> str:
 
 def deviation_symptoms(cluster: AdapterCluster) -> Iterator[tuple[Symptom, int]]:
     """Yield each deviation of a run, with the number of events up to it."""
-    for request, deviation in deviating_steps(cluster.executed):
-        kind = deviation_kind(deviation.guard, cluster.executed[request - 1])
+    run = [cluster.start, *cluster.executed] if cluster.validator.deviations else []
+    for request, deviation in deviating_steps(run):
+        kind = deviation_kind(deviation.guard, run[request])
         yield Symptom("deviation", deviation.guard, deviation=kind), request
 
 
@@ -168,14 +169,14 @@ def reproduction_of(
     before_recovery = shown[: standstill.start] if standstill else shown
     failed = None
     if symptom.kind == "deviation":
-        steps = deviating_steps(shown)
+        steps = deviating_steps([cluster.start, *shown])
         own = next(step for step in reversed(steps) if step.deviation.guard == symptom.rule)
         violation = own.deviation.first
         causes = tuple(step for step in steps if step.request == own.request or step.deviation.is_unsafe)
     else:
         assert cluster.violation is not None
         violation = cluster.violation
-        causes = () if symptom.kind == "adapter" else causes_of(symptom.rule, shown)
+        causes = () if symptom.kind == "adapter" else causes_of(symptom.rule, [cluster.start, *shown])
         if symptom.kind in ("panic", "adapter"):
             last = shown[-1]
             input = describe_input(last.event, last.message)

@@ -7,13 +7,13 @@ come first, as with the coverage of a fuzzer.
 
 import heapq
 from collections import Counter
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from functools import cache
 from itertools import combinations, permutations
 from typing import NamedTuple
 
 from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.protocol import ClusterEvent
+from raftproof.adapter.protocol import ClusterEvent, EventKind
 from raftproof.adapter.recovery import last_position, removed_servers, required_quorums
 from raftproof.adapter.replay import Schedule
 from raftproof.oracle.steps import TraceConfiguration, TracedEntry
@@ -40,10 +40,13 @@ class Situation(NamedTuple):
     pairs: PairFeatures
     leaders: frozenset[str]
     live_sets: tuple[LiveSet, ...]
+    blocked: frozenset[LiveSet]
+    """The live sets in which no voter has a good enough log to win. Their recovery needs a rule for rare cases."""
     pre_vote: bool
 
     def features(self, live: LiveSet) -> set[Hashable]:
-        context = (live.is_minimal, self.leaders.isdisjoint(live.servers), min(len(live.servers), 3), self.pre_vote)
+        context: tuple[int, ...] = (live.is_minimal, self.leaders.isdisjoint(live.servers), min(len(live.servers), 3))
+        context += (live in self.blocked, self.pre_vote)
         return {(context, feature) for (a, b), feature in self.pairs if a in live.servers and b in live.servers}
 
 
@@ -55,14 +58,22 @@ class RecoveryStarts:
         self._prefixes: dict[Situation, Schedule] = {}
 
     def add(self, cluster: AdapterCluster) -> None:
-        """Offer the present state of a cluster, and the state after a restart of its leaders.
+        """Offer the present state of a cluster, that after a restart of its leaders, and that after snapshots
+        of their followers.
 
-        A restart loses a leader's role and often its commit index, without which many standstills are not possible.
+        A restart loses a leader's role and often its commit index, and a snapshot the entries that a leader may ask
+        about. Many standstills are not possible without one of them.
         """
         leaders = cluster.running_leaders()
-        if self._keep(situation_of(cluster, leaders), cluster) and leaders and cluster.supports("crash"):
-            crashes = [ClusterEvent(cluster.next_number + n, "crash", leader) for n, leader in enumerate(leaders)]
-            self._keep(situation_of(cluster, []), cluster, crashes)
+        if not self._keep(situation_of(cluster, leaders, cluster.snapshots), cluster):
+            return
+        if leaders and cluster.supports("crash"):
+            self._keep(situation_of(cluster, [], cluster.snapshots), cluster, events_at("crash", leaders, cluster))
+        commits = {server: cluster.states[server].commit for server in cluster.running if server not in leaders}
+        compacting = [server for server, commit in commits.items() if commit > cluster.snapshots[server]]
+        if leaders and compacting and cluster.supports("compact"):
+            compacted = situation_of(cluster, leaders, cluster.snapshots | commits)
+            self._keep(compacted, cluster, events_at("compact", compacting, cluster))
 
     def _keep(self, situation: Situation, cluster: AdapterCluster, more: Sequence[ClusterEvent] = ()) -> bool:
         known = self._prefixes.get(situation)
@@ -97,6 +108,10 @@ class RecoveryStarts:
         return sum(1_000_000 // (1 + self._known[each]) ** 2 for each in features)
 
 
+def events_at(do: EventKind, servers: Sequence[str], cluster: AdapterCluster) -> list[ClusterEvent]:
+    return [ClusterEvent(number, do, server) for number, server in enumerate(servers, cluster.next_number)]
+
+
 def live_sets_of(cluster: AdapterCluster) -> tuple[LiveSet, ...]:
     """Return all servers, and all that remain without a minority."""
     servers = frozenset(cluster.servers) - removed_servers(cluster)
@@ -112,8 +127,8 @@ def live_sets(servers: frozenset[str], configurations: frozenset[TraceConfigurat
     return tuple(LiveSet(live, not any(is_enough(live - {one}) for one in live)) for live in subsets if is_enough(live))
 
 
-def situation_of(cluster: AdapterCluster, leaders: Sequence[str]) -> Situation:
-    """Any other server that reports itself as a leader is about to restart."""
+def situation_of(cluster: AdapterCluster, leaders: Sequence[str], snapshots: Mapping[str, int]) -> Situation:
+    """Return the situation of a cluster if it had these leaders and snapshots."""
     configurations = {server: cluster.configurations(log)[-1] for server, log in cluster.logs.items()}
     pairs: list[tuple[tuple[str, str], Hashable]] = []
     for server, state in cluster.states.items():
@@ -127,22 +142,37 @@ def situation_of(cluster: AdapterCluster, leaders: Sequence[str]) -> Situation:
         order = compared(cluster.states[one].term, cluster.states[other].term)
         logs = log_relation(cluster.logs[one], cluster.logs[other])
         if one in leaders:
-            detail = replication_feature(cluster, one, other)
+            detail = replication_feature(cluster, one, other, snapshots)
         else:
             detail = (cluster.states[one].role, status_in(configurations[one], one))
         pairs.append(((one, other), (status, order, logs, detail)))
-    return Situation(tuple(pairs), frozenset(leaders), live_sets_of(cluster), cluster.setup.options.pre_vote)
+    all_live = live_sets_of(cluster)
+    is_changing = len(set(configurations.values())) > 1
+    blocked = [live for live in all_live if is_changing and not has_candidate(cluster, configurations, live.servers)]
+    return Situation(tuple(pairs), frozenset(leaders), all_live, frozenset(blocked), cluster.setup.options.pre_vote)
 
 
-def replication_feature(cluster: AdapterCluster, leader: str, follower: str) -> Hashable:
+def has_candidate(
+    cluster: AdapterCluster, configurations: Mapping[str, TraceConfiguration], live: frozenset[str]
+) -> bool:
+    """Return whether one of some servers is a voter in its own configuration, and can get a quorum of it."""
+    positions = {server: last_position(cluster.logs[server]) for server in live}
+    for server, position in positions.items():
+        voters = frozenset(other for other in live if positions[other] <= position)
+        if configurations[server].is_voter(server) and configurations[server].is_quorum(voters):
+            return True
+    return False
+
+
+def replication_feature(cluster: AdapterCluster, leader: str, follower: str, snapshots: Mapping[str, int]) -> Hashable:
     """A leader's progress for a follower is hidden. But the last messages between them tell much of it."""
     messages = cluster.messages
     latest = [messages.latest.get(link) for link in ((leader, follower), (follower, leader))]
     last_messages = tuple(each and (type(each).__name__, each.id in messages.delivered) for each in latest)
     state = cluster.states[follower]
     match = (cluster.states[leader].match or {}).get(follower, 0)
-    snapshots = (state.last < cluster.snapshots[leader], match > 0, match < cluster.snapshots[follower])
-    return state.role, state.vote in (None, leader), last_messages, snapshots
+    positions = (state.last < snapshots[leader], match > 0, match < snapshots[follower])
+    return state.role, state.vote in (None, leader), last_messages, positions
 
 
 def status_in(configuration: TraceConfiguration, server: str) -> str:

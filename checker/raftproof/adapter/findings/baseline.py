@@ -11,7 +11,7 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from raftproof.adapter.cluster import Executed
+from raftproof.adapter.cluster import Executed, request_name
 from raftproof.errors import FormatError, UsageError
 from raftproof.files import read_file, write_file
 from raftproof.oracle.steps import Role
@@ -46,7 +46,7 @@ def deviation_kind(guard: str, executed: Executed) -> DeviationKind:
     message = executed.message
     before = executed.before
     if message is None:
-        return DeviationKind(guard, before.role, executed.event.do, "none")
+        return DeviationKind(guard, before.role, request_name(executed.event), "none")
     term: MessageTerm = "same" if message.term == before.term else "older" if message.term < before.term else "newer"
     return DeviationKind(guard, before.role, type(message).__name__, term)
 
