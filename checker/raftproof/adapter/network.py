@@ -35,6 +35,7 @@ class SentMessages:
         waiting: The messages that were not delivered yet, in the order of sending.
         old: Those that are set aside (late or lost), and the delivered ones if the network may duplicate them.
         latest: The last message on each link.
+        last_arrived: The last delivered message on each link.
         delivered: The ids of the messages that have arrived.
     """
 
@@ -43,10 +44,10 @@ class SentMessages:
         self.waiting: list[Message] = []
         self.old: list[Message] = []
         self.latest: dict[Link, Message] = {}
+        self.last_arrived: dict[Link, Message] = {}
         self.delivered: set[MessageId] = set()
         self._by_origin: dict[tuple[int, str, int], Message] = {}
         self._origins: dict[MessageId, Origin] = {}
-        self._last_arrived: dict[Link, Origin] = {}
 
     def send(self, source: int, messages: Iterable[Message]) -> None:
         """Add the messages that were sent during the event `source`. Raises MalformedStepError."""
@@ -82,13 +83,13 @@ class SentMessages:
             return True
         if self.network is Network.UNORDERED:
             return message.id not in self.delivered
-        last = self._last_arrived.get((message.sender, message.to))
-        return last is None or self._origins[message.id] > last
+        last = self.last_arrived.get((message.sender, message.to))
+        return last is None or self._origins[message.id] > self._origins[last.id]
 
     def arrive(self, message: Message) -> None:
         """Record the delivery of a message."""
         self.delivered.add(message.id)
-        self._last_arrived[message.sender, message.to] = self._origins[message.id]
+        self.last_arrived[message.sender, message.to] = message
         if self.network is Network.DUPLICATING:
             self.set_aside(message)
         else:

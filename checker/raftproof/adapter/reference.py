@@ -5,7 +5,7 @@ It is also the template for adapters in Python: docs/guides/adapter.md explains 
 
 import argparse
 from collections.abc import Mapping, Sequence
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any, ClassVar
 
 from raftimpl import trace
@@ -20,6 +20,10 @@ from raftproof.raft.rules import variant_name, variant_named, variant_text
 BATCH = 2
 """Maximum number of entries in one AppendEntries: few, so that followers need several messages to catch up."""
 
+# The kit looks at the whole log after each step.
+entry_record = lru_cache(10_000)(trace.entry_record)
+configuration_record = lru_cache(1_000)(trace.configuration_record)
+
 
 class ReferenceServer(Server):
     """A server of the core. Its state machine is the list of its entries, and so is a snapshot."""
@@ -30,7 +34,7 @@ class ReferenceServer(Server):
 
     def __init__(self, variant: type[Raft], host: Host) -> None:
         super().__init__(host)
-        self.names = [*host.first_members, *host.spares]
+        self.names = (*host.first_members, *host.spares)
         self.raft = variant(
             len(host.first_members), host.batch or BATCH, spares=len(host.spares), pre_vote=host.pre_vote
         )
@@ -98,14 +102,14 @@ class ReferenceServer(Server):
     # Observations
 
     def state(self) -> Json:
-        members = trace.configuration_record(self.names, self.raft.configuration(self.server))
+        members = configuration_record(self.names, self.raft.configuration(self.server))
         return trace.state_record(self.names, self.server) | {"configuration": members}
 
     def log(self) -> Sequence[Json]:
-        return [trace.entry_record(self.names, entry) for entry in whole(self.server.log)]
+        return [entry_record(self.names, entry) for entry in whole(self.server.log)]
 
     def applied(self) -> Sequence[Json]:
-        return [trace.entry_record(self.names, entry) for entry in self.machine]
+        return [entry_record(self.names, entry) for entry in self.machine]
 
     def describe(self, message: Any) -> Json:
         kind, fields = trace.message_fields(self.names, message)

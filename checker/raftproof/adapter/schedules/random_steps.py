@@ -12,7 +12,7 @@ from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import EventKind, Membership, OptionalKind
 from raftproof.adapter.schedules.macro_steps import campaign, complete, deliver_until_quiet, replicate, split, step_down
 from raftproof.engine.simulation.scheduler import Rng
-from raftproof.oracle.steps import Message, TraceConfiguration
+from raftproof.oracle.steps import Message, TraceConfiguration, TracedEntry
 
 MacroKind = Literal[
     "elect", "replicate", "short term", "bad link", "shuffle", "late", "backlog", "split", "reboot",
@@ -65,16 +65,19 @@ RARELY = 0.1
 def random_macro_steps(cluster: AdapterCluster, seed: int) -> Iterator[None]:
     """Execute random macro steps without end; yield after each, and within some."""
     steps = RandomMacroSteps(cluster, seed)
-    steps.maybe_add_learner()
+    steps.maybe_warm_up()
     while True:
         yield from steps.execute_one()
         yield
 
 
+def holders_of(cluster: AdapterCluster, entries: list[TracedEntry]) -> list[str]:
+    return [server for server in cluster.servers if cluster.logs[server][: len(entries)] == entries]
+
+
 def random_split(cluster: AdapterCluster, rng: Rng) -> Iterator[None]:
-    """Half of the time, one side has the servers with some entry: it is lost if it was committed too early."""
-    log = cluster.committed_log if rng.chance(0.5) else cluster.logs[rng.one_of(cluster.servers)]
-    side = [server for server in cluster.servers if cluster.logs[server][: len(log)] == log]
+    """Half of the time, one side has the servers with the entries of some log."""
+    side = holders_of(cluster, cluster.logs[rng.one_of(cluster.servers)])
     if len(side) == len(cluster.servers) or rng.chance(0.5):
         side = [server for server in cluster.servers if rng.chance(0.5)]
     changes: tuple[EventKind | None, ...] = (None, "change", "change_voters") if cluster.setup.spares else (None,)
@@ -105,15 +108,16 @@ class RandomMacroSteps:
     def _is_possible(self, kind: MacroKind) -> bool:
         return self._cluster.supports(kind) and (bool(self._cluster.setup.spares) or not kind.startswith("change"))
 
-    def maybe_add_learner(self) -> None:
-        """Some runs begin with a learner, because all that follows its promotion takes many steps."""
+    def maybe_warm_up(self) -> None:
+        """Some runs begin with a healthy cluster, which may have a learner. By chance, that would take many steps."""
         cluster = self._cluster
-        if cluster.setup.spares and "learners" in cluster.can and not cluster.executed and self._rng.chance(0.4):
-            leader = self._rng.one_of(cluster.setup.members)
-            if campaign(cluster, leader, cluster.servers):
-                complete(replicate(cluster, leader, cluster.setup.members))
-                cluster.execute_at("change", leader, member=cluster.setup.spares[0], to="learner")
-                complete(replicate(cluster, leader, cluster.servers, patience=1))
+        leader = self._rng.one_of(cluster.setup.members)
+        if cluster.executed or self._rng.chance(0.5) or not campaign(cluster, leader, cluster.setup.members):
+            return
+        complete(replicate(cluster, leader, cluster.setup.members, self._patience))
+        if cluster.setup.spares and "learners" in cluster.can and self._rng.chance(0.8):
+            cluster.execute_at("change", leader, member=cluster.setup.spares[0], to="learner")
+            complete(replicate(cluster, leader, cluster.servers, self._patience))
 
     def execute_one(self) -> Iterator[None]:
         cluster = self._cluster

@@ -30,8 +30,8 @@ from raftproof.adapter.protocol import Adapter, AdapterError, StoppedError, Unsu
 from raftproof.adapter.recovery import recover
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
 from raftproof.adapter.schedules.events import random_events
-from raftproof.adapter.schedules.macro_steps import complete
-from raftproof.adapter.schedules.random_steps import random_macro_steps, random_split
+from raftproof.adapter.schedules.macro_steps import complete, split
+from raftproof.adapter.schedules.random_steps import holders_of, random_macro_steps, random_split
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.suite.activity import statistics_of
 from raftproof.adapter.suite.parts import SCRIPTS, ExplorationPart, RandomPart, ScriptPart, SuitePart
@@ -66,6 +66,9 @@ SEARCH_SHARE = 0.6
 
 MAX_RECOVERIES_AFTER_DEVIATION = 3
 """For each kind of deviation in a batch: a step that is harmless for safety may still stop a server."""
+
+FIRST_SEARCH_REQUESTS = 2_500
+"""At least this many follow a new deviation, which may not occur again."""
 
 MAX_SEARCH_STARTS = 6
 STEPS_BEFORE_SPLIT = (0, 0, 0, 1, 2, 4, 8)
@@ -316,17 +319,20 @@ class BatchRunner:
 
         A wrong vote violates a property only if the right events follow, and a random run has usually moved on by then.
         """
-        budget = self._adapter.requests + SEARCH_SHARE * self._batch.requests
-        starts = sorted(self._deviating.values(), key=lambda start: len(start.events))
-        for start in cycle(starts[:MAX_SEARCH_STARTS]):
+        is_new = any(guard not in self._batch.knowledge.guards for guard in self.result.examples)
+        budget = self._adapter.requests + max(SEARCH_SHARE * self._batch.requests, is_new * FIRST_SEARCH_REQUESTS)
+        starts = sorted(self._deviating.values(), key=lambda start: len(start.events))[:MAX_SEARCH_STARTS]
+        rng = self._rng
+        for attempt, start in enumerate(cycle(starts)):
             if not self._may_go_on(budget):
                 return
             cluster = replay(self._adapter, start, "properties").cluster
             with suppress(*END_OF_RUN):
-                complete(
-                    islice(random_macro_steps(cluster, self._rng.below(2**31)), self._rng.one_of(STEPS_BEFORE_SPLIT))
-                )
-                complete(random_split(cluster, self._rng))
+                if attempt < len(starts):  # an entry that was committed too early is lost without its few holders
+                    complete(split(cluster, holders_of(cluster, cluster.committed_log)))
+                else:
+                    complete(islice(random_macro_steps(cluster, rng.below(2**31)), rng.one_of(STEPS_BEFORE_SPLIT)))
+                    complete(random_split(cluster, rng))
             self._collect(FinishedRun(cluster))
 
     # Faults

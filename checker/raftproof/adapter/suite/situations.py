@@ -10,7 +10,8 @@ from collections import Counter
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from functools import cache
 from itertools import combinations, permutations
-from typing import NamedTuple
+from typing import Any, NamedTuple
+from zlib import crc32
 
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import ClusterEvent, EventKind
@@ -21,10 +22,16 @@ from raftproof.oracle.steps import TraceConfiguration, TracedEntry
 RECOVERY_REQUESTS = 50
 """The usual cost of a recovery, without the replay of its prefix."""
 
-Features = Counter[Hashable]
+Features = Counter[int]
 """For each feature, the number of recoveries that have begun with it."""
 
-PairFeatures = tuple[tuple[tuple[str, str], Hashable], ...]
+Pair = tuple[str, str]
+
+
+@cache
+def number_of(feature: Hashable) -> int:
+    """Return a number that stands for a feature in all processes. It is much faster to look up."""
+    return crc32(repr(feature).encode())
 
 
 class LiveSet(NamedTuple):
@@ -35,19 +42,20 @@ class LiveSet(NamedTuple):
 
 
 class Situation(NamedTuple):
-    """A state of a cluster, as far as the choice depends on it."""
+    """A state of a cluster, as far as the choice depends on it. The pair of a server with itself describes it alone."""
 
-    pairs: PairFeatures
+    pairs: tuple[tuple[Pair, int], ...]
     leaders: frozenset[str]
     live_sets: tuple[LiveSet, ...]
     blocked: frozenset[LiveSet]
     """The live sets in which no voter has a good enough log to win. Their recovery needs a rule for rare cases."""
     pre_vote: bool
 
-    def features(self, live: LiveSet) -> set[Hashable]:
-        context: tuple[int, ...] = (live.is_minimal, self.leaders.isdisjoint(live.servers), min(len(live.servers), 3))
-        context += (live in self.blocked, self.pre_vote)
-        return {(context, feature) for (a, b), feature in self.pairs if a in live.servers and b in live.servers}
+    def features(self, live: LiveSet) -> set[int]:
+        servers = live.servers
+        has_leader = not self.leaders.isdisjoint(servers)
+        context = number_of((live.is_minimal, has_leader, min(len(servers), 3), live in self.blocked, self.pre_vote))
+        return {context ^ feature for (one, other), feature in self.pairs if one in servers and other in servers}
 
 
 class RecoveryStarts:
@@ -65,14 +73,15 @@ class RecoveryStarts:
         about. Many standstills are not possible without one of them.
         """
         leaders = cluster.running_leaders()
-        if not self._keep(situation_of(cluster, leaders, cluster.snapshots), cluster):
+        situation_with = ClusterFeatures(cluster).situation_with
+        if not self._keep(situation_with(leaders, cluster.snapshots), cluster):
             return
         if leaders and cluster.supports("crash"):
-            self._keep(situation_of(cluster, [], cluster.snapshots), cluster, events_at("crash", leaders, cluster))
+            self._keep(situation_with([], cluster.snapshots), cluster, events_at("crash", leaders, cluster))
         commits = {server: cluster.states[server].commit for server in cluster.running if server not in leaders}
         compacting = [server for server, commit in commits.items() if commit > cluster.snapshots[server]]
         if leaders and compacting and cluster.supports("compact"):
-            compacted = situation_of(cluster, leaders, cluster.snapshots | commits)
+            compacted = situation_with(leaders, cluster.snapshots | commits)
             self._keep(compacted, cluster, events_at("compact", compacting, cluster))
 
     def _keep(self, situation: Situation, cluster: AdapterCluster, more: Sequence[ClusterEvent] = ()) -> bool:
@@ -103,9 +112,10 @@ class RecoveryStarts:
             prefix = self._prefixes[situation]
             yield prefix._replace(down=tuple(server for server in prefix.setup.servers if server not in live.servers))
 
-    def _rarity(self, features: set[Hashable]) -> int:
+    def _rarity(self, features: set[int]) -> int:
         # Integers, so that the sum does not depend on the order of a set.
-        return sum(1_000_000 // (1 + self._known[each]) ** 2 for each in features)
+        count_of = self._known.get
+        return sum([1_000_000 // (1 + count_of(each, 0)) ** 2 for each in features])
 
 
 def events_at(do: EventKind, servers: Sequence[str], cluster: AdapterCluster) -> list[ClusterEvent]:
@@ -127,38 +137,52 @@ def live_sets(servers: frozenset[str], configurations: frozenset[TraceConfigurat
     return tuple(LiveSet(live, not any(is_enough(live - {one}) for one in live)) for live in subsets if is_enough(live))
 
 
-def situation_of(cluster: AdapterCluster, leaders: Sequence[str], snapshots: Mapping[str, int]) -> Situation:
-    """Return the situation of a cluster if it had these leaders and snapshots."""
-    configurations = {server: cluster.configurations(log)[-1] for server, log in cluster.logs.items()}
-    pairs: list[tuple[tuple[str, str], Hashable]] = []
-    for server, state in cluster.states.items():
-        is_settled = len(cluster.configurations(cluster.logs[server], since=state.commit)) == 1
-        own = configurations[server]
-        pairs.append(
-            ((server, server), (state.role, server in leaders, status_in(own, server), bool(own.outgoing), is_settled))
+class ClusterFeatures:
+    """The features of the present state of a cluster, apart from those of its leaders and snapshots."""
+
+    def __init__(self, cluster: AdapterCluster) -> None:
+        self._cluster = cluster
+        states = cluster.states
+        in_use = {server: cluster.configurations(log, states[server].commit) for server, log in cluster.logs.items()}
+        latest = {server: configurations[-1] for server, configurations in in_use.items()}
+        positions = {server: last_position(log) for server, log in cluster.logs.items()}
+        self._servers = {server: (states[server].role, status_in(latest[server], server)) for server in states}
+        self._changes = {server: (bool(latest[server].outgoing), len(in_use[server]) > 1) for server in states}
+        self._relations = {
+            (one, other): (
+                status_in(latest[one], other),
+                self._servers[other][1],
+                compared(states[one].term, states[other].term),
+                compared(positions[one], positions[other]),
+                have_conflict(cluster.logs[one], cluster.logs[other]),
+            )
+            for one, other in permutations(cluster.servers, 2)
+        }
+        self._live_sets = live_sets_of(cluster)
+        is_changing = len(set(latest.values())) > 1
+        self._blocked = frozenset(
+            live for live in self._live_sets if is_changing and not has_candidate(live.servers, latest, positions)
         )
-    for one, other in permutations(cluster.servers, 2):
-        status = (status_in(configurations[one], other), status_in(configurations[other], other))
-        order = compared(cluster.states[one].term, cluster.states[other].term)
-        logs = log_relation(cluster.logs[one], cluster.logs[other])
-        if one in leaders:
-            detail = replication_feature(cluster, one, other, snapshots)
-        else:
-            detail = (cluster.states[one].role, status_in(configurations[one], one))
-        pairs.append(((one, other), (status, order, logs, detail)))
-    all_live = live_sets_of(cluster)
-    is_changing = len(set(configurations.values())) > 1
-    blocked = [live for live in all_live if is_changing and not has_candidate(cluster, configurations, live.servers)]
-    return Situation(tuple(pairs), frozenset(leaders), all_live, frozenset(blocked), cluster.setup.options.pre_vote)
+
+    def situation_with(self, leaders: Sequence[str], snapshots: Mapping[str, int]) -> Situation:
+        cluster = self._cluster
+        pairs = [
+            ((server, server), number_of((own, self._changes[server], server in leaders)))
+            for server, own in self._servers.items()
+        ]
+        for (one, other), relation in self._relations.items():
+            detail = replication_feature(cluster, one, other, snapshots) if one in leaders else self._servers[one]
+            pairs.append(((one, other), number_of((relation, detail))))
+        pre_vote = cluster.setup.options.pre_vote
+        return Situation(tuple(pairs), frozenset(leaders), self._live_sets, self._blocked, pre_vote)
 
 
 def has_candidate(
-    cluster: AdapterCluster, configurations: Mapping[str, TraceConfiguration], live: frozenset[str]
+    live: frozenset[str], configurations: Mapping[str, TraceConfiguration], positions: Mapping[str, tuple[int, int]]
 ) -> bool:
     """Return whether one of some servers is a voter in its own configuration, and can get a quorum of it."""
-    positions = {server: last_position(cluster.logs[server]) for server in live}
-    for server, position in positions.items():
-        voters = frozenset(other for other in live if positions[other] <= position)
+    for server in live:
+        voters = frozenset(other for other in live if positions[other] <= positions[server])
         if configurations[server].is_voter(server) and configurations[server].is_quorum(voters):
             return True
     return False
@@ -167,8 +191,16 @@ def has_candidate(
 def replication_feature(cluster: AdapterCluster, leader: str, follower: str, snapshots: Mapping[str, int]) -> Hashable:
     """A leader's progress for a follower is hidden. But the last messages between them tell much of it."""
     messages = cluster.messages
-    latest = [messages.latest.get(link) for link in ((leader, follower), (follower, leader))]
-    last_messages = tuple(each and (type(each).__name__, each.id in messages.delivered) for each in latest)
+    request = messages.latest.get((leader, follower))
+    response = messages.last_arrived.get((follower, leader))
+    is_pending = messages.latest.get((follower, leader)) is not response
+    is_refused = getattr(response, "success", True) is False
+    last_messages = (
+        type(request).__name__,
+        request is messages.last_arrived.get((leader, follower)),
+        is_pending,
+        is_refused,
+    )
     state = cluster.states[follower]
     match = (cluster.states[leader].match or {}).get(follower, 0)
     positions = (state.last < snapshots[leader], match > 0, match < snapshots[follower])
@@ -183,13 +215,10 @@ def status_in(configuration: TraceConfiguration, server: str) -> str:
     return "learner" if server in configuration.learners else "none"
 
 
-def compared(one: int, other: int) -> int:
-    return (one > other) - (one < other)
+def compared(one: Any, other: Any) -> int:
+    return int(one > other) - int(one < other)
 
 
-def log_relation(one: Sequence[TracedEntry], other: Sequence[TracedEntry]) -> tuple[int, bool]:
-    """Return which log is more up to date, and whether they conflict."""
+def have_conflict(one: Sequence[TracedEntry], other: Sequence[TracedEntry]) -> bool:
     common = min(len(one), len(other))
-    conflict = common > 0 and one[common - 1].term != other[common - 1].term
-    mine, theirs = last_position(one), last_position(other)
-    return (mine > theirs) - (mine < theirs), conflict
+    return common > 0 and one[common - 1].term != other[common - 1].term
