@@ -20,7 +20,7 @@ class Description(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """With "go-test", the adapter is a compiled test, which may use testing/synctest."""
     version: str = ""
     """For the list of libraries. The lock file of the toolchain decides which version is built."""
-    mode: Literal["lockstep", "trace"] = "lockstep"
+    mode: Literal["adapter", "trace"] = "adapter"
     """The subcommand of `raftproof judge`. With "trace", the program runs by itself and prints a trace."""
     build: tuple[str, ...] = ()
     """More arguments for the compiler."""

@@ -12,26 +12,26 @@ from raftproof.cli.exits import USAGE_ERROR
 from raftproof.cli.main import main as raftproof
 from raftproof.errors import RaftproofError, UsageError
 
-USAGE = "python -m adapters [NAME] [--build | --check] [--fault FAULT] [JUDGE OPTIONS] [-- ADAPTER OPTIONS]"
+USAGE = "python -m adapters [NAME] [--build] [--fault FAULT] [JUDGE OPTIONS] [-- ADAPTER OPTIONS]"
 
 DESCRIPTION = """\
 Build the adapter of a Raft library, and judge the library. Without NAME, list the libraries.
 
-Judge options go to `raftproof judge lockstep`; see its --help. For a library that is recorded,
-they go to `raftproof judge trace`; with --check, to `raftproof check`. Adapter options
-replace the `options` in NAME/adapter.toml; NAME/README.md lists them.
+Judge options go to `raftproof judge adapter`; see its --help. For a library that is recorded,
+they go to `raftproof judge trace`. Adapter options replace the `options` in NAME/adapter.toml;
+NAME/README.md lists them.
 """
 
 EPILOG = """\
 examples:
   python -m adapters etcd_raft
-  python -m adapters etcd_raft --servers 5 --steps 2000 -- -pre-vote
-  python -m adapters etcd_raft --check --terms 2 --writes 1 --crashes 1
-  python -m adapters etcd_raft --fault forget-vote
-  python -m adapters liferaft --script figure-8
-  python -m adapters templates/go --check-adapter
+  python -m adapters etcd_raft --servers 5 --effort 0.1 -- -check-quorum -step-down-on-removal
+  python -m adapters etcd_raft --terms 2 --writes 1 --crashes 1
+  python -m adapters etcd_raft --fault forget-vote --fail-fast
+  python -m adapters liferaft --only scripts
+  python -m adapters templates/go --only self-check
 
-exit codes: 0 accept, 1 reject, 2 invalid arguments or a failed build, 3 inconclusive, 5 deviates
+exit codes: 0 accept, 1 reject, 2 invalid arguments or a failed build, 3 inconclusive, 4 vacuous, 5 deviates
 """
 
 
@@ -46,7 +46,6 @@ def argument_parser() -> argparse.ArgumentParser:
     )
     parser.add_argument("name", nargs="?", metavar="NAME", help="a directory of adapters/")
     parser.add_argument("--build", action="store_true", help="only build; print the command that starts the adapter")
-    parser.add_argument("--check", action="store_true", help="explore every behaviour, with `raftproof check`")
     parser.add_argument(
         "--fault",
         choices=faulty.FAULTS,
@@ -67,8 +66,6 @@ def main(arguments: Sequence[str]) -> int:
     chosen, judge_options = parser.parse_known_args(arguments)
     if chosen.name is None and arguments:
         parser.error("expected the NAME of a library before the options")
-    if chosen.check and chosen.fault:
-        parser.error("--fault falsifies only the responses of lockstep: it cannot be combined with --check")
     try:
         if chosen.name is None:
             print_libraries()
@@ -77,8 +74,6 @@ def main(arguments: Sequence[str]) -> int:
         if chosen.build:
             print(shlex.join(command))
             return 0
-        if chosen.check:
-            return run_printed(["check", "--adapter", shlex.join(command), *judge_options])
         return judge(chosen.name, command, judge_options)
     except RaftproofError as error:
         print(f"adapters: {error}", file=sys.stderr)
@@ -98,27 +93,18 @@ def print_libraries() -> None:
 def adapter_command(name: str, options: Sequence[str] | None, fault: str | None) -> list[str]:
     """Build an adapter; return its command with options. None stands for those of its description."""
     description = describe(name)
-    if fault and description.mode != "lockstep":
-        raise UsageError(f"--fault needs a lockstep adapter, but {name} records a trace")
+    if fault and description.mode != "adapter":
+        raise UsageError(f"--fault needs an adapter, but {name} records a trace")
     print(f"building {name} ({description.toolchain})", file=sys.stderr)
     command = [*build(name), *(description.options if options is None else options)]
     return faulty.with_fault(fault, command) if fault else command
 
 
 def judge(name: str, command: Sequence[str], options: Sequence[str]) -> int:
-    """Run the judge on a built adapter."""
-    description = describe(name)
-    if description.mode == "lockstep":
-        subject = ["--adapter", shlex.join(command)]
-    elif any(option.startswith(("--script", "--check-adapter")) for option in options):
-        raise UsageError(f"--script and --check-adapter need a lockstep adapter, but {name} records a trace")
-    else:
-        subject = [record(name, command)]
-    return run_printed(["judge", description.mode, *subject, *options])
-
-
-def run_printed(arguments: list[str]) -> int:
-    """Run a command of raftproof. Print it first, so that the user can repeat and vary it."""
+    """Run the judge on a built adapter. Print its command first, so that the user can repeat and vary it."""
+    mode = describe(name).mode
+    subject = shlex.join(command) if mode == "adapter" else record(name, command)
+    arguments = ["judge", mode, subject, *options]
     print(shlex.join(["raftproof", *arguments]), file=sys.stderr)
     return raftproof(arguments)
 

@@ -11,6 +11,8 @@ from adapters.catalogue import ADAPTERS, describe, library_names
 from adapters.cli import main
 from tests.support import toolchains as support
 
+QUICK = ("--only", "random", "--servers", "3", "--effort", "0.001", "--workers", "1")
+
 
 @pytest.fixture
 def mine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
@@ -34,14 +36,23 @@ def test_a_library_is_listed_and_documented(name: str, capsys: pytest.CaptureFix
 
 
 def test_a_new_directory_is_built_and_judged(mine: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["mine", "--steps", "400", "--seed", "1"]) == 0
+    assert main(["mine", *QUICK]) == 0
     printed = capsys.readouterr()
     assert printed.out.startswith("ACCEPT")
-    assert "raftproof judge lockstep --adapter " in printed.err
+    assert "raftproof judge adapter " in printed.err
 
 
 def test_an_injected_fault_is_rejected(mine: Path) -> None:
-    assert main(["mine", "--steps", "400", "--seed", "1", "--fault", "drop-vote"]) == 1
+    assert main(["mine", *QUICK, "--fail-fast", "--fault", "drop-vote"]) == 1
+
+
+def test_a_bound_selects_an_exploration_unless_a_fault_is_injected(
+    mine: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    arguments = ["mine", "--servers", "1", "--terms", "1", "--writes", "1", "--crashes", "0"]
+    assert main(arguments) == 0
+    assert main([*arguments, "--fault", "drop-vote"]) == 2
+    assert 'expected "run"' in capsys.readouterr().err
 
 
 def test_adapter_options_replace_those_of_the_description(mine: Path, capsys: pytest.CaptureFixture[str]) -> None:

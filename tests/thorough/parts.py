@@ -57,7 +57,7 @@ SUBJECTS = (
     Part(
         "libraries-go",
         "etcd's raft, HashiCorp's raft, dragonboat",
-        libraries("etcd_check", "etcd_lockstep", "etcd_traces", "hashicorp", "dragonboat"),
+        libraries("etcd_explorations", "etcd_raft", "etcd_traces", "hashicorp", "dragonboat"),
     ),
     Part(
         "libraries-rust",
@@ -68,6 +68,12 @@ SUBJECTS = (
         "libraries-other",
         "the libraries in Java, JavaScript and Python",
         libraries("jgroups_raft", "microraft", "sofa_jraft", "gaggle", "liferaft", "pysyncobj", "raftos"),
+    ),
+    Part(
+        "verdicts",
+        "the default suite on etcd's raft, raft-rs and MicroRaft",
+        libraries("default_suite"),
+        shards=3,
     ),
     Part("docs", "the commands in the documents, and the site", ("structure", "thorough", "system/test_site.py")),
 )

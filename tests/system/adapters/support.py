@@ -1,10 +1,14 @@
 """Checks that the tests of several libraries share."""
 
 import random
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from adapters.faulty import with_fault
-from raftproof.adapter import ScriptedCluster, scripted
+from raftproof.adapter import AdapterJudgement, ScriptedCluster, judge_adapter, scripted
+from raftproof.adapter.process import AdapterProcess
+from raftproof.adapter.protocol import Adapter
+from raftproof.raft import Bounds
 
 ETCD_FAULTS = (
     "drop-vote",
@@ -18,6 +22,54 @@ ETCD_FAULTS = (
     "unsynced-write",
 )
 """The values of `-fault` in the adapter of etcd's raft. The judges must find each."""
+
+
+REMOVED_LEADER = Bounds(servers=2, writes=0, changes=1, reads=1, candidates={1: 0, 2: 1})
+
+
+class FixedMembers(AdapterProcess):
+    """An adapter that declines membership changes."""
+
+    def ask(self, request: Mapping[str, Any]) -> Any:
+        if request["do"] == "change":
+            return {"unsupported": "the members are fixed"}
+        response = super().ask(request)
+        if "can" in response:
+            response["can"] = [name for name in response["can"] if name not in ("change", "change_voters", "learners")]
+        return response
+
+
+def sampled(
+    command: Sequence[str] | Adapter, servers: int = 3, effort: float = 0.005, **options: Any
+) -> AdapterJudgement:
+    """Judge random runs of one cluster size, and their recoveries."""
+    return judge_adapter(command, only=["random"], servers=servers, effort=effort, workers=1, **options)
+
+
+def explored(command: Sequence[str], bounds: Bounds | str, **options: Any) -> AdapterJudgement:
+    return judge_adapter(command, explore=bounds, workers=1, **options)
+
+
+def self_check_answers(command: Sequence[str]) -> set[str]:
+    """Return the distinct answers to the applicable questions of the self-check."""
+    questions = judge_adapter(command, only=["self-check"], workers=1).questions
+    return {question.answer for question in questions} - {"not_applicable"}
+
+
+def violated(judgement: AdapterJudgement) -> set[str]:
+    """Return the violated safety properties."""
+    symptoms = (each.symptom for finding in judgement.findings for each in finding.reproductions)
+    return {symptom.rule for symptom in symptoms if symptom.kind == "safety"}
+
+
+def is_fault_found(judgement: AdapterJudgement) -> bool:
+    """Return whether there is a safety violation or a deviation. A standstill could be the library's own."""
+    return bool(violated(judgement) or judgement.deviations)
+
+
+def conforms(cluster: ScriptedCluster) -> bool:
+    """Return whether the specification allows all steps so far."""
+    return cluster.violation is None and not cluster.validator.deviations
 
 
 def ask_among(cluster: ScriptedCluster, group: str, do: str, **fields: str) -> None:
@@ -65,8 +117,8 @@ def is_deterministic(command: Sequence[str]) -> bool:
 
 
 def is_one_write_accepted(command: Sequence[str], fault: str | None = None) -> bool:
-    """Judge one election and one commit strictly. This schedule avoids the library's own bugs."""
-    with scripted(with_fault(fault, command) if fault else command, strict=True) as cluster:
+    """Judge one election and one commit. This schedule avoids the library's own bugs."""
+    with scripted(with_fault(fault, command) if fault else command) as cluster:
         cluster.elect("1", "123")
         cluster.ask("heartbeat", "1")
         cluster.ask("propose", "1", value="a")
@@ -74,4 +126,4 @@ def is_one_write_accepted(command: Sequence[str], fault: str | None = None) -> b
         cluster.exchange("1", "2")
         cluster.exchange("1", "3")
         assert cluster.states["1"].commit == 1
-        return cluster.rejection is None
+        return conforms(cluster)

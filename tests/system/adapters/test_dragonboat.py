@@ -3,22 +3,23 @@
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.adapter import judge_lockstep
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
+    sampled,
+    violated,
 )
 
 
 @pytest.mark.parametrize(("servers", "options"), [(3, ()), (5, ("-check-quorum", "-observers"))])
 def test_it_is_accepted(servers: int, options: tuple[str, ...]) -> None:
-    judgement = judge_lockstep(adapter("dragonboat", *options), servers, 1200, seed=1, spares=2)
+    judgement = sampled(adapter("dragonboat", *options), servers)
     assert judgement.is_accepted, str(judgement)
 
 
 def test_an_injected_fault_is_rejected() -> None:
-    assert judge_lockstep(with_fault("forget-term", adapter("dragonboat")), seed=1).verdict == "reject"
+    assert violated(sampled(with_fault("forget-term", adapter("dragonboat")), fail_fast=True))
 
 
 @pytest.mark.parametrize("knows_promotion", [True, False])

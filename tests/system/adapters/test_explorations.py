@@ -1,39 +1,36 @@
 """Every behaviour of the libraries on the kits, within small bounds. docs/findings/README.md has larger ones."""
 
 import os
-import shlex
 import subprocess
 
 import pytest
 
 from adapters.catalogue import ADAPTERS
 from adapters.toolchains import BUILD
-from raftproof.adapter.explore.api import LibraryCheck, LibraryResult, property_names
-from raftproof.model import Network
 from raftproof.raft import Bounds
 from tests.support.toolchains import adapter
-from tests.system.adapters.test_etcd_check import REMOVED_LEADER
-
-
-def explored(name: str, bounds: Bounds, *options: str) -> LibraryResult:
-    return LibraryCheck(shlex.join(adapter(name, *options)), bounds, property_names(bounds)).check()
+from tests.system.adapters.support import (
+    REMOVED_LEADER,
+    explored,
+    violated,
+)
 
 
 @pytest.mark.parametrize("name", ["dragonboat", "microraft", "noraft", "raft_rs"])
 def test_an_election_and_a_crash(name: str) -> None:
-    result = explored(name, Bounds(terms=1, writes=0, crashes=1))
-    assert result.verdict == "holds", result.doubt
+    judgement = explored(adapter(name), Bounds(terms=1, writes=0, crashes=1))
+    assert judgement.violation is None, str(judgement)
+    assert [each.ending for each in judgement.explorations] == ["complete"]
 
 
 def test_little_raft_elects_two_leaders() -> None:
-    bounds = Bounds(terms=2, writes=0, crashes=0, network=Network.FIFO)
-    check = LibraryCheck(shlex.join(adapter("little_raft")), bounds, property_names(bounds, ["election-safety"]))
-    assert check.check().counterexample.violated == "Election Safety"
+    judgement = explored(adapter("little_raft"), Bounds(terms=2, writes=0, crashes=0), network="fifo")
+    assert "Election Safety" in violated(judgement), str(judgement)
 
 
 def test_a_removed_leader_of_raft_rs_answers_a_stale_read() -> None:
-    assert explored("raft_rs", REMOVED_LEADER).counterexample.violated == "Linearizable Reads"
-    assert explored("raft_rs", REMOVED_LEADER, "--step-down-on-removal").verdict == "holds"
+    assert violated(explored(adapter("raft_rs"), REMOVED_LEADER)) == {"Linearizable Reads"}
+    assert explored(adapter("raft_rs", "--step-down-on-removal"), REMOVED_LEADER).is_accepted
 
 
 def test_the_stale_read_without_raftproof() -> None:

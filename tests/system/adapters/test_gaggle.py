@@ -4,12 +4,14 @@ from collections.abc import Sequence
 
 import pytest
 
-from raftproof.adapter import ScriptedCluster, judge_lockstep
+from raftproof.adapter import ScriptedCluster
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     is_deterministic,
     is_one_write_accepted,
+    sampled,
+    violated,
 )
 
 
@@ -27,16 +29,14 @@ def test_an_injected_fault_is_noticed(command: Sequence[str]) -> None:
     assert not is_one_write_accepted(command, "raise-commit")
 
 
-def test_three_servers_differ(command: Sequence[str]) -> None:
-    judgement = judge_lockstep(command, steps=400, seed=1)
-    assert judgement.verdict == "deviates", str(judgement)
+def test_three_servers_deviate(command: Sequence[str]) -> None:
+    judgement = sampled(command, effort=0.002)
     assert judgement.unsafe, str(judgement)
 
 
 def test_five_servers_are_rejected(command: Sequence[str]) -> None:
-    judgement = judge_lockstep(command, 5, seed=1)
-    assert judgement.verdict == "reject", str(judgement)
-    assert judgement.violation.rule == "Acknowledged Entries Stay"
+    judgement = sampled(command, 5)
+    assert "Acknowledged Entries Stay" in violated(judgement), str(judgement)
 
 
 def diverge(cluster: ScriptedCluster, stale: str) -> None:

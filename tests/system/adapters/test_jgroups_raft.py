@@ -4,38 +4,29 @@ The schedules without the judge lose messages only at partitions, and the librar
 """
 
 from collections.abc import Iterator
-from contextlib import closing
 
 import pytest
 
 from adapters.faulty import with_fault
 from raftproof.adapter import ScriptedCluster
-from raftproof.adapter.driver import LockstepPlan, drive
-from raftproof.adapter.process import AdapterProcess
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     applied,
+    sampled,
+    violated,
 )
 
 
-def violated_property(command: list[str], seed: int) -> str | None:
-    """Return the verdict without shortening its schedule, which takes long."""
-    with closing(AdapterProcess(command, 60)) as peer:
-        run = drive(peer, LockstepPlan(seed=seed)).last
-    assert run is not None
-    return run.rejection.rule if run.rejection else None
-
-
-@pytest.mark.parametrize(
-    ("seed", "rule"), [(1, "Terms Never Go Back"), (2, "Acknowledged Entries Stay"), (3, "Election Safety")]
-)
-def test_it_is_rejected(seed: int, rule: str) -> None:
-    assert violated_property(adapter("jgroups_raft"), seed) == rule
+def test_it_is_rejected() -> None:
+    judgement = sampled(adapter("jgroups_raft"), effort=0.02)
+    assert violated(judgement) >= {"Terms Never Go Back", "Acknowledged Entries Stay", "Election Safety"}, str(
+        judgement
+    )
 
 
 def test_a_fault_is_found() -> None:
-    assert violated_property(with_fault("drop-vote", adapter("jgroups_raft")), seed=1) == "One Vote per Term"
+    assert "One Vote per Term" in violated(sampled(with_fault("drop-vote", adapter("jgroups_raft"))))
 
 
 @pytest.fixture

@@ -4,12 +4,13 @@ from collections.abc import Sequence
 
 import pytest
 
-from raftproof.adapter import judge_lockstep
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     is_deterministic,
     is_one_write_accepted,
+    sampled,
+    violated,
 )
 
 
@@ -28,9 +29,8 @@ def test_an_injected_fault_is_noticed(command: Sequence[str]) -> None:
 
 
 def test_it_is_rejected(command: Sequence[str]) -> None:
-    judgement = judge_lockstep(command, seed=1)
-    assert judgement.verdict == "reject", str(judgement)
-    assert judgement.violation.rule == "Acknowledged Entries Stay"
+    judgement = sampled(command)
+    assert "Acknowledged Entries Stay" in violated(judgement), str(judgement)
 
 
 def test_a_candidate_without_a_committed_entry_is_elected(reproduction: Reproduction) -> None:

@@ -3,28 +3,34 @@
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.adapter import judge_lockstep, scripted
+from raftproof.adapter import scripted
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
-from tests.system.adapters.support import ask_among, deliver_oldest
+from tests.system.adapters.support import (
+    ask_among,
+    conforms,
+    deliver_oldest,
+    is_fault_found,
+    sampled,
+    violated,
+)
 
 
 def test_it_is_rejected() -> None:
-    rejection = judge_lockstep(adapter("little_raft"), servers=4, steps=800, seed=1).violation
-    assert rejection is not None
-    assert rejection.rule == "Acknowledged Entries Stay"
+    judgement = sampled(adapter("little_raft"), 4)
+    assert "Acknowledged Entries Stay" in violated(judgement), str(judgement)
 
 
 def test_a_single_server_violates_nothing() -> None:
-    assert judge_lockstep(adapter("little_raft"), 1, 100, seed=1, strict=True).violation is None
+    assert not is_fault_found(sampled(adapter("little_raft"), 1, effort=0.001))
 
 
 @pytest.mark.parametrize("fault", [None, "drop-vote"])
 def test_an_election_is_rejected_only_with_an_injected_fault(fault: str | None) -> None:
     command = adapter("little_raft")
-    with scripted(with_fault(fault, command) if fault else command, strict=True) as cluster:
+    with scripted(with_fault(fault, command) if fault else command) as cluster:
         ask_among(cluster, "123", "timeout")
-        assert (cluster.rejection is None) == (fault is None)
+        assert conforms(cluster) == (fault is None)
 
 
 def test_a_vote_of_an_older_term_elects_a_second_leader(reproduction: Reproduction) -> None:

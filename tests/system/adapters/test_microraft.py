@@ -1,35 +1,35 @@
 """MicroRaft, judged. docs/findings/microraft.md explains the findings."""
 
+from contextlib import closing
+
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.adapter import judge_lockstep, judge_lockstep_suite
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
+from tests.system.adapters.support import (
+    FixedMembers,
+    sampled,
+    violated,
+)
 
 
 @pytest.mark.parametrize("servers", [3, 5])
 def test_fixed_members_violate_no_property(servers: int) -> None:
-    of_snapshots_from_followers = ["HandleAppendEntries.log", "AdvanceCommitIndex.commit-index"]
-    allow = ["repeat-vote", *of_snapshots_from_followers]
-    judgement = judge_lockstep(adapter("microraft"), servers, 1200, seed=1, allow=allow)
+    of_snapshots_from_followers = ["log-changes-without-entries", "AdvanceCommitIndex.commit-index"]
+    with closing(FixedMembers(adapter("microraft"))) as fixed:
+        judgement = sampled(fixed, servers, allow=["repeat-vote", *of_snapshots_from_followers])
     assert judgement.is_accepted, str(judgement)
 
 
 def test_its_commits_with_half_of_the_voters_are_unsafe() -> None:
-    judgement = judge_lockstep(adapter("microraft"), 4, 400, seed=1)
-    assert "commit-without-a-quorum" in [difference.guard for difference in judgement.unsafe], str(judgement)
-
-
-def test_the_suite_rejects_both_safety_bugs() -> None:
-    report = str(judge_lockstep_suite(adapter("microraft"), servers=4, effort=0.2))
-    assert "breaks Leader Completeness" in report
-    assert "breaks Election Safety" in report
+    with closing(FixedMembers(adapter("microraft"))) as fixed:
+        judgement = sampled(fixed, 4, effort=0.002)
+    assert "commit-without-a-quorum" in [deviation.guard for deviation in judgement.unsafe], str(judgement)
 
 
 def test_a_fault_is_found() -> None:
-    judgement = judge_lockstep(with_fault("drop-vote", adapter("microraft")), seed=1)
-    assert judgement.verdict == "reject", str(judgement)
+    assert "One Vote per Term" in violated(sampled(with_fault("drop-vote", adapter("microraft"))))
 
 
 def test_a_pending_removal_from_four_voters_loses_a_committed_entry(reproduction: Reproduction) -> None:

@@ -4,32 +4,33 @@ import pytest
 from msgspec.structs import replace
 
 from adapters.faulty import with_fault
-from raftproof.adapter import judge_lockstep
 from raftproof.oracle.steps import RequestVoteResponse
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
     deliver_oldest,
+    sampled,
+    violated,
 )
 
-DIFFERENCES = ("change-before-an-own-commit", "change-before-the-last-is-committed", "longer-log-after-restart")
+DEVIATIONS = ("change-before-an-own-commit", "change-before-the-last-is-committed", "longer-log-after-restart")
 
 
 @pytest.mark.parametrize("servers", [3, 5])
-def test_it_differs_only_in_known_conditions(servers: int) -> None:
-    judgement = judge_lockstep(adapter("noraft"), servers, 1200, seed=1, spares=2, allow=DIFFERENCES)
+def test_it_deviates_only_from_known_guards(servers: int) -> None:
+    judgement = sampled(adapter("noraft"), servers, allow=DEVIATIONS)
     assert judgement.is_accepted, str(judgement)
 
 
 def test_its_early_changes_are_not_allowed_by_their_action() -> None:
-    judgement = judge_lockstep(adapter("noraft"), 5, 1200, seed=1, spares=2, allow=["ChangeConfiguration"])
+    judgement = sampled(adapter("noraft"), 5, allow=["ChangeConfiguration"])
     assert judgement.verdict == "deviates"
-    assert "unsafe: change-before-an-own-commit" in str(judgement).splitlines()[0]
+    assert "change-before-an-own-commit" in [each.guard for each in judgement.unsafe if not each.is_allowed]
 
 
 def test_an_injected_fault_is_rejected() -> None:
-    assert judge_lockstep(with_fault("forget-term", adapter("noraft")), seed=1).verdict == "reject"
+    assert violated(sampled(with_fault("forget-term", adapter("noraft")), fail_fast=True))
 
 
 def test_a_second_vote_in_a_term_goes_to_the_elected_leader(reproduction: Reproduction) -> None:

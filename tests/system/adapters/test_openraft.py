@@ -3,26 +3,27 @@
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.adapter import judge_lockstep
 from raftproof.adapter.protocol import StoppedError
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
     deliver_oldest,
+    sampled,
+    violated,
 )
 
-DIFFERENCES = ("change-before-an-own-commit", "change-two-servers", "commit-acknowledged-entries")
+DEVIATIONS = ("change-before-an-own-commit", "change-two-servers", "commit-acknowledged-entries")
 
 
 @pytest.mark.parametrize("servers", [3, 5])
-def test_it_differs_only_in_known_conditions(servers: int) -> None:
-    judgement = judge_lockstep(adapter("openraft"), servers, 1200, seed=1, spares=2, allow=DIFFERENCES)
+def test_it_deviates_only_from_known_guards(servers: int) -> None:
+    judgement = sampled(adapter("openraft"), servers, allow=DEVIATIONS)
     assert judgement.is_accepted, str(judgement)
 
 
 def test_an_injected_fault_is_rejected() -> None:
-    assert judge_lockstep(with_fault("forget-term", adapter("openraft")), seed=1).verdict == "reject"
+    assert violated(sampled(with_fault("forget-term", adapter("openraft")), fail_fast=True))
 
 
 def test_a_leader_can_continue_its_term_after_a_restart(reproduction: Reproduction) -> None:

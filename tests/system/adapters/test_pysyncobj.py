@@ -1,6 +1,5 @@
 """PySyncObj, judged: an old version with three faults that are known, and the newest one."""
 
-import shlex
 from collections.abc import Callable
 
 import pytest
@@ -8,13 +7,18 @@ import pytest
 from adapters.catalogue import ADAPTERS
 from adapters.faulty import FAULTS, with_fault
 from adapters.toolchains import python_command
-from raftproof.adapter import ScriptedCluster, judge_lockstep, scripted
-from raftproof.cli.main import main
+from raftproof.adapter import ScriptedCluster, scripted
+from raftproof.judgement import Violation
 from raftproof.oracle.errors import InconclusiveError
 from tests.support.toolchains import adapter, building
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
+    conforms,
+    is_fault_found,
     run_randomly,
+    sampled,
+    self_check_answers,
+    violated,
 )
 
 OLD = "0.3.11"
@@ -28,12 +32,19 @@ def command(version: str, *options: str) -> list[str]:
         return [*python_command(ADAPTERS / "pysyncobj/adapter.py", f"requirements-{version}.txt"), *options]
 
 
+def first_fault(cluster: ScriptedCluster) -> Violation:
+    """Return the first deviation, or else the violation."""
+    fault = next((deviation.first for deviation in cluster.validator.deviations.values()), cluster.violation)
+    assert fault is not None
+    return fault
+
+
 @pytest.mark.parametrize("version", [OLD, NEW])
 @pytest.mark.parametrize("options", [(), ("--journal",)], ids=["memory", "journal"])
 def test_answers_are_read_and_depend_on_the_requests_only(version: str, options: tuple[str, ...]) -> None:
     steps = []
     for hashes in ("1", "2"):
-        with scripted(["env", f"PYTHONHASHSEED={hashes}", *command(version, *options)], strict=True) as cluster:
+        with scripted(["env", f"PYTHONHASHSEED={hashes}", *command(version, *options)]) as cluster:
             run_randomly(cluster, 300, seed=5)
             steps.append(cluster.steps)
             assert max(state.term for state in cluster.states.values()) >= 1
@@ -42,7 +53,7 @@ def test_answers_are_read_and_depend_on_the_requests_only(version: str, options:
 
 
 def test_without_a_journal_there_are_no_crashes() -> None:
-    with scripted(command(NEW), strict=True) as cluster:
+    with scripted(command(NEW)) as cluster:
         reason = "does not support crash: without a journal a server has nothing on its disk"
         with pytest.raises(InconclusiveError, match=reason):
             cluster.ask("crash", "1")
@@ -97,27 +108,26 @@ SCHEDULES = {
 
 @pytest.mark.parametrize(("schedule", "reason"), SCHEDULES.items(), ids=lambda part: getattr(part, "__name__", ""))
 def test_a_fault_of_the_old_version_is_found(schedule: Callable[[ScriptedCluster], None], reason: str) -> None:
-    with scripted(command(OLD), strict=True) as cluster:
+    with scripted(command(OLD)) as cluster:
         schedule(cluster)
-        assert cluster.rejection is not None
-        assert reason in cluster.rejection.reason
-    with scripted(command(NEW), strict=True) as cluster:
+        assert reason in first_fault(cluster).reason
+    with scripted(command(NEW)) as cluster:
         schedule(cluster)
-        assert cluster.rejection is None
+        assert conforms(cluster)
 
 
 def test_the_old_version_forgets_its_term_when_it_restarts() -> None:
-    rejections = {}
+    clusters = {}
     for version in (OLD, NEW):
-        with scripted(command(version, "--journal"), strict=True) as cluster:
+        with scripted(command(version, "--journal")) as cluster:
             cluster.elect("1", "12")
             cluster.exchange("1", "2")
             cluster.ask("crash", "2")
             cluster.ask("restart", "2")
-            rejections[version] = cluster.rejection
+            clusters[version] = cluster
             assert [entry.term for entry in cluster.logs["2"]] == [1]
-    assert rejections[NEW] is None
-    assert "the term is 1, but 0 is reported" in rejections[OLD].reason
+    assert conforms(clusters[NEW])
+    assert "the term is 1, but 0 is reported" in first_fault(clusters[OLD]).reason
 
 
 # The fault of the newest version
@@ -157,11 +167,10 @@ def lead_elsewhere(cluster: ScriptedCluster) -> None:
 
 
 def test_the_judge_notices_the_late_answer() -> None:
-    with scripted(command(NEW), "12345", strict=True) as cluster:
+    with scripted(command(NEW), "12345") as cluster:
         late_answer(cluster)
-        assert cluster.rejection is not None
-        assert cluster.rejection.rule == "HandleAcknowledgement"
-        assert "match index 1 of 2, which has acknowledged 0" in cluster.rejection.reason
+        assert first_fault(cluster).rule == "HandleAcknowledgement"
+        assert "match index 1 of 2, which has acknowledged 0" in first_fault(cluster).reason
 
 
 def test_answers_of_older_terms_are_counted(reproduction: Reproduction) -> None:
@@ -175,43 +184,41 @@ def test_answers_of_older_terms_are_counted(reproduction: Reproduction) -> None:
 
 
 def test_it_is_right_without_them() -> None:
-    with scripted(command(NEW, "--discard-late-answers"), "12345", strict=True) as cluster:
+    with scripted(command(NEW, "--discard-late-answers"), "12345") as cluster:
         late_answer(cluster)
         assert cluster.states["1"].commit == 0
         lead_elsewhere(cluster)
-        assert cluster.rejection is None
+        assert conforms(cluster)
 
 
 # Random requests
 
 
-@pytest.mark.parametrize("seed", [1, 2])
-def test_the_old_version_is_rejected_with_a_short_schedule(seed: int) -> None:
-    judgement = judge_lockstep(command(OLD), steps=2000, seed=seed, runs=20)
-    assert judgement.verdict == "reject"
-    assert len(judgement.details.findings[0].schedule.requests) < 25, str(judgement)
+def test_the_old_version_is_rejected() -> None:
+    judgement = sampled(command(OLD), effort=0.01, fail_fast=True)
+    assert violated(judgement), str(judgement)
 
 
 @pytest.mark.parametrize("options", [(), ("--journal",)], ids=["memory", "journal"])
 @pytest.mark.parametrize("servers", [3, 5])
 def test_the_newest_version_is_accepted_without_late_answers(options: tuple[str, ...], servers: int) -> None:
-    judgement = judge_lockstep(command(NEW, "--discard-late-answers", *options), servers, 1000, seed=3, runs=20)
+    judgement = sampled(command(NEW, "--discard-late-answers", *options), servers)
     assert judgement.is_accepted, str(judgement)
 
 
 @pytest.mark.parametrize("fault", FAULTS)
 def test_every_fault_is_found(fault: str) -> None:
     correct = command(NEW, "--journal", "--discard-late-answers")
-    judgement = judge_lockstep(with_fault(fault, correct), steps=2000, seed=1, runs=20)
-    assert judgement.verdict in ("reject", "deviates"), str(judgement)
+    judgement = sampled(with_fault(fault, correct), fail_fast=True)
+    assert is_fault_found(judgement), str(judgement)
 
 
 def test_the_adapter_passes_the_questions() -> None:
-    assert main(["judge", "lockstep", "--check-adapter", "--adapter", shlex.join(command(NEW, "--journal"))]) == 0
-    assert main(["judge", "lockstep", "--check-adapter", "--adapter", shlex.join(command(NEW))]) == 3  # cannot crash
+    assert self_check_answers(command(NEW, "--journal")) == {"yes"}
+    assert self_check_answers(command(NEW)) == {"yes", "not_asked"}  # it cannot crash
 
 
 def test_random_requests_deliver_a_late_answer() -> None:
     """A fifo network may hold a message back for many terms, as long as no later one overtakes it."""
-    judgement = judge_lockstep(command(NEW), steps=3000, seed=2)
+    judgement = sampled(command(NEW), effort=0.02)
     assert [each.guard for each in judgement.deviations] == ["count-acknowledgements-nobody-sent"]

@@ -1,16 +1,18 @@
 """tikv/raft-rs, judged."""
 
-import shlex
 from collections import Counter
 
 import pytest
 
 from adapters.faulty import FAULTS, with_fault
-from raftproof.adapter import judge_lockstep, scripted
-from raftproof.cli.main import main
+from raftproof.adapter import scripted
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import (
+    conforms,
+    is_fault_found,
     run_randomly,
+    sampled,
+    self_check_answers,
 )
 
 OPTIONS = {
@@ -25,17 +27,17 @@ OPTIONS = {
 def test_answers_are_read_and_depend_on_the_requests_only(option: str) -> None:
     steps = []
     for _ in range(2):
-        with scripted(adapter("raft_rs", *OPTIONS[option]), strict=True) as cluster:
+        with scripted(adapter("raft_rs", *OPTIONS[option])) as cluster:
             run_randomly(cluster, 600, seed=5)
             steps.append(cluster.steps)
-            assert cluster.rejection is None
+            assert conforms(cluster)
             assert max(state.term for state in cluster.states.values()) >= 1
             assert max(state.commit for state in cluster.states.values()) > 3
     assert steps[0] == steps[1]
 
 
 def test_a_follower_that_is_behind_gets_a_snapshot() -> None:
-    with scripted(adapter("raft_rs"), strict=True) as cluster:
+    with scripted(adapter("raft_rs")) as cluster:
         cluster.elect("1", "12")
         for number in range(6):
             cluster.ask("propose", "1", value=f"w{number}")
@@ -49,11 +51,11 @@ def test_a_follower_that_is_behind_gets_a_snapshot() -> None:
             sent.update(type(message).__name__ for message in cluster.waiting)
         assert sent["InstallSnapshot"] == 1
         assert cluster.logs["3"] == cluster.logs["1"]
-        assert cluster.rejection is None
+        assert conforms(cluster)
 
 
 def test_a_restart_restores_the_disk() -> None:
-    with scripted(adapter("raft_rs"), strict=True) as cluster:
+    with scripted(adapter("raft_rs")) as cluster:
         cluster.elect("1", "12")
         cluster.ask("propose", "1", value="x")
         for _ in range(3):
@@ -63,12 +65,12 @@ def test_a_restart_restores_the_disk() -> None:
         cluster.ask("crash", "2")
         cluster.ask("restart", "2")
         assert cluster.states["2"] == known
-        assert cluster.rejection is None
+        assert conforms(cluster)
 
 
 def test_a_refused_candidate_learns_the_commit_index() -> None:
     """A vote that is refused tells the commit index: nowhere else in Raft does a candidate learn it."""
-    with scripted(adapter("raft_rs"), strict=True) as cluster:
+    with scripted(adapter("raft_rs")) as cluster:
         cluster.elect("1", "12")
         cluster.pass_on("1", "3")
         cluster.exchange("1", "2")
@@ -78,23 +80,22 @@ def test_a_refused_candidate_learns_the_commit_index() -> None:
         assert (cluster.states["1"].commit, cluster.states["3"].commit) == (1, 0)
         cluster.exchange("3", "1")
         assert (cluster.states["3"].role, cluster.states["3"].commit) == ("candidate", 1)
-        assert cluster.rejection is None
+        assert conforms(cluster)
 
 
 @pytest.mark.parametrize("option", OPTIONS)
 @pytest.mark.parametrize("servers", [3, 5])
 def test_it_is_accepted(option: str, servers: int) -> None:
-    judgement = judge_lockstep(adapter("raft_rs", *OPTIONS[option]), servers, 2000, seed=1, runs=20)
+    judgement = sampled(adapter("raft_rs", "--step-down-on-removal", *OPTIONS[option]), servers)
     assert judgement.is_accepted, str(judgement)
 
 
 @pytest.mark.parametrize("fault", FAULTS)
 def test_every_fault_is_found(fault: str) -> None:
-    judgement = judge_lockstep(with_fault(fault, adapter("raft_rs")), steps=2000, seed=1, runs=20)
-    assert judgement.verdict in ("reject", "deviates"), str(judgement)
+    judgement = sampled(with_fault(fault, adapter("raft_rs", "--step-down-on-removal")), fail_fast=True)
+    assert is_fault_found(judgement), str(judgement)
 
 
 @pytest.mark.parametrize("option", OPTIONS)
 def test_the_adapter_passes_the_questions(option: str) -> None:
-    command = adapter("raft_rs", *OPTIONS[option])
-    assert main(["judge", "lockstep", "--check-adapter", "--adapter", shlex.join(command)]) == 0
+    assert self_check_answers(adapter("raft_rs", *OPTIONS[option])) == {"yes"}

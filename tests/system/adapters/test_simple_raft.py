@@ -3,27 +3,28 @@
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.adapter import judge_lockstep
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
+    sampled,
+    violated,
 )
 
 
 @pytest.mark.parametrize("servers", [3, 5])
 def test_it_is_accepted(servers: int) -> None:
-    judgement = judge_lockstep(adapter("simple_raft"), servers, 1200, seed=1)
+    judgement = sampled(adapter("simple_raft"), servers)
     assert judgement.is_accepted, str(judgement)
 
 
 def test_an_injected_fault_is_rejected() -> None:
-    assert judge_lockstep(with_fault("drop-vote", adapter("simple_raft")), seed=1).verdict == "reject"
+    assert violated(sampled(with_fault("drop-vote", adapter("simple_raft")), fail_fast=True))
 
 
 def test_a_cluster_with_bounded_logs_does_not_recover() -> None:
-    judgement = judge_lockstep(adapter("simple_raft", "--bounded"), steps=400, seed=1)
-    assert "\nrecoveries: 0 (the reference: 1)" in str(judgement)
+    judgement = sampled(adapter("simple_raft", "--bounded"), fail_fast=True)
+    assert [finding.kind for finding in judgement.findings] == ["standstill"], str(judgement)
 
 
 @pytest.mark.parametrize(("options", "writes"), [((), 10), (("--bounded",), 2)])

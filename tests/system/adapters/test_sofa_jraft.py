@@ -1,38 +1,43 @@
 """SOFAJRaft, judged. docs/findings/sofa-jraft.md explains the findings."""
 
+from contextlib import closing
+
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.adapter import judge_lockstep
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
+    FixedMembers,
     applied,
+    sampled,
+    violated,
 )
 
 
 @pytest.mark.parametrize("servers", [3, 5])
 def test_it_is_accepted_without_snapshots_and_changes(servers: int) -> None:
-    judgement = judge_lockstep(adapter("sofa_jraft"), servers, 800, seed=1)
+    with closing(FixedMembers(adapter("sofa_jraft"))) as fixed:
+        judgement = sampled(fixed, servers)
     assert judgement.is_accepted, str(judgement)
 
 
-def test_snapshots_differ_harmlessly() -> None:
-    judgement = judge_lockstep(adapter("sofa_jraft", "--compact"), 3, 1200, seed=1, allow=["refuse-and-keep-entries"])
+def test_snapshots_deviate_harmlessly() -> None:
+    with closing(FixedMembers(adapter("sofa_jraft", "--compact"))) as fixed:
+        judgement = sampled(fixed, allow=["refuse-and-keep-entries"])
     assert judgement.is_accepted, str(judgement)
     assert judgement.deviations
 
 
 def test_the_proof_does_not_cover_its_commits_during_a_change() -> None:
     actions = ["RefuseAppendEntries", "AdvanceCommitIndex"]
-    judgement = judge_lockstep(adapter("sofa_jraft", "--compact"), 3, 1200, seed=1, spares=2, allow=actions)
+    judgement = sampled(adapter("sofa_jraft", "--compact"), allow=actions)
     assert judgement.verdict == "deviates", str(judgement)
-    assert [difference.guard for difference in judgement.unsafe] == ["commit-by-the-members-of-the-entry"]
+    assert [deviation.guard for deviation in judgement.unsafe] == ["commit-by-the-members-of-the-entry"]
 
 
 def test_a_fault_is_found() -> None:
-    judgement = judge_lockstep(with_fault("drop-vote", adapter("sofa_jraft")), seed=1)
-    assert judgement.verdict == "reject", str(judgement)
+    assert "One Vote per Term" in violated(sampled(with_fault("drop-vote", adapter("sofa_jraft"))))
 
 
 @pytest.mark.parametrize("restarts", [False, True])

@@ -1,6 +1,5 @@
 """Every behaviour of etcd's raft library within small bounds. Its injected faults, and its stale read, are found."""
 
-import shlex
 import subprocess
 from collections.abc import Iterator
 from contextlib import closing
@@ -11,44 +10,42 @@ import pytest
 
 from adapters.catalogue import ADAPTERS
 from adapters.toolchains import go_program
-from raftproof.adapter.explore.api import LibraryCheck, LibraryResult, property_names
 from raftproof.adapter.process import AdapterProcess
 from raftproof.raft import Bounds
 from raftproof.raft.suite import SUITE
-from tests.system.adapters.support import ETCD_FAULTS
+from tests.system.adapters.support import ETCD_FAULTS, REMOVED_LEADER, explored, is_fault_found, violated
 
 ELECTIONS = Bounds(terms=1, writes=0, crashes=1)
 FIGURE_8 = next(each.bounds for each in SUITE if each.name == "Figure 8")
 WITH_A_FAULT = dict.fromkeys(ETCD_FAULTS, ELECTIONS) | {
     "old-term-commit": FIGURE_8,
 }
-REMOVED_LEADER = Bounds(servers=2, writes=0, changes=1, reads=1, candidates={1: 0, 2: 1})
 
 
-def explored(program: Path, bounds: Bounds, *options: str) -> LibraryResult:
-    return LibraryCheck(shlex.join([str(program), "adapter", *options]), bounds, property_names(bounds)).check()
+def command(program: Path, *options: str) -> list[str]:
+    return [str(program), "adapter", *options]
 
 
 def test_two_terms_and_an_entry(etcd_raft: Path) -> None:
-    result = explored(etcd_raft, Bounds(terms=2, writes=1))
-    assert (result.verdict, result.states, result.symmetry, result.differences) == ("holds", 2163, True, ())
+    judgement = explored(command(etcd_raft), Bounds(terms=2, writes=1))
+    assert judgement.is_accepted, str(judgement)
+    assert [(each.ending, each.states, each.deviations) for each in judgement.explorations] == [("complete", 2163, ())]
 
 
 def test_figure_8(etcd_raft: Path) -> None:
-    assert explored(etcd_raft, FIGURE_8).verdict == "holds"
+    judgement = explored(command(etcd_raft), FIGURE_8)
+    assert judgement.is_accepted, str(judgement)
 
 
 @pytest.mark.parametrize("fault", ETCD_FAULTS)
 def test_every_fault_is_found(etcd_raft: Path, fault: str) -> None:
-    result = explored(etcd_raft, WITH_A_FAULT[fault], "-fault", fault)
-    assert result.verdict == "violated", result.doubt
+    judgement = explored(command(etcd_raft, "-fault", fault), WITH_A_FAULT[fault], fail_fast=True)
+    assert is_fault_found(judgement), str(judgement)
 
 
 def test_a_removed_leader_answers_a_stale_read(etcd_raft: Path) -> None:
-    found = explored(etcd_raft, REMOVED_LEADER).counterexample
-    assert found is not None
-    assert found.violated == "Linearizable Reads"
-    assert explored(etcd_raft, REMOVED_LEADER, "-step-down-on-removal").verdict == "holds"
+    assert violated(explored(command(etcd_raft), REMOVED_LEADER)) == {"Linearizable Reads"}
+    assert explored(command(etcd_raft, "-step-down-on-removal"), REMOVED_LEADER).is_accepted
 
 
 def test_the_stale_read_without_raftproof(etcd_raft: Path) -> None:
@@ -70,7 +67,7 @@ def fields_in(dump: Any) -> Iterator[str]:
 
 def fields_of_a_leader(program: Path) -> list[str]:
     inputs = [{"do": "restart"}, {"do": "timeout"}, {"do": "propose", "value": "w1"}]
-    with closing(AdapterProcess([str(program), "adapter"])) as adapter:
+    with closing(AdapterProcess(command(program))) as adapter:
         adapter.ask({"do": "begin", "servers": ["1"], "seed": 0})
         results = adapter.ask({"do": "run", "server": "1", "history": [], "inputs": inputs, "dump": True})["results"]
     return sorted(set(fields_in(results[-1]["dump"])))
@@ -82,5 +79,5 @@ def test_no_field_that_is_left_out_hides_a_fault(etcd_raft: Path) -> None:
     assert {"raft.Vote", "HardState.Vote", "Progress.Match", "ProgressTracker.Votes"} <= set(fields)
     for field in fields:
         for fault in ("forget-vote", "lose-entry-on-restart", "flip-reject"):
-            result = explored(etcd_raft, WITH_A_FAULT[fault], "-fault", fault, "-leave-out", field)
-            assert result.verdict == "violated" or result.doubt, (field, fault)
+            buggy = command(etcd_raft, "-fault", fault, "-leave-out", field)
+            assert not explored(buggy, WITH_A_FAULT[fault], fail_fast=True).is_accepted, (field, fault)

@@ -1,8 +1,7 @@
-"""etcd's raft library in lockstep: the adapter keeps to the protocol, the library is accepted, its faults are found."""
+"""etcd's raft library: the adapter keeps to the protocol, the library is accepted, its faults are found."""
 
 import json
 import random
-import shlex
 import subprocess
 from collections import Counter
 from pathlib import Path
@@ -12,11 +11,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from raftproof.adapter import judge_lockstep
-from raftproof.cli.main import main
 from raftproof.oracle.steps import TraceHeader, TraceStep
 from tests.system.adapters.support import (
     ETCD_FAULTS,
+    is_fault_found,
+    sampled,
+    self_check_answers,
 )
 
 OPTIONS = {"plain": (), "PreVote": ("-pre-vote",), "CheckQuorum": ("-check-quorum",), "small": ("-message-size", "0")}
@@ -91,35 +91,35 @@ def test_a_request_without_a_step_gets_its_response(etcd_raft: Path, request_tex
     assert json.loads(out.stdout.splitlines()[1]) == answer
 
 
+def command(program: Path, *options: str) -> list[str]:
+    return [str(program), "adapter", "-step-down-on-removal", *options]
+
+
 @pytest.mark.parametrize("option", OPTIONS)
-@pytest.mark.parametrize("seed", [1, 2])
-def test_the_library_is_accepted(etcd_raft: Path, option: str, seed: int) -> None:
-    command = [str(etcd_raft), "adapter", *OPTIONS[option]]
-    judgement = judge_lockstep(command, servers=3, steps=2000, seed=seed, network="unordered")
+def test_the_library_is_accepted(etcd_raft: Path, option: str) -> None:
+    judgement = sampled(command(etcd_raft, *OPTIONS[option]), network="unordered")
     assert judgement.is_accepted, str(judgement)
 
 
 @pytest.mark.parametrize("servers", [1, 2, 4, 5])
 def test_the_library_is_accepted_in_clusters_of_other_sizes(etcd_raft: Path, servers: int) -> None:
-    judgement = judge_lockstep([str(etcd_raft), "adapter"], servers=servers, seed=3, network="unordered")
+    judgement = sampled(command(etcd_raft), servers, effort=0.003, network="unordered")
     assert judgement.is_accepted, str(judgement)
 
 
 def test_the_library_is_accepted_when_messages_are_repeated(etcd_raft: Path) -> None:
-    judgement = judge_lockstep([str(etcd_raft), "adapter"], servers=3, steps=4000, seed=1)
+    judgement = sampled(command(etcd_raft), network="duplicating")
     assert judgement.is_accepted, str(judgement)
 
 
 @pytest.mark.parametrize("fault", ETCD_FAULTS)
 def test_every_fault_is_found(etcd_raft: Path, fault: str) -> None:
     """With one entry in a message, a majority may hold an entry of an old term before the first of the new one."""
-    command = [str(etcd_raft), "adapter", "-message-size", "0", "-fault", fault]
-    for seed in (1, 2):
-        judgement = judge_lockstep(command, servers=3, steps=4000, seed=seed, network="unordered")
-        assert judgement.verdict in ("reject", "deviates"), f"seed {seed}: {judgement}"
+    buggy = command(etcd_raft, "-message-size", "0", "-fault", fault)
+    judgement = sampled(buggy, effort=0.01, network="unordered", fail_fast=True)
+    assert is_fault_found(judgement), str(judgement)
 
 
 @pytest.mark.parametrize("option", OPTIONS)
 def test_the_adapter_passes_the_questions(etcd_raft: Path, option: str) -> None:
-    command = [str(etcd_raft), "adapter", *OPTIONS[option]]
-    assert main(["judge", "lockstep", "--check-adapter", "--adapter", shlex.join(command)]) == 0
+    assert self_check_answers(command(etcd_raft, *OPTIONS[option])) == {"yes"}
