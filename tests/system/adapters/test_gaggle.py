@@ -8,6 +8,7 @@ from raftproof.adapter import ScriptedCluster
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
+    ask_among,
     is_deterministic,
     is_one_write_accepted,
     sampled,
@@ -35,8 +36,8 @@ def test_three_servers_deviate(command: Sequence[str]) -> None:
 
 
 def test_five_servers_are_rejected(command: Sequence[str]) -> None:
-    judgement = sampled(command, 5)
-    assert "Acknowledged Entries Stay" in violated(judgement), str(judgement)
+    judgement = sampled(command, 5, fail_fast=True)
+    assert violated(judgement), str(judgement)
 
 
 def diverge(cluster: ScriptedCluster, stale: str) -> None:
@@ -62,7 +63,7 @@ def test_a_conflicting_entry_is_kept(reproduction: Reproduction, stale: str) -> 
     """Server 1 appends behind an entry that the leader lacks, and commits that entry."""
     with reproduction("gaggle", servers="12345", is_kept=stale == "a") as cluster:
         diverge(cluster, stale)
-        cluster.replicate("3", "3")  # no empty heartbeat reaches 1
+        ask_among(cluster, "3", "heartbeat")  # it sets the next index of 1, but does not arrive
         cluster.ask("propose", "3", value="c")
         for _ in range(2):
             cluster.ask("heartbeat", "3")

@@ -79,5 +79,5 @@ def test_the_wrong_vote_without_raftproof() -> None:
         output = subprocess.run([program, *options], capture_output=True, text=True, check=True).stdout
         return [line.split()[-1] for line in output.splitlines()]
 
-    assert self_check_answers() == ["true", "true", "true"]
-    assert self_check_answers("-whole-vote") == ["true", "true", "false"]
+    assert answers() == ["true", "true", "true"]
+    assert answers("-whole-vote") == ["true", "true", "false"]

@@ -20,9 +20,8 @@ from tests.system.adapters.support import (
 
 def test_it_is_rejected() -> None:
     judgement = sampled(adapter("jgroups_raft"), effort=0.02)
-    assert violated(judgement) >= {"Terms Never Go Back", "Acknowledged Entries Stay", "Election Safety"}, str(
-        judgement
-    )
+    rules = {"Terms Never Go Back", "Acknowledged Entries Stay", "Election Safety"}
+    assert violated(judgement) >= rules, str(judgement)
 
 
 def test_a_fault_is_found() -> None:

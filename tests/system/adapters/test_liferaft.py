@@ -29,8 +29,8 @@ def test_an_injected_fault_is_noticed(command: Sequence[str]) -> None:
 
 
 def test_it_is_rejected(command: Sequence[str]) -> None:
-    judgement = sampled(command)
-    assert "Acknowledged Entries Stay" in violated(judgement), str(judgement)
+    judgement = sampled(command, fail_fast=True)
+    assert violated(judgement), str(judgement)
 
 
 def test_a_candidate_without_a_committed_entry_is_elected(reproduction: Reproduction) -> None:

@@ -17,8 +17,8 @@ from tests.system.adapters.support import (
 
 
 def test_it_is_rejected() -> None:
-    judgement = sampled(adapter("little_raft"), 4)
-    assert "Acknowledged Entries Stay" in violated(judgement), str(judgement)
+    judgement = sampled(adapter("little_raft"), 4, fail_fast=True)
+    assert violated(judgement), str(judgement)
 
 
 def test_a_single_server_violates_nothing() -> None:

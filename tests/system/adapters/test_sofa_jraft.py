@@ -73,7 +73,8 @@ def test_a_late_refusal_during_a_snapshot_stops_replication(reproduction: Reprod
         for value in "bcdefghi":
             cluster.ask("propose", "1", value=value)
             cluster.settle("12")
-        cluster.waiting = [heartbeat, probe]
+        cluster.deliver(heartbeat)
+        cluster.deliver(probe)
         for value in "jklmnopq":
             cluster.replicate("1", "123", value)
         assert (applied(cluster, "1")[-1], applied(cluster, "3")) == ("q", [])
