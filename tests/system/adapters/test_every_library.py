@@ -1,12 +1,18 @@
 """Tests that every adapter must pass."""
 
 import subprocess
+from contextlib import closing
 
 import pytest
 
 from adapters.catalogue import describe, library_names
 from adapters.cli import main
-from raftproof.adapter import judge_adapter
+from raftproof.adapter import ScriptedCluster
+from raftproof.adapter.capabilities import capabilities_of
+from raftproof.adapter.process import AdapterProcess
+from raftproof.adapter.protocol import single_entries
+from raftproof.adapter.schedules.figure_8 import SERVERS, figure_8
+from raftproof.oracle.errors import InconclusiveError
 from tests.support.toolchains import adapter
 
 DRIVEN = [name for name in library_names() if describe(name).mode == "adapter"]
@@ -22,15 +28,30 @@ FIGURE_8 = {
     "pysyncobj": ("inconclusive", NO_OP_TRAVELS_ALONG),
     "raftos": ("deviates", "keep-vote-in-a-newer-term"),
 }
-"""The verdict and a part of the report, as in docs/findings/README.md. The other libraries are accepted."""
+"""The verdict and a part of its reason, as in docs/findings/README.md. The other libraries are accepted."""
+
+
+def verdict_of_figure_8(cluster: ScriptedCluster) -> tuple[str, str]:
+    """Run the script alone. The judge would add recoveries and splits, which find other bugs."""
+    try:
+        figure_8(cluster)
+    except InconclusiveError as error:
+        if cluster.violation is None:
+            return "inconclusive", str(error)
+    if cluster.violation is not None:
+        return "reject", cluster.violation.rule
+    guards = ", ".join(cluster.validator.deviations)
+    return "deviates" if guards else "accept", guards
 
 
 @pytest.mark.parametrize("name", DRIVEN)
 def test_figure_8(name: str) -> None:
-    judgement = judge_adapter(adapter(name, *describe(name).options), only=["scripts"], servers=5, workers=1)
-    verdict, text = FIGURE_8.get(name, ("accept", "no finding"))
-    assert judgement.verdict == verdict, str(judgement)
-    assert text in "\n".join([str(judgement), *judgement.left_out])
+    with closing(AdapterProcess(adapter(name, *describe(name).options))) as process:
+        options = single_entries(capabilities_of(process).can)
+        verdict, reason = verdict_of_figure_8(ScriptedCluster(process, SERVERS, options=options))
+    expected_verdict, expected_text = FIGURE_8.get(name, ("accept", ""))
+    assert verdict == expected_verdict, reason
+    assert expected_text in reason
 
 
 @pytest.mark.parametrize("name", DRIVEN)

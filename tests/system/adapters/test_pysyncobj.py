@@ -215,7 +215,7 @@ def test_every_fault_is_found(fault: str) -> None:
 
 def test_the_adapter_passes_the_questions() -> None:
     assert self_check_answers(command(NEW, "--journal")) == {"yes"}
-    assert self_check_answers(command(NEW)) == {"yes", "not_asked"}  # it cannot crash
+    assert self_check_answers(command(NEW)) == {"yes"}
 
 
 def test_random_requests_deliver_a_late_answer() -> None:

@@ -5,6 +5,7 @@ from contextlib import closing
 import pytest
 
 from adapters.faulty import with_fault
+from raftproof.adapter import scripted
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
@@ -14,26 +15,34 @@ from tests.system.adapters.support import (
     violated,
 )
 
+OF_BUFFERED_RESPONSES = "AdvanceCommitIndex.commit-index"
+"""The library buffers a response that has overtaken another. One step then commits, and steps down afterwards."""
+
 
 @pytest.mark.parametrize("servers", [3, 5])
 def test_it_is_accepted_without_snapshots_and_changes(servers: int) -> None:
     with closing(FixedMembers(adapter("sofa_jraft"))) as fixed:
-        judgement = sampled(fixed, servers)
+        judgement = sampled(fixed, servers, allow=[OF_BUFFERED_RESPONSES])
     assert judgement.is_accepted, str(judgement)
 
 
 def test_snapshots_deviate_harmlessly() -> None:
     with closing(FixedMembers(adapter("sofa_jraft", "--compact"))) as fixed:
-        judgement = sampled(fixed, allow=["refuse-and-keep-entries"])
+        judgement = sampled(fixed, allow=["refuse-and-keep-entries", OF_BUFFERED_RESPONSES])
     assert judgement.is_accepted, str(judgement)
-    assert judgement.deviations
+    assert "refuse-and-keep-entries" in [deviation.guard for deviation in judgement.deviations]
 
 
 def test_the_proof_does_not_cover_its_commits_during_a_change() -> None:
-    actions = ["RefuseAppendEntries", "AdvanceCommitIndex"]
-    judgement = sampled(adapter("sofa_jraft", "--compact"), allow=actions)
-    assert judgement.verdict == "deviates", str(judgement)
-    assert [deviation.guard for deviation in judgement.unsafe] == ["commit-by-the-members-of-the-entry"]
+    with scripted(adapter("sofa_jraft")) as cluster:
+        cluster.elect("1", "123")
+        cluster.replicate("1", "123")
+        cluster.ask("propose", "1", value="a")
+        cluster.ask("change", "1", member="3", to="removed")
+        cluster.settle("13")
+        assert cluster.violation is None
+        unsafe = [deviation.guard for deviation in cluster.validator.deviations.values() if deviation.is_unsafe]
+        assert unsafe == ["commit-by-the-members-of-the-entry"]
 
 
 def test_a_fault_is_found() -> None:
