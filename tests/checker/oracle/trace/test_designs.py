@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Role, ServerState
-from raftproof.adapter.cluster import LockstepRun
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.protocol import ClusterSetup
 from raftproof.adapter.reference import ReferenceServer
-from raftproof.adapter.schedules.events import LockstepScheduler
 from raftproof.kit import Cluster, Host, Server
 from raftproof.prove.safety.obligations import obligations
 from raftproof.prove.safety.portfolio import MEDIUM_RLIMIT, load_certificate
@@ -20,6 +20,7 @@ from raftproof.raft import MUTANTS
 from raftspec import raft
 from raftspec.logic import FALSE
 from raftspec.proof import RAFT
+from tests.checker.adapter.adapters import random_run
 from tests.checker.oracle.trace.stories import (
     ABC,
     COMMITMENT,
@@ -307,19 +308,15 @@ VARIANTS: dict[str, tuple[Callable[[Host], Server], int]] = {
 """The server of each variant, and the number of initial voters."""
 
 
-def random_run(new_server: Callable[[Host], Server], voters: int, seed: int) -> LockstepRun:
-    run = LockstepRun(Cluster("variant", new_server), "1234", seed, spares="1234"[voters:])
-    scheduler = LockstepScheduler(run, seed)
-    while run.requests < 300 and run.rejection is None:
-        run.execute(scheduler.next())
-    return run
+def run_of(new_server: Callable[[Host], Server], voters: int, seed: int) -> AdapterCluster:
+    return random_run(Cluster("variant", new_server), ClusterSetup(seed=seed).resized(voters, 4 - voters), 300)
 
 
 @pytest.mark.parametrize("name", VARIANTS)
 def test_random_runs_of_a_design_do_not_deviate(name: str) -> None:
     for seed in range(8):
-        run = random_run(*VARIANTS[name], seed)
-        assert (run.rejection, run.validator.deviations) == (None, {}), seed
+        run = run_of(*VARIANTS[name], seed)
+        assert (run.violation, run.validator.deviations) == (None, {}), seed
 
 
 @pytest.mark.parametrize(
@@ -331,5 +328,5 @@ def test_random_runs_of_a_design_do_not_deviate(name: str) -> None:
     ],
 )
 def test_early_changes_of_voters_are_still_reported(mutant: str, guard: str) -> None:
-    runs = (random_run(partial(ReferenceServer, MUTANTS[mutant].variant), 3, seed) for seed in range(100))
+    runs = (run_of(partial(ReferenceServer, MUTANTS[mutant].variant), 3, seed) for seed in range(100))
     assert any(guard in run.validator.deviations for run in runs)

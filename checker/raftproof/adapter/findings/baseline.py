@@ -11,7 +11,7 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from raftproof.adapter.cluster import Executed
+from raftproof.adapter.cluster import Executed, request_name
 from raftproof.errors import FormatError, UsageError
 from raftproof.files import read_file, write_file
 from raftproof.oracle.steps import Role
@@ -46,7 +46,7 @@ def deviation_kind(guard: str, executed: Executed) -> DeviationKind:
     message = executed.message
     before = executed.before
     if message is None:
-        return DeviationKind(guard, before.role, executed.event.do, "none")
+        return DeviationKind(guard, before.role, request_name(executed.event), "none")
     term: MessageTerm = "same" if message.term == before.term else "older" if message.term < before.term else "newer"
     return DeviationKind(guard, before.role, type(message).__name__, term)
 
@@ -102,8 +102,13 @@ def write_baseline(path: Path, kept: Sequence[BaselineEntry], kinds: Iterable[De
     tables = []
     for entry in (*kept, *new):
         fields = msgspec.to_builtins(entry) | {"reason": entry.reason}
-        lines = [f"{name} = {json.dumps(value, ensure_ascii=False)}" for name, value in fields.items()]
+        lines = [f"{name} = {toml_string(value)}" for name, value in fields.items()]
         remark = "  # unsafe: the proof needs this guard" if GUARDS[entry.guard].is_needed else ""
         tables.append("\n".join(["", f"[[accept]]{remark}", *lines, ""]))
     write_file(path, HEADING + "".join(tables))
     return len(new)
+
+
+def toml_string(text: str) -> str:
+    """Return a quoted text. TOML has the escapes of JSON, but also forbids a raw DEL."""
+    return json.dumps(text, ensure_ascii=False).replace("\x7f", "\\u007f")
