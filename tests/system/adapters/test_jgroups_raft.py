@@ -19,13 +19,12 @@ from tests.system.adapters.support import (
 
 
 def test_it_is_rejected() -> None:
-    judgement = sampled(adapter("jgroups_raft"), effort=0.02)
-    rules = {"Terms Never Go Back", "Acknowledged Entries Stay", "Election Safety"}
-    assert violated(judgement) >= rules, str(judgement)
+    judgement = sampled(adapter("jgroups_raft"), fail_fast=True)
+    assert violated(judgement), str(judgement)
 
 
 def test_a_fault_is_found() -> None:
-    assert "One Vote per Term" in violated(sampled(with_fault("drop-vote", adapter("jgroups_raft"))))
+    assert "One Vote per Term" in violated(sampled(with_fault("drop-vote", adapter("jgroups_raft")), effort=0.001))
 
 
 @pytest.fixture

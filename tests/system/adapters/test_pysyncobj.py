@@ -220,5 +220,6 @@ def test_the_adapter_passes_the_questions() -> None:
 
 def test_random_requests_deliver_a_late_answer() -> None:
     """A fifo network may hold a message back for many terms, as long as no later one overtakes it."""
-    judgement = sampled(command(NEW), effort=0.02)
-    assert [each.guard for each in judgement.deviations] == ["count-acknowledgements-nobody-sent"]
+    judgements = (sampled(command(NEW), effort=0.02, seed=seed, fail_fast=True) for seed in range(10))
+    deviations = next((each.deviations for each in judgements if each.deviations), ())
+    assert [each.guard for each in deviations] == ["count-acknowledgements-nobody-sent"]

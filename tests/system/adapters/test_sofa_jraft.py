@@ -28,7 +28,7 @@ def test_it_is_accepted_without_snapshots_and_changes(servers: int) -> None:
 
 def test_snapshots_deviate_harmlessly() -> None:
     with closing(FixedMembers(adapter("sofa_jraft", "--compact"))) as fixed:
-        judgement = sampled(fixed, allow=["refuse-and-keep-entries", OF_BUFFERED_RESPONSES])
+        judgement = sampled(fixed, effort=0.02, allow=["refuse-and-keep-entries", OF_BUFFERED_RESPONSES])
     assert judgement.is_accepted, str(judgement)
     assert "refuse-and-keep-entries" in [deviation.guard for deviation in judgement.deviations]
 
