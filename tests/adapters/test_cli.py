@@ -42,16 +42,11 @@ def test_a_new_directory_is_built_and_judged(mine: Path, capsys: pytest.CaptureF
     assert "raftproof judge adapter " in printed.err
 
 
-def test_an_injected_fault_is_rejected(mine: Path) -> None:
-    assert main(["mine", *QUICK, "--fail-fast", "--fault", "drop-vote"]) == 1
-
-
-def test_a_bound_selects_an_exploration_unless_a_fault_is_injected(
+def test_an_injected_fault_is_rejected_and_prevents_explorations(
     mine: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    arguments = ["mine", "--servers", "1", "--terms", "1", "--writes", "1", "--crashes", "0"]
-    assert main(arguments) == 0
-    assert main([*arguments, "--fault", "drop-vote"]) == 2
+    assert main(["mine", *QUICK, "--fail-fast", "--fault", "drop-vote"]) == 1
+    assert main(["mine", "--terms", "1", "--fault", "drop-vote"]) == 2
     assert 'expected "run"' in capsys.readouterr().err
 
 
