@@ -1,15 +1,21 @@
-"""Tests that every lockstep adapter must pass."""
+"""Tests that every adapter must pass."""
 
 import subprocess
+from contextlib import closing
 
 import pytest
 
 from adapters.catalogue import describe, library_names
 from adapters.cli import main
-from raftproof.adapter import judge_script
+from raftproof.adapter import ScriptedCluster
+from raftproof.adapter.capabilities import capabilities_of
+from raftproof.adapter.process import AdapterProcess
+from raftproof.adapter.protocol import single_entries
+from raftproof.adapter.schedules.figure_8 import SERVERS, figure_8
+from raftproof.oracle.errors import InconclusiveError
 from tests.support.toolchains import adapter
 
-LOCKSTEP = [name for name in library_names() if describe(name).mode == "lockstep"]
+DRIVEN = [name for name in library_names() if describe(name).mode == "adapter"]
 
 NO_OP_TRAVELS_ALONG = "acknowledges no old entry unless it also gets one of the new term"
 
@@ -22,26 +28,40 @@ FIGURE_8 = {
     "pysyncobj": ("inconclusive", NO_OP_TRAVELS_ALONG),
     "raftos": ("deviates", "keep-vote-in-a-newer-term"),
 }
-"""The verdict and a part of the report, as in docs/findings/README.md. The other libraries are accepted."""
+"""The verdict and a part of its reason, as in docs/findings/README.md. The other libraries are accepted."""
 
 
-@pytest.mark.parametrize("name", LOCKSTEP)
+def verdict_of_figure_8(cluster: ScriptedCluster) -> tuple[str, str]:
+    """Run the script alone. The judge would add recoveries and splits, which find other bugs."""
+    try:
+        figure_8(cluster)
+    except InconclusiveError as error:
+        if cluster.violation is None:
+            return "inconclusive", str(error)
+    if cluster.violation is not None:
+        return "reject", cluster.violation.rule
+    guards = ", ".join(cluster.validator.deviations)
+    return "deviates" if guards else "accept", guards
+
+
+@pytest.mark.parametrize("name", DRIVEN)
 def test_figure_8(name: str) -> None:
-    judgement = judge_script(adapter(name, *describe(name).options), "figure-8")
-    verdict, text = FIGURE_8.get(name, ("accept", "are allowed"))
-    assert judgement.verdict == verdict, str(judgement)
-    assert text in str(judgement)
+    with closing(AdapterProcess(adapter(name, *describe(name).options))) as process:
+        options = single_entries(capabilities_of(process).can)
+        verdict, reason = verdict_of_figure_8(ScriptedCluster(process, SERVERS, options=options))
+    expected_verdict, expected_text = FIGURE_8.get(name, ("accept", ""))
+    assert verdict == expected_verdict, reason
+    assert expected_text in reason
 
 
-@pytest.mark.parametrize("name", LOCKSTEP)
+@pytest.mark.parametrize("name", DRIVEN)
 def test_an_adapter_ends_with_its_input(name: str) -> None:
     begin = '{"do": "begin", "servers": ["1", "2", "3"], "seed": 1}\n'
     done = subprocess.run(adapter(name), input=begin, capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode == 0, done.stderr
 
 
-def test_the_command_records_a_library_that_cannot_run_in_lockstep(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_command_records_a_library_that_cannot_be_driven(capsys: pytest.CaptureFixture[str]) -> None:
     adapter("hashicorp_raft")
     assert main(["hashicorp_raft", "--", "-servers", "1", "-duration", "1s"]) == 0
     assert "raftproof judge trace " in capsys.readouterr().err
-    assert main(["hashicorp_raft", "--script", "figure-8"]) == 2

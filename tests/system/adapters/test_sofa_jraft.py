@@ -1,38 +1,52 @@
 """SOFAJRaft, judged. docs/findings/sofa-jraft.md explains the findings."""
 
+from contextlib import closing
+
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.adapter import judge_lockstep
+from raftproof.adapter import scripted
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
+    FixedMembers,
     applied,
+    sampled,
+    violated,
 )
+
+OF_BUFFERED_RESPONSES = "AdvanceCommitIndex.commit-index"
+"""The library buffers a response that has overtaken another. One step then commits, and steps down afterwards."""
 
 
 @pytest.mark.parametrize("servers", [3, 5])
 def test_it_is_accepted_without_snapshots_and_changes(servers: int) -> None:
-    judgement = judge_lockstep(adapter("sofa_jraft"), servers, 800, seed=1)
+    with closing(FixedMembers(adapter("sofa_jraft"))) as fixed:
+        judgement = sampled(fixed, servers, allow=[OF_BUFFERED_RESPONSES])
     assert judgement.is_accepted, str(judgement)
 
 
-def test_snapshots_differ_harmlessly() -> None:
-    judgement = judge_lockstep(adapter("sofa_jraft", "--compact"), 3, 1200, seed=1, allow=["refuse-and-keep-entries"])
+def test_snapshots_deviate_harmlessly() -> None:
+    with closing(FixedMembers(adapter("sofa_jraft", "--compact"))) as fixed:
+        judgement = sampled(fixed, effort=0.02, allow=["refuse-and-keep-entries", OF_BUFFERED_RESPONSES])
     assert judgement.is_accepted, str(judgement)
-    assert judgement.deviations
+    assert "refuse-and-keep-entries" in [deviation.guard for deviation in judgement.deviations]
 
 
 def test_the_proof_does_not_cover_its_commits_during_a_change() -> None:
-    actions = ["RefuseAppendEntries", "AdvanceCommitIndex"]
-    judgement = judge_lockstep(adapter("sofa_jraft", "--compact"), 3, 1200, seed=1, spares=2, allow=actions)
-    assert judgement.verdict == "deviates", str(judgement)
-    assert [difference.guard for difference in judgement.unsafe] == ["commit-by-the-members-of-the-entry"]
+    with scripted(adapter("sofa_jraft")) as cluster:
+        cluster.elect("1", "123")
+        cluster.replicate("1", "123")
+        cluster.ask("propose", "1", value="a")
+        cluster.ask("change", "1", member="3", to="removed")
+        cluster.settle("13")
+        assert cluster.violation is None
+        unsafe = [deviation.guard for deviation in cluster.validator.deviations.values() if deviation.is_unsafe]
+        assert unsafe == ["commit-by-the-members-of-the-entry"]
 
 
 def test_a_fault_is_found() -> None:
-    judgement = judge_lockstep(with_fault("drop-vote", adapter("sofa_jraft")), seed=1)
-    assert judgement.verdict == "reject", str(judgement)
+    assert "One Vote per Term" in violated(sampled(with_fault("drop-vote", adapter("sofa_jraft"))))
 
 
 @pytest.mark.parametrize("restarts", [False, True])
@@ -68,7 +82,8 @@ def test_a_late_refusal_during_a_snapshot_stops_replication(reproduction: Reprod
         for value in "bcdefghi":
             cluster.ask("propose", "1", value=value)
             cluster.settle("12")
-        cluster.waiting = [heartbeat, probe]
+        cluster.deliver(heartbeat)
+        cluster.deliver(probe)
         for value in "jklmnopq":
             cluster.replicate("1", "123", value)
         assert (applied(cluster, "1")[-1], applied(cluster, "3")) == ("q", [])
