@@ -12,7 +12,13 @@ from raftproof.adapter.capabilities import Capabilities, capabilities_of
 from raftproof.adapter.explore.bounds import fitted, require_capable
 from raftproof.adapter.findings.baseline import BaselineEntry, entries_for, is_accepted, read_baseline
 from raftproof.adapter.findings.merging import merged
-from raftproof.adapter.findings.reproductions import VIOLATIONS, deviation_symptoms, reproduction_of, violation_symptom
+from raftproof.adapter.findings.reproductions import (
+    REPLAY,
+    VIOLATIONS,
+    deviation_symptoms,
+    reproduction_of,
+    violation_symptom,
+)
 from raftproof.adapter.findings.saved import SavedSchedule, read_schedule
 from raftproof.adapter.process import RESPONSE_TIMEOUT_S, AdapterProcess
 from raftproof.adapter.protocol import Adapter, ClusterSetup
@@ -213,7 +219,7 @@ def judgement_of_replay(run: FinishedRun, baseline: tuple[BaselineEntry, ...]) -
         each for each in dict.fromkeys(deviations) if each.deviation and not is_accepted(each.deviation, baseline)
     ]
     symptoms += filter(None, [violation_symptom(run)])
-    findings = merged(reproduction_of(run, symptom, "the replay") for symptom in symptoms)
+    findings = merged(reproduction_of(run, symptom, REPLAY) for symptom in symptoms)
     errors = tuple(finding.main.violation.reason for finding in findings if finding.kind == "adapter")
     return AdapterJudgement(
         subject=f"{cluster.implementation}, replayed",

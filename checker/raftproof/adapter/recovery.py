@@ -5,7 +5,8 @@ then on the schedule is fair. It has rounds, in which all messages between live 
 of every live server keeps firing:
 
 - Each leader has a heartbeat timeout in each round, also a leader of an old term.
-- Without a leader, the servers have election timeouts in turns. The turns grow, since a server may need several.
+- Without a leader, the servers have election timeouts in turns, and now and then all at once. The turns grow, since
+  a server may need several.
 - After some rounds without a change, all other timers fire. A follower's election timer does not, as long as the
   messages of a leader reset it (Figure 2): a leader that sends only heartbeats is not replaced in a real cluster.
 
@@ -252,7 +253,8 @@ class Recovery:
             cluster.execute_at("heartbeat", leader)
         if not leaders:
             self._heard.clear()
-            cluster.execute_at("timeout", next(self._turns))
+            for server in next(self._turns):
+                cluster.execute_at("timeout", server)
         self._deliver_all()
         self._quiet_rounds += 1
         if cluster.changes != changes:
@@ -266,12 +268,16 @@ class Recovery:
         self._heard.clear()
         return is_fair
 
-    def _election_turns(self) -> Iterator[str]:
-        """Yield the servers for election timeouts: each once, then each twice, and so on; the best log first."""
+    def _election_turns(self) -> Iterator[Sequence[str]]:
+        """Yield the servers whose election timers fire in a round.
+
+        Each has a turn, the best log first; then all at once; then each has two turns in a row, and so on.
+        """
         logs = self._cluster.logs
-        for turn in count(1):
+        for turns in count(1):
             for server in sorted(self._live, key=lambda server: last_position(logs[server]), reverse=True):
-                yield from (server for _ in range(turn) if server in self._live)
+                yield from ([server] for _ in range(turns) if server in self._live)
+            yield self._live
 
     def _fire_slow_timers(self, server: str, goal: Goal) -> bool:
         """Return False if a leader that works has stepped down. That would end any standstill of a follower.

@@ -12,6 +12,8 @@ from raftproof.engine.shrinking import shrink
 Attempt = Callable[[Schedule], Schedule | None]
 """Replays a schedule. If it still shows the fault, returns the events that were possible, up to the fault."""
 
+MIN_MEMBERS = 3
+
 MAX_WINDOW = 4
 """An election with one voter, or a write with its acknowledgement, has three or four events."""
 
@@ -114,10 +116,11 @@ def simpler_setups(schedule: Schedule) -> Iterator[Schedule]:
         yield schedule._replace(down=tuple(other for other in down if other != server))
     named = {name for event in schedule.events for name in (event.server, event.member, *event.add, *event.remove)}
     unused = [server for server in setup.servers if server not in named]
-    # Two at once keep the parity of the cluster, on which its quorums depend.
-    for left_out in (unused, unused[-2:], *([server] for server in unused)):
-        if left_out and not set(setup.members) <= set(left_out):
-            yield without_servers(schedule, left_out)
+    yield from (without_servers(schedule, [server]) for server in unused if server in setup.spares)
+    # Even and tiny clusters have bugs of their own, for which a shrunk schedule must not give up the original one.
+    members = [server for server in unused if server in setup.members]
+    if len(members) >= 2 and len(setup.members) >= MIN_MEMBERS + 2:
+        yield without_servers(schedule, members[-2:])
 
 
 def without_servers(schedule: Schedule, left_out: Sequence[str]) -> Schedule:

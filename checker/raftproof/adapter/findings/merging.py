@@ -9,6 +9,9 @@ from raftproof.adapter.findings.reproductions import VIOLATIONS, FaultClass, Rep
 
 MAX_VARIANTS = 5
 
+REQUESTS_PER_CIRCUMSTANCE = 10
+"""A reader suspects each circumstance of a schedule. So one that needs fewer is better, even if it is longer."""
+
 REPLICATION_GOALS = ("commit", "catch-up")
 """A follower that is stuck stops all commits as soon as the leader needs it. So these are one kind of standstill."""
 
@@ -73,7 +76,8 @@ def merged(reproductions: Iterable[Reproduction]) -> list[Finding]:
 
 def severity(reproduction: Reproduction) -> tuple[int, bool, int, int]:
     kind = get_args(FaultClass).index(reproduction.symptom.kind)
-    return kind, not reproduction.is_repeated, len(reproduction.guards), reproduction.length
+    effort = reproduction.length + REQUESTS_PER_CIRCUMSTANCE * len(reproduction.needs)
+    return kind, not reproduction.is_repeated, len(reproduction.guards), effort
 
 
 def effect_key(reproduction: Reproduction) -> Hashable:
@@ -82,14 +86,21 @@ def effect_key(reproduction: Reproduction) -> Hashable:
 
 
 def cause_key(reproduction: Reproduction, violations: Sequence[Reproduction]) -> Hashable:
-    """Return the fewest of a reproduction's guards that are known to cause a violation; without any, its effect."""
+    """Return the fewest of a reproduction's guards that are known to cause a safety violation; else its effect.
+
+    A standstill or a panic needs no deviation. It is taken for the effect of a known cause only if it never occurs
+    without one.
+    """
+    known = [other.guards for other in violations if other.symptom.kind == "safety" and other.guards]
+
+    def causes_in(each: Reproduction) -> list[frozenset[str]]:
+        return [guards for guards in known if guards <= each.guards]
+
     effect = effect_key(reproduction)
-    occurs_without_cause = reproduction.symptom.kind != "safety" and any(
-        not other.guards and effect_key(other) == effect for other in violations
-    )
-    if not reproduction.guards or occurs_without_cause:
+    alike = [other for other in violations if effect_key(other) == effect]
+    if reproduction.symptom.kind != "safety" and not all(map(causes_in, alike)):
         return effect
-    return min((other.guards for other in violations if other.guards and other.guards <= reproduction.guards), key=len)
+    return min(causes_in(reproduction), key=len, default=effect)
 
 
 def finding_of(group: Sequence[Reproduction], key: Hashable) -> Finding:
@@ -98,7 +109,7 @@ def finding_of(group: Sequence[Reproduction], key: Hashable) -> Finding:
     kept = [main]
     for each in sorted(group, key=lambda each: (len(each.needs), each.length)):
         is_caused_alike = each.symptom.kind not in VIOLATIONS or each.guards <= main.guards
-        alike = [other for other in kept if other.symptom[:3] == each.symptom[:3]]
+        alike = [other for other in kept if other.symptom.broad == each.symptom.broad]
         if not alike or (is_caused_alike and not any(set(other.needs) <= set(each.needs) for other in alike)):
             kept.append(each)
     violations = [each for each in kept[1:] if each.symptom.kind != "deviation"]

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Literal, NamedTuple
 
@@ -24,6 +24,9 @@ FaultClass = Literal["safety", "panic", "standstill", "adapter", "deviation"]
 
 VIOLATIONS: tuple[FaultClass, ...] = ("safety", "panic", "standstill")
 
+REPLAY = "the replay"
+"""The `found_by` of a schedule that the user has given."""
+
 MAX_SHRINK_REQUESTS = 40_000
 """For one schedule."""
 
@@ -40,6 +43,11 @@ class Symptom(NamedTuple):
     """The unmet goal of a standstill, or the text of a panic without its numbers."""
     deviation: DeviationKind | None = None
 
+    @property
+    def broad(self) -> "Symptom":
+        """The symptom in any kind of step."""
+        return self._replace(deviation=None)
+
 
 @dataclass(frozen=True)
 class Reproduction:
@@ -47,13 +55,14 @@ class Reproduction:
 
     Attributes:
         violation: The violated property; for a deviation, the false guard.
-        causes: The deviations that a violation needs. For a deviation, those of its step and the unsafe ones before.
+        causes: The deviations that a safety violation needs. For other faults, the unsafe ones before it, which may
+            have nothing to do with it; for a deviation, also those of its step.
         needs: The unusual circumstances of the schedule, such as "a restart".
         requests: Each request and its result in words. For a standstill, those of the recovery are included.
         recovery: The positions among `requests` of the recovery's first request, and of the first that repeats.
         end: The state of each server after them, in words.
         found_by: The part of the suite.
-        original_length: The number of events before shrinking.
+        original_length: The number of events before shrinking; None if it was not shrunk.
         is_repeated: False if the same requests did not show the fault again.
     """
 
@@ -66,7 +75,7 @@ class Reproduction:
     recovery: tuple[int, int] | None
     end: tuple[str, ...]
     found_by: str
-    original_length: int
+    original_length: int | None = None
     is_repeated: bool = True
 
     @property
@@ -112,22 +121,17 @@ def schedule_showing(run: FinishedRun, symptom: Symptom) -> Schedule | None:
     return None if end is None else Schedule(run.cluster.setup, tuple(run.cluster.events[:end]))
 
 
-def reproduce(
-    adapter: Adapter, run: FinishedRun, symptom: Symptom, found_by: str, must_stop: Callable[[], bool] = lambda: False
-) -> Reproduction:
-    """Shrink the schedule of a symptom, and repeat the result with all checks."""
-    original = schedule_showing(run, symptom)
-    assert original is not None
-    if symptom.rule == TIMELY_RESPONSES:  # each attempt would wait as long
-        return reproduction_of(run, symptom, found_by)
+def shrunk_reproduction(adapter: Adapter, found: Reproduction, must_stop: Callable[[], bool]) -> Reproduction:
+    """Shrink the schedule of a reproduction, and repeat the result with all checks."""
+    symptom = found.symptom
     # A short recovery fails sooner. But a library may only be slow, so the result must be confirmed.
     for patience in (1, FULL_PATIENCE) if symptom.kind == "standstill" else (1,):
         attempts = ShrinkAttempts(adapter, symptom, patience, must_stop)
         with suppress(*END_OF_RUN):
-            repeated = replay(adapter, shrunk(original, attempts))
+            repeated = replay(adapter, shrunk(found.saved.schedule, attempts))
             if schedule_showing(repeated, symptom):
-                return reproduction_of(repeated, symptom, found_by, len(original.events))
-    return reproduction_of(run, symptom, found_by, is_repeated=False)
+                return replace(reproduction_of(repeated, symptom, found.found_by), original_length=found.length)
+    return replace(found, is_repeated=False)
 
 
 @dataclass
@@ -155,9 +159,7 @@ class ShrinkAttempts:
         return schedule_showing(run, self.symptom)
 
 
-def reproduction_of(
-    run: FinishedRun, symptom: Symptom, found_by: str, original_length: int = 0, is_repeated: bool = True
-) -> Reproduction:
+def reproduction_of(run: FinishedRun, symptom: Symptom, found_by: str) -> Reproduction:
     """Describe a run up to a symptom."""
     cluster, standstill = run
     if symptom.kind == "deviation":
@@ -184,6 +186,8 @@ def reproduction_of(
     needs = set(circumstances_of(before_recovery))
     if len(cluster.setup.members) % 2 == 0:
         needs.add("an even number of servers")
+    elif len(cluster.servers) == 1:
+        needs.add("a single server")
     return Reproduction(
         symptom,
         violation,
@@ -194,8 +198,6 @@ def reproduction_of(
         standstill and (standstill.start, standstill.loop.start),
         tuple(map(partial(server_in_words, cluster, shown), cluster.servers)),
         found_by,
-        original_length or len(before_recovery),
-        is_repeated,
     )
 
 

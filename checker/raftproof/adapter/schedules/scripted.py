@@ -114,7 +114,7 @@ class ScriptedCluster(AdapterCluster):
     # Groups
 
     def settle(self, group: Sequence[str], lose: Callable[[Message], bool] = lambda _: False) -> None:
-        """Deliver the messages within a group until it is quiet, except those to `lose`. All others are lost."""
+        """Deliver the messages within a group in the order of sending, except those to `lose`. All others are lost."""
         macro_steps.complete(macro_steps.deliver_until_quiet(self, group, lambda one: lose(one) or self.deliver(one)))
         self.waiting.clear()
 

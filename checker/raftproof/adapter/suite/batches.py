@@ -1,6 +1,6 @@
 """A *batch* is a few seconds of one part of the suite, for one worker.
 
-It executes its runs, then recoveries from their most unusual states, and shrinks the faults that are new. Its result
+It executes its runs and recoveries from their most unusual states, and returns the faults that are new. Its result
 depends only on its fields and on the adapter.
 """
 
@@ -22,8 +22,8 @@ from raftproof.adapter.findings.reproductions import (
     Reproduction,
     Symptom,
     deviation_symptoms,
-    reproduce,
     reproduction_of,
+    shrunk_reproduction,
     violation_symptom,
 )
 from raftproof.adapter.protocol import Adapter, AdapterError, StoppedError, UnsupportedSetupError
@@ -34,7 +34,7 @@ from raftproof.adapter.schedules.macro_steps import complete, split
 from raftproof.adapter.schedules.random_steps import holders_of, random_macro_steps, random_split
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.suite.activity import statistics_of
-from raftproof.adapter.suite.parts import SCRIPTS, ExplorationPart, RandomPart, ScriptPart, SuitePart
+from raftproof.adapter.suite.parts import SCRIPTS, ExplorationPart, RandomPart, ScriptPart, ShrinkingPart, SuitePart
 from raftproof.adapter.suite.situations import Features, RecoveryStarts
 from raftproof.budget import SearchProgress
 from raftproof.engine.simulation.scheduler import Rng
@@ -76,9 +76,8 @@ STEPS_BEFORE_SPLIT = (0, 0, 0, 1, 2, 4, 8)
 BEHAVIOURS = 50
 """The behaviours of an exploration whose states are offered for recoveries."""
 
-MAX_SHRUNK = 3
 MAX_SHRUNK_ALIKE = 2
-"""The most runs that one batch shrinks, and the most with one signature that all batches do."""
+"""The most runs with one signature that are shrunk."""
 
 
 class Knowledge(NamedTuple):
@@ -96,7 +95,7 @@ class Knowledge(NamedTuple):
 
 
 class SuiteBatch(NamedTuple):
-    """`requests` is its budget, without shrinking. `deadline` is a value of `time.time()`."""
+    """`requests` is its budget. `deadline` is a value of `time.time()`."""
 
     part: SuitePart
     seed: int
@@ -112,9 +111,10 @@ class BatchResult:
     """The results of a batch, as plain values.
 
     Attributes:
-        requests: All requests, also those for shrinking.
         steps: The steps that were compared with the specification.
         deviations: The number of steps with each kind of deviation, and an example for each guard.
+        faults: For each signature that is still wanted, the shortest run.
+        shrunk: The result of a `ShrinkingPart`.
         corpus: The unusual states from which the next batch of its part can continue.
         left_out: Why the adapter cannot follow the part.
         error: How the adapter has broken the protocol outside a run, or has not responded.
@@ -128,8 +128,8 @@ class BatchResult:
     statistics: Counter[str] = field(default_factory=Counter)
     deviations: Counter[DeviationKind] = field(default_factory=Counter)
     examples: dict[str, Deviation] = field(default_factory=dict)
-    reproductions: list[Reproduction] = field(default_factory=list)
-    shrunk: Counter[Hashable] = field(default_factory=Counter)
+    faults: dict[Hashable, Reproduction] = field(default_factory=dict)
+    shrunk: Reproduction | None = None
     features: Features = field(default_factory=Counter)
     corpus: list[Schedule] = field(default_factory=list)
     unsupported: dict[str, str] = field(default_factory=dict)
@@ -173,21 +173,7 @@ class BatchRunner:
         self._has_violation = False
 
     def run(self) -> BatchResult:
-        """After KeyboardInterrupt, `result` has the new faults, too, but they may not be shrunk."""
-        result = self.result
-        try:
-            self._find_faults()
-            self._shrink_new_faults()
-        finally:
-            unshrunk = {symptom[:3]: (run, symptom) for _, run, symptom in self._faults.values()}
-            for run, symptom in unshrunk.values():
-                if not self._times_shrunk(symptom):
-                    result.reproductions.append(reproduction_of(run, symptom, str(self._batch.part)))
-            result.requests = self._adapter.requests
-            result.features = self._features - self._batch.knowledge.features
-        return result
-
-    def _find_faults(self) -> None:
+        """After KeyboardInterrupt, `result` has the faults so far."""
         result = self.result
         try:
             self._run_part()
@@ -197,6 +183,12 @@ class BatchRunner:
         except END_OF_RUN as error:
             result.error = str(error)
             result.is_silent = isinstance(error, NoResponseError)
+        finally:
+            for signature, (_, run, symptom) in self._faults.items():
+                result.faults[signature] = reproduction_of(run, symptom, str(self._batch.part))
+            result.requests = self._adapter.requests
+            result.features = self._features - self._batch.knowledge.features
+        return result
 
     def _is_late(self) -> bool:
         return self._batch.deadline is not None and time.time() > self._batch.deadline
@@ -215,6 +207,8 @@ class BatchRunner:
                 self._run_random(part)
             case ExplorationPart():
                 self._run_exploration(part)
+            case ShrinkingPart():
+                self.result.shrunk = shrunk_reproduction(self._adapter, part.found, self._is_late)
 
     def _run_script(self, part: ScriptPart) -> None:
         """Follow a script as far as the library can, then judge its events like those of any run."""
@@ -375,30 +369,6 @@ class BatchRunner:
             self._deviating[key] = Schedule(cluster.setup, tuple(cluster.events[:length]))
 
     def _keep(self, signature: Hashable, length: int, run: FinishedRun, symptom: Symptom) -> None:
-        is_new = self._batch.knowledge.shrunk[signature] + self.result.shrunk[signature] < MAX_SHRUNK_ALIKE
+        is_new = self._batch.knowledge.shrunk[signature] < MAX_SHRUNK_ALIKE
         if is_new and (signature not in self._faults or length < self._faults[signature][0]):
             self._faults[signature] = (length, run, symptom)
-
-    def _times_shrunk(self, symptom: Symptom) -> int:
-        return self._batch.knowledge.shrunk[symptom[:3]] + self.result.shrunk[symptom[:3]]
-
-    def _shrink_new_faults(self) -> None:
-        """Shrink one run for each new symptom, and a few more: the rarest first, then violations, then the shortest."""
-        result = self.result
-
-        def priority(signature: Hashable) -> tuple[int, bool, int]:
-            length, _, symptom = self._faults[signature]
-            return self._times_shrunk(symptom), symptom.kind == "deviation", length
-
-        def must_stop() -> bool:
-            return result.is_silent or self._is_late()
-
-        while self._faults:
-            signature = min(self._faults, key=priority)
-            _, run, symptom = self._faults[signature]
-            has_answer = self._batch.fail_fast and any(each.symptom.kind in VIOLATIONS for each in result.reproductions)
-            if self._times_shrunk(symptom) and (has_answer or len(result.reproductions) >= MAX_SHRUNK):
-                return
-            result.reproductions.append(reproduce(self._adapter, run, symptom, str(self._batch.part), must_stop))
-            result.shrunk.update([signature, symptom[:3]])
-            del self._faults[signature]

@@ -5,6 +5,7 @@ from typing import Literal, NamedTuple
 
 from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.explore.bounds import fitted
+from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
 from raftproof.adapter.schedules import figure_8, membership
 from raftproof.adapter.schedules.scripted import ScriptedCluster
@@ -128,7 +129,16 @@ class ExplorationPart(NamedTuple):
         return f'exploration "{self.exploration.name}"'
 
 
-SuitePart = ScriptPart | RandomPart | ExplorationPart
+class ShrinkingPart(NamedTuple):
+    """The shrinking of a run that another part has found."""
+
+    found: Reproduction
+
+    def __str__(self) -> str:
+        return "shrinking"
+
+
+SuitePart = ScriptPart | RandomPart | ExplorationPart | ShrinkingPart
 
 
 def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None) -> Iterator[ScriptPart]:

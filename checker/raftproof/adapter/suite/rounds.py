@@ -1,12 +1,12 @@
 """The suite: test the adapter, then run batches of all parts within one budget, and add up their results.
 
-The batches run in rounds. Each round knows the results of the earlier ones, but no batch depends on another of its own
-round. So the result is the same with any number of workers, unless the suite ends early.
+The batches run in rounds, and after each the new faults are shrunk. A batch knows the results of the earlier rounds,
+but none of its own. So the result is the same with any number of workers, unless the suite ends early.
 """
 
 import time
 from collections import Counter
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Hashable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from functools import cache, partial
@@ -14,7 +14,7 @@ from itertools import count
 from typing import Literal, NamedTuple, get_args
 
 from raftproof.adapter.capabilities import Capabilities
-from raftproof.adapter.findings.baseline import BaselineEntry, is_accepted
+from raftproof.adapter.findings.baseline import BaselineEntry
 from raftproof.adapter.findings.merging import Finding, merged
 from raftproof.adapter.findings.reproductions import VIOLATIONS, Reproduction
 from raftproof.adapter.process import AdapterProcess
@@ -23,6 +23,7 @@ from raftproof.adapter.self_check import QuestionResult, check_adapter
 from raftproof.adapter.suite.batches import BatchResult, BatchRunner, Knowledge, SuiteBatch
 from raftproof.adapter.suite.parts import (
     ExplorationPart,
+    ShrinkingPart,
     SuitePart,
     explorations_for,
     random_parts,
@@ -42,6 +43,12 @@ REQUESTS = 900_000
 
 ROUND_REQUESTS = (30_000, 60_000, 120_000)
 """The requests of the first rounds; all later ones are like the last. A small first round shows shallow bugs soon."""
+
+MORE_SHRUNK = 6
+SHRINKING_SHARE = 0.3
+"""After each round, this many runs with known symptoms are shrunk, until shrinking has had its share of the budget."""
+
+FAIL_FAST = "--fail-fast"
 
 SCRIPT_REQUESTS = 600
 EXPLORATION_REQUESTS = 2_500
@@ -112,18 +119,26 @@ class AdapterSuite:
         self.early_end = ""
         self._adapter = adapter
         self._progress = progress
-        self._announced: set[str] = set()
+        self._announced: set[Hashable] = set()
         self._positions = count()
+        self._shrunk: Counter[Hashable] = Counter()
+        """The number of shrunk runs for each signature, and for each symptom."""
 
     @property
     def reproductions(self) -> list[Reproduction]:
-        return [each for result in self.results for each in result.reproductions]
+        """The shrunk schedules, and the shortest run for each symptom that has none."""
+        shrunk = [result.shrunk for result in self.results if result.shrunk]
+        others = sorted(
+            (each for result in self.results for each in result.faults.values()), key=lambda each: -each.length
+        )
+        by_symptom = {each.symptom.broad: each for each in others}
+        for each in shrunk:
+            by_symptom.pop(each.symptom.broad, None)
+        return [*shrunk, *by_symptom.values()]
 
     def findings(self) -> list[Finding]:
         """Return the findings so far, without the deviations that the baseline accepts."""
-        baseline = self.plan.baseline
-        kinds = [(each, each.symptom.deviation) for each in self.reproductions]
-        return merged(each for each, kind in kinds if kind is None or not is_accepted(kind, baseline))
+        return merged(self.reproductions)
 
     def run(self, tasks: Tasks) -> None:
         try:
@@ -135,7 +150,10 @@ class AdapterSuite:
                     if answer.answer == "no":
                         self._progress(SuiteProgress(f"adapter: {answer.question} no", is_news=True))
             for parts in self._rounds():
+                first = len(self.results)
                 self._run_round(tasks, parts)
+                if self.early_end in ("", FAIL_FAST):
+                    self._run_round(tasks, [(part, 0) for part in self._shrinking(self.results[first:])])
                 if self.early_end:
                     return
         except NoResponseError as error:
@@ -174,6 +192,24 @@ class AdapterSuite:
             if str(part) not in failed:
                 yield part, max(1, round(part.weight * requests))
 
+    def _shrinking(self, results: Sequence[BatchResult]) -> Iterator[ShrinkingPart]:
+        """Choose the runs to shrink: the shortest for each new symptom, and some more with a new signature."""
+        faults = sorted((each for result in results for each in result.faults.items()), key=lambda each: each[1].length)
+        spent = sum(result.requests for result in self.results if result.shrunk)
+        more = MORE_SHRUNK if spent < SHRINKING_SHARE * REQUESTS * self.plan.effort else 0
+        if self.early_end:
+            faults = [each for each in faults if each[1].symptom.kind in VIOLATIONS][:1]
+        while faults:
+            signature, found = min(
+                faults, key=lambda each: (self._shrunk[each[1].symptom.broad], self._shrunk[each[0]])
+            )
+            faults = [each for each in faults if each[0] != signature]
+            more -= bool(self._shrunk[found.symptom.broad])
+            if more < 0:
+                return
+            self._shrunk.update([signature, found.symptom.broad])
+            yield ShrinkingPart(found)
+
     def _next_explorations(self) -> list[tuple[SuitePart, int]]:
         done = [result for result in self.results if isinstance(result.part, ExplorationPart)]
         summaries = [result.exploration for result in done if result.exploration]
@@ -193,11 +229,14 @@ class AdapterSuite:
         plan = self.plan
         knowledge = Knowledge(
             features=sum((result.features for result in self.results), Counter()),
-            shrunk=sum((result.shrunk for result in self.results), Counter()),
+            shrunk=self._shrunk.copy(),
             corpus={str(result.part): result.corpus for result in self.results},
             guards=frozenset(guard for result in self.results for guard in result.examples),
             causes=frozenset(
-                guard for each in self.reproductions if each.symptom.kind == "safety" for guard in each.guards
+                guard
+                for each in self.reproductions
+                if each.symptom.kind == "safety" and each.original_length is not None
+                for guard in each.guards
             ),
         )
         seeds = (seed_of_walk(plan.setup.seed, position) for position in self._positions)
@@ -241,10 +280,10 @@ class AdapterSuite:
 
     def _report(self, result: BatchResult) -> None:
         """Announce new findings, and decide whether the suite must end."""
-        findings = self.findings() if result.reproductions else []
+        findings = self.findings() if result.faults else []
         for finding in findings:
-            if finding.title not in self._announced:
-                self._announced.add(finding.title)
+            if finding.main.symptom.broad not in self._announced:
+                self._announced.add(finding.main.symptom.broad)
                 prefix = "finding: " if finding.kind in VIOLATIONS else ""
                 self._progress(SuiteProgress(prefix + finding.title, is_news=True))
         requests = sum(each.requests for each in self.results)
@@ -255,6 +294,6 @@ class AdapterSuite:
         if result.is_silent:
             self.early_end = self.early_end or result.error or "the adapter has not responded in time"
         elif self.plan.fail_fast and any(finding.kind in VIOLATIONS for finding in findings):
-            self.early_end = self.early_end or "--fail-fast"
+            self.early_end = self.early_end or FAIL_FAST
         elif self.plan.deadline is not None and time.time() > self.plan.deadline:
             self.early_end = self.early_end or "the time limit was reached"

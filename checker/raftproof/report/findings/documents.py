@@ -37,11 +37,13 @@ def judgement_document(judgement: AdapterJudgement) -> dict[str, Any]:
 
 
 def reproduction_document(label: str, found: Reproduction) -> dict[str, Any]:
+    guards = [{"guard": deviation.guard, "request": request} for request, deviation in found.causes]
     return {
         "name": label,
         "rule": found.symptom.rule,
         "reason": facts.reason_of(found),
-        "causes": [{"guard": deviation.guard, "request": request} for request, deviation in found.causes],
+        "causes": guards if found.symptom.kind == "safety" else [],
+        "deviations": guards,
         "needs": found.needs,
         "found_by": found.found_by,
         "is_repeated": found.is_repeated,

@@ -8,7 +8,7 @@ from raftproof.adapter.explore.bounds import in_words
 from raftproof.adapter.explore.search import MAX_HIDDEN_STEPS, ExplorationSummary
 from raftproof.adapter.findings.baseline import is_accepted
 from raftproof.adapter.findings.merging import Finding
-from raftproof.adapter.findings.reproductions import Reproduction
+from raftproof.adapter.findings.reproductions import REPLAY, Reproduction
 from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.wording import counted, listed
 
@@ -32,15 +32,18 @@ def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iter
     if found.symptom.kind == "deviation":
         yield from deviation_facts(found, judgement)
     else:
+        label = "cause" if found.symptom.kind == "safety" else "after"
         for request, deviation in found.causes:
             first = deviation.first
-            yield ReportRow("cause", f"{deviation.guard}, in request {request}: {first.rule}: {first.reason}")
+            yield ReportRow(label, f"{deviation.guard}, in request {request}: {first.rule}: {first.reason}")
         if found.needs:
             yield ReportRow("with", listed(found.needs))
     setup = found.saved.schedule.setup
     limit = ", one entry per message" if setup.options.batch == 1 else ""
     yield ReportRow("cluster", f"{setup}{limit}, {setup.network} network")
-    shrunk = f"; shrunk from {found.original_length:,} requests" if found.original_length > found.length else ""
+    shrunk = "; not shrunk" if found.original_length is None and found.found_by != REPLAY else ""
+    if (found.original_length or 0) > found.length:
+        shrunk = f"; shrunk from {found.original_length:,} requests"
     yield ReportRow("found by", found.found_by + shrunk)
     if not found.is_repeated:
         yield ReportRow("warning", "a replay did not show this again; is the adapter deterministic?")

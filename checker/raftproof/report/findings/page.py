@@ -52,7 +52,7 @@ def body_of(judgement: AdapterJudgement) -> Iterator[str]:
     if findings:
         yield '<ol class="contents">'
         for number, finding in findings:
-            cause = ", ".join(sorted(finding.main.guards)) if finding.kind != "deviation" else ""
+            cause = ", ".join(sorted(finding.main.guards)) if finding.kind == "safety" else ""
             size = counted(finding.main.length, "request")
             yield f'<li><a class="{finding.kind}" href="#finding-{number}">{title_of(finding)}</a>'
             yield f"<span>{text(cause and f'cause: {cause} · ')}{size}</span></li>"
