@@ -63,9 +63,8 @@ nav:
       - Change Raft, and prove it: guides/change-raft.md
       - How many servers, and where?: guides/placement.md
       - Prove a quorum rule: guides/quorums.md
-      - Test another Raft, step by step: guides/lockstep.md
+      - Find the bugs of another Raft: guides/adapter.md
       - Test a Raft with threads: guides/threads.md
-      - Model check another Raft: guides/check-library.md
       - Replicate your state machine: guides/library.md
       - Operate a cluster: guides/operations.md
       - Replace a failed server: guides/replace.md
@@ -80,6 +79,7 @@ nav:
       - Python API: reference/python.md
       - Histories: reference/histories.md
       - Traces: reference/traces.md
+      - The adapter protocol: reference/adapter-protocol.md
       - Guards: reference/guards.md
       - Compatibility with etcd: reference/compatibility.md
       - The specification of Raft: reference/specification.md

@@ -15,7 +15,7 @@ from raftproof.cli.main import main, parser_of
 PICTURE = re.compile(r'<picture>\s*<source [^>]* srcset="(.*?)">\s*<img src="(.*?)"(.*?)>\s*</picture>')
 STORY = re.compile(r"```sh\nraftproof (explorer [^`]*--html) (\S+)\n```\n\n```text\n[^`]*```")
 ADAPTER_FILE = re.compile(r"\]\(\.\./\.\./(adapters/[^)]+)\)")
-LINK_TO_ADAPTERS = ("guides/lockstep.md", "guides/threads.md", "findings/README.md")
+LINK_TO_ADAPTERS = ("guides/adapter.md", "guides/threads.md", "findings/README.md")
 FRAME = '<iframe class="story" src="{0}" title="{0}"></iframe>\n<p><a href="{0}">Open it in the whole window</a></p>'
 WORKER_SHIM = "search/worker_from_disk.js"
 WORKER_FROM_TEXT = """if (location.protocol === "file:") {

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from raftproof.adapter.self_check import QUESTIONS
 from raftproof.prove.code.theorems import THEOREMS as CODE_THEOREMS
 from raftproof.prove.liveness.theorems import THEOREMS as LIVENESS_THEOREMS
 from raftproof.prove.quorum.theorems import THEOREMS as QUORUM_THEOREMS
@@ -81,6 +82,11 @@ def test_the_text_about_the_proof_counts_right() -> None:
     assert f"in {len(RAFT.actions)} actions" in text
     assert f"An invariant of {len(RAFT.invariants)} conjuncts" in text
     assert f"The {len(safety_theorems(RAFT)) + 1} theorems" in text
+
+
+def test_the_adapter_protocol_lists_the_questions_of_the_self_check() -> None:
+    text = (ROOT / "docs/reference/adapter-protocol.md").read_text(encoding="utf-8")
+    assert re.findall(r"^- (.*\?)$", text, re.MULTILINE) == [question.text for question in QUESTIONS]
 
 
 def test_the_site_has_every_document() -> None:

@@ -17,8 +17,11 @@ from pathlib import Path
 
 import pytest
 
+from raftproof.adapter.findings.saved import read_schedule
 from raftproof.raft import Bounds
 from raftproof.report.counterexample_file import load, narrated, replay
+from raftproof.report.narration.recordings import narrate_schedule
+from raftproof.report.narration.records import Narration
 from raftproof.report.svg import svg
 from raftproof.torture.processes.ports import free_ports
 from tests.conftest import ROOT, THOROUGH
@@ -94,17 +97,20 @@ def test_examples_print_the_shown_output(
             renewed = renewed.replace(before + shown, before + renew(shown, out))
     if renewed != text:
         path.write_text(renewed, encoding="utf-8")
-    compare_drawn(tmp_path, request.config.getoption("--rewrite"))
-    if path.stem == "check":
-        compare_picture(tmp_path / "found", request.config.getoption("--rewrite"))
+    compare_drawn(path.stem, tmp_path, request.config.getoption("--rewrite"))
 
 
-def compare_drawn(directory: Path, rewrite: bool) -> None:
+def compare_drawn(document: str, directory: Path, rewrite: bool) -> None:
     """Check that the pictures of a document are those that its commands draw."""
     for picture in directory.glob("*.svg"):
         if rewrite:
             shutil.copy(picture, PICTURES)
         assert picture.read_bytes() == (PICTURES / picture.name).read_bytes()
+    if document == "check":
+        compare_picture(directory / "found", rewrite)
+    if document == "adapter":
+        [saved] = (directory / "standstill").glob("*.json")
+        compare_themes("standstill", narrate_schedule(read_schedule(saved)), rewrite)
 
 
 def compare_picture(directory: Path, rewrite: bool) -> None:
@@ -113,8 +119,12 @@ def compare_picture(directory: Path, rewrite: bool) -> None:
     read = load(saved)
     narration = narrated(replay(read).found, Bounds.from_dict(read.bounds), read.mutant)
     assert saved.with_suffix(".svg").read_text(encoding="utf-8") == svg(narration)
+    compare_themes("counterexample", narration, rewrite)
+
+
+def compare_themes(name: str, narration: Narration, rewrite: bool) -> None:
     for theme in ("light", "dark"):
-        path = PICTURES / f"counterexample-{theme}.svg"
+        path = PICTURES / f"{name}-{theme}.svg"
         if rewrite:
             path.write_text(svg(narration, theme), encoding="utf-8")
         assert path.read_text(encoding="utf-8") == svg(narration, theme)

@@ -30,6 +30,7 @@ RETIRED = {
     "data folder": "data directory",
     "in the end": "eventually",
     "keep all writes": "durability",
+    "scene": "macro step",
     "under way": "in flight",
 }
 

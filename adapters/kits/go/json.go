@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// The requests and responses of docs/guides/adapter.md, and the steps of docs/reference/traces.md.
+// The requests and responses of docs/reference/adapter-protocol.md, and the steps of docs/reference/traces.md.
 
 type request struct {
 	Do, Server, Value, Member, To, Read string

@@ -8,8 +8,8 @@ import java.util.*;
 import java.util.function.BiFunction;
 
 /**
- * The kit has all of an adapter but the calls of the library: the protocol of docs/guides/adapter.md, and the hash of
- * a server's state for explorations. Extend {@link Server}, and call {@link #serve}.
+ * The kit has all of an adapter but the calls of the library: the protocol of docs/reference/adapter-protocol.md, and
+ * the hash of a server's state for explorations. Extend {@link Server}, and call {@link #serve}.
  */
 final class Cluster {
     /**

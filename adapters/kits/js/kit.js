@@ -1,5 +1,5 @@
-// The kit has all of an adapter but the calls of the library: the protocol of docs/guides/adapter.md. Extend `Server`,
-// and call `serve`. It has none of the optional capabilities, so it does not hash states.
+// The kit has all of an adapter but the calls of the library: the protocol of docs/reference/adapter-protocol.md.
+// Extend `Server`, and call `serve`. It has none of the optional capabilities, so it does not hash states.
 //
 // Load this module before the library: it replaces the timers.
 "use strict";

@@ -1,6 +1,6 @@
 """The adapter kit for Python. Subclass `Server` with the calls of your library, and call `serve`.
 
-The kit has the protocol of docs/guides/adapter.md. `raftproof.adapter.reference` is an example.
+The kit has the protocol of docs/reference/adapter-protocol.md. `raftproof.adapter.reference` is an example.
 
 - `server`: the class that you fill in, and the `Host` through which it sends.
 - `cluster`: turns requests into calls, and their effects into steps.

@@ -1,5 +1,5 @@
-//! The kit has all of an adapter but the calls of the library: the protocol of docs/guides/adapter.md, and the hash of
-//! a server's state for explorations. Implement [`Server`], and call [`serve`].
+//! The kit has all of an adapter but the calls of the library: the protocol of docs/reference/adapter-protocol.md, and
+//! the hash of a server's state for explorations. Implement [`Server`], and call [`serve`].
 
 mod cluster;
 mod dump;
