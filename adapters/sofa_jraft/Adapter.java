@@ -57,7 +57,8 @@ final class Adapter extends TestedServer {
     public static void main(String[] arguments) throws Exception {
         System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "error");
         OneThread.install(GROUP);
-        var can = List.of("change", "learners");
+        var can = new ArrayList<>(List.of("change", "learners", "change_voters"));
+        if (List.of(arguments).contains("--compact")) can.add("compact");
         serve(new Cluster.Library("SOFAJRaft 1.4.1", "unordered", "appended", can, List.of(), Adapter::new), arguments);
     }
 
@@ -118,12 +119,19 @@ final class Adapter extends TestedServer {
         try {
             if (to.equals("voter")) node.addPeer(peer, null);
             else if (to.equals("learner")) node.addLearners(List.of(peer), null);
-            else if (to.equals("only voter")) node.changePeers(new Configuration(List.of(peer)), null); // for a test
             else if (node.getCurrentConf().contains(peer)) node.removePeer(peer, null);
             else node.removeLearners(List.of(peer), null);
         } catch (IllegalArgumentException refused) {
             // The change is invalid for these members.
         }
+    }
+
+    void changeVoters(List<String> add, List<String> remove) {
+        var members = node.getCurrentConf();
+        if (members == null) return;
+        add.forEach(member -> members.addPeer(Words.peer(member)));
+        remove.forEach(member -> members.removePeer(Words.peer(member)));
+        if (members.isValid()) node.changePeers(members, null);
     }
 
     void receive(Object message) throws Exception {

@@ -28,7 +28,7 @@ final class Cluster {
             @SerializedName("do") String action, List<String> servers, List<String> spares, String server, String value,
             String member, String to, String read, int message, int batch, @SerializedName("pre_vote") boolean preVote,
             @SerializedName("hears_leader") boolean hearsLeader, @SerializedName("crash_after") Integer crashAfter,
-            List<Request> history, List<Request> inputs, boolean dump) {}
+            List<String> add, List<String> remove, List<Request> history, List<Request> inputs, boolean dump) {}
 
     /** A message as the judge sees it and as the library does. The sender's log has the entries of a snapshot. */
     record Envelope(Json shown, Object message, List<Json> senderLog) {}

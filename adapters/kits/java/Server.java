@@ -55,6 +55,9 @@ abstract class Server {
     /** Makes a server a "voter" or a "learner", or "removed". */
     void change(String member, String to) throws Exception {}
 
+    /** Adds and removes several voters at once, by joint consensus. */
+    void changeVoters(List<String> add, List<String> remove) throws Exception {}
+
     /** Replaces the applied entries by a snapshot. */
     void compact() throws Exception {}
 
@@ -171,6 +174,7 @@ abstract class Server {
             case "heartbeat" -> step("heartbeat", this::heartbeat);
             case "propose" -> step("propose", () -> propose(request.value()));
             case "change" -> step("propose", () -> change(request.member(), request.to()));
+            case "change_voters" -> step("propose", () -> changeVoters(request.add(), request.remove()));
             case "compact" -> step("compact", this::compact);
             case "read" -> step("read", () -> read(read));
             case "transfer" -> step("transfer", () -> transfer(request.member()));

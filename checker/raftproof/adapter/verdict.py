@@ -79,12 +79,13 @@ class AdapterJudgement(Judgement):
         kinds = Counter(finding.kind for finding in self.findings)
         nouns = {"safety": "safety violation", "panic": "failure", "standstill": "standstill", "deviation": "deviation"}
         found = listed([counted(kinds[kind], noun) for kind, noun in nouns.items() if kinds[kind]])  # type: ignore[index]
+        unsafe = ", ".join(deviation.guard for deviation in self.unsafe)
         return {
             "reject": found,
             "deviates": f"{found}; no property is violated in {counted(self.checked, 'step')}",
             "inconclusive": self.inconclusive_reason,
             "vacuous": "a situation that should occur never did",
-        }.get(self.verdict, "no finding")
+        }.get(self.verdict, f"no finding, but unsafe deviations are accepted: {unsafe}" if unsafe else "no finding")
 
     @property
     def headline(self) -> str:

@@ -9,10 +9,11 @@ from adapters.faulty import FAULTS
 from raftimpl.core.raft import Raft
 from raftproof.adapter.api import AdapterOrCommand, judge_adapter, judgement_of_replay
 from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.findings.reproductions import Reproduction, Symptom, reproduction_of, shrunk_reproduction
 from raftproof.adapter.findings.saved import SavedSchedule
 from raftproof.adapter.protocol import Adapter, ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
-from raftproof.adapter.replay import Schedule, replay
+from raftproof.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.adapter.schedules.events import EventScheduler
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.suite.rounds import REQUESTS
@@ -105,3 +106,8 @@ def two_leaders(network: Network | None = None) -> SavedSchedule:
     adapter = mutant("half-rounded-up")
     setup, events, _ = schedule_of(two_halves, adapter, "1234")
     return replayed(adapter, Schedule(setup._replace(network=network), events)).findings[0].main.saved
+
+
+def reproduce(adapter: Adapter, run: FinishedRun, symptom: Symptom) -> Reproduction:
+    """Return the shrunk reproduction of a run's fault."""
+    return shrunk_reproduction(adapter, reproduction_of(run, symptom, ""), lambda: False)

@@ -12,7 +12,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.adapter import ScriptedCluster, replay_schedule
 from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.findings.reproductions import reproduce, violation_symptom
+from raftproof.adapter.findings.reproductions import violation_symptom
 from raftproof.adapter.findings.saved import write_schedule
 from raftproof.adapter.protocol import Adapter, ClusterOptions, ClusterSetup
 from raftproof.adapter.recovery import MAX_LOOP_EVENTS, recover
@@ -21,7 +21,7 @@ from raftproof.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.kit import Cluster, Host
 from raftproof.report.findings.text import judgement_text
 from raftproof.report.narration.recordings import narrate_schedule
-from tests.checker.adapter.adapters import Ask, Changed, mutant, replayed, responding, sampled, schedule_of
+from tests.checker.adapter.adapters import Ask, Changed, mutant, replayed, reproduce, responding, sampled, schedule_of
 
 Script = Callable[[ScriptedCluster], object]
 
@@ -178,7 +178,7 @@ def test_a_saved_standstill_is_repeated_and_drawn_with_its_loop(tmp_path: Path) 
 def test_a_standstill_is_shrunk() -> None:
     adapter = ReferenceAdapter(IgnoresRejections)
     run = after(leave_one_behind, adapter)
-    found = reproduce(adapter, run, violation_symptom(run), "")
+    found = reproduce(adapter, run, violation_symptom(run))
     assert found.is_repeated
     assert found.length <= 12 < found.original_length
 

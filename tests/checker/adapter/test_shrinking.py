@@ -8,7 +8,6 @@ import pytest
 from raftproof.adapter.findings.reproductions import (
     Symptom,
     deviation_symptoms,
-    reproduce,
     schedule_showing,
     violation_symptom,
 )
@@ -21,6 +20,7 @@ from tests.checker.adapter.adapters import (
     Changed,
     mutant,
     random_run,
+    reproduce,
     responding,
     sampled,
 )
@@ -54,7 +54,7 @@ def first_fault(name: str) -> tuple[FinishedRun, Symptom]:
 )
 def test_no_event_of_a_shrunk_schedule_can_be_left_out(name: str) -> None:
     run, symptom = first_fault(name)
-    found = reproduce(mutant(name), run, symptom, "")
+    found = reproduce(mutant(name), run, symptom)
     assert found.is_repeated
     assert found.length <= min(MAX_LENGTHS[name], found.original_length)
     schedule = found.saved.schedule
@@ -85,8 +85,12 @@ def test_servers_options_and_faults_that_do_not_matter_are_left_out() -> None:
     adapter = responding("heartbeat", {"error": "boom"})
     events = (ClusterEvent(1, "timeout", "2"), ClusterEvent(2, "heartbeat", "4", crash_after=1))
     run = replay(adapter, Schedule(ClusterSetup(options=ClusterOptions(pre_vote=True)).resized(5, 1), events))
-    setup, shrunk, _ = reproduce(adapter, run, violation_symptom(run), "").saved.schedule
-    assert (setup.servers, setup.options.pre_vote, shrunk) == (("1",), False, (ClusterEvent(2, "heartbeat", "1"),))
+    setup, shrunk, _ = reproduce(adapter, run, violation_symptom(run)).saved.schedule
+    assert (setup.servers, setup.options.pre_vote, shrunk) == (
+        ("1", "2", "3"),
+        False,
+        (ClusterEvent(2, "heartbeat", "3"),),
+    )
 
 
 def test_shrinking_ends_at_its_limit(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -94,7 +98,7 @@ def test_shrinking_ends_at_its_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     run, symptom = first_fault("forget-log")
     asked = []
     counting = Changed(lambda request, ask: asked.append(request) or ask(request), MUTANTS["forget-log"].variant)
-    assert reproduce(counting, run, symptom, "").is_repeated
+    assert reproduce(counting, run, symptom).is_repeated
     assert len(asked) <= 2 * len(run.cluster.requests)
 
 
@@ -110,5 +114,5 @@ def test_shrinking_does_not_slip_to_another_panic() -> None:
     run = replay(
         Changed(change), Schedule(ClusterSetup(), (ClusterEvent(1, "timeout", "1"), ClusterEvent(2, "heartbeat", "1")))
     )
-    found = reproduce(Changed(change), run, violation_symptom(run), "")
+    found = reproduce(Changed(change), run, violation_symptom(run))
     assert (found.violation.reason, found.length, found.is_repeated) == ("deep", 2, True)

@@ -58,7 +58,7 @@ def test_a_restart_during_a_change_to_one_voter_commits_the_whole_log(
         cluster.elect("1", "123")
         cluster.replicate("1", "123")
         cluster.replicate("1", "1", "a", "b")
-        cluster.ask("change", "1", member="1", to="only voter")
+        cluster.ask("change_voters", "1", remove=["2", "3"])
         if restarts:
             cluster.reboot("1")
         cluster.elect("2", "23")

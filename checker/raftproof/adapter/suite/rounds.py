@@ -134,7 +134,8 @@ class AdapterSuite:
         by_symptom = {each.symptom.broad: each for each in others}
         for each in shrunk:
             by_symptom.pop(each.symptom.broad, None)
-        return [*shrunk, *by_symptom.values()]
+        has_answer = self.early_end == FAIL_FAST and any(each.symptom.kind in VIOLATIONS for each in shrunk)
+        return shrunk if has_answer else [*shrunk, *by_symptom.values()]
 
     def findings(self) -> list[Finding]:
         """Return the findings so far, without the deviations that the baseline accepts."""
@@ -258,11 +259,8 @@ class AdapterSuite:
         self, tasks: Tasks, batches: Sequence[SuiteBatch]
     ) -> Generator[tuple[SuiteBatch, BatchResult], None, None]:
         adapter = self._adapter
-        if (
-            isinstance(adapter, AdapterProcess)
-            and (tasks.width > 1 or not tasks.shares_memory)
-            and not self.plan.single
-        ):
+        is_parallel = len(batches) > 1 and (tasks.width > 1 or not tasks.shares_memory)
+        if is_parallel and isinstance(adapter, AdapterProcess):
             run = partial(run_in_worker, adapter.name, adapter.timeout)
             for batch, result in tasks.completed(run, batches, tasks.width, in_new_process=False):
                 yield batch, result or BatchResult(batch.part, error="its worker has died")

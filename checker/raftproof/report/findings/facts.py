@@ -10,6 +10,7 @@ from raftproof.adapter.findings.baseline import is_accepted
 from raftproof.adapter.findings.merging import Finding
 from raftproof.adapter.findings.reproductions import REPLAY, Reproduction
 from raftproof.adapter.verdict import AdapterJudgement
+from raftproof.oracle.trace.guards import GUARDS
 from raftproof.wording import counted, listed
 
 MAX_SHOWN_KINDS = 4
@@ -69,7 +70,7 @@ def reason_of(found: Reproduction) -> str:
     violation = found.violation
     if found.symptom.kind == "standstill":
         down = found.saved.down
-        return f"with {listed(down)} down, {violation.reason}" if down else violation.reason
+        return f"{violation.rule} is violated: with {listed(down) if down else 'no server'} down, {violation.reason}"
     return f"{violation.rule}: {violation.reason}" if found.symptom.kind == "deviation" else violation.reason
 
 
@@ -149,7 +150,7 @@ def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
             )
             for name, runs, recoveries, requests in judgement.sampled
         ]
-        statistics = ", ".join(f"{count:,} {name}" for name, count in judgement.statistics.items())
+        statistics = ", ".join(f"{name} {count:,}" for name, count in judgement.statistics.items())
         yield CoverageSection("Sampled", facts, statistics and f"In these runs: {statistics}.")
     if judgement.baseline:
         yield CoverageSection("Accepted deviations", list(baseline_facts(judgement)))
@@ -162,4 +163,7 @@ def baseline_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:
         count = sum(count for kind, count in judgement.deviation_counts.items() if entry.accepts(kind))
         term = None if entry.message_term in (None, "none") else f"{entry.message_term} term"
         place = ", ".join(filter(None, (entry.role, entry.input, term)))
-        yield ReportRow(entry.guard, f"{place or 'everywhere'}: {counted(count, 'step') if count else 'did not occur'}")
+        kind = "unsafe" if GUARDS[entry.guard].is_needed else "harmless"
+        yield ReportRow(
+            entry.guard, f"{kind}; {place or 'everywhere'}: {counted(count, 'step') if count else 'did not occur'}"
+        )

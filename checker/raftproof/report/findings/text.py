@@ -70,7 +70,7 @@ def finding_lines(number: int, finding: Finding, judgement: AdapterJudgement) ->
 def schedule_lines(found: Reproduction) -> Iterator[str]:
     headings = facts.schedule_headings(found)
     marks = {cause.request: cause.deviation.guard for cause in found.causes}
-    hidden = range(SHOWN_FIRST, len(found.requests) - SHOWN_LAST)
+    hidden = range(SHOWN_FIRST, found.length - SHOWN_LAST)
     for position, request in enumerate(found.requests):
         yield from wrapped(headings.get(position, ""), INDENT)
         if position not in hidden or position + 1 in marks:
