@@ -107,6 +107,7 @@ def layer_of(deviation: Deviation) -> ProofLayer:
 # Circumstances tell apart bugs that make the same guard false, such as two ways to miscount votes.
 
 UNUSUAL_EVENTS: Mapping[EventKind, str] = {
+    "crash": "a restart",
     "restart": "a restart",
     "change": "a membership change",
     "change_voters": "joint consensus",

@@ -104,12 +104,14 @@ def cause_key(reproduction: Reproduction, violations: Sequence[Reproduction]) ->
 
 
 def finding_of(group: Sequence[Reproduction], key: Hashable) -> Finding:
-    """Keep a reproduction only if no other one of its symptom needs fewer circumstances and is about as short."""
+    """Keep a reproduction only if none with the same symptom and repeating messages needs fewer circumstances."""
     main = next((each for each in group if each.guards == key), group[0])
     kept = [main]
     for each in sorted(group, key=lambda each: (len(each.needs), each.length)):
         is_caused_alike = each.symptom.kind not in VIOLATIONS or each.guards <= main.guards
-        alike = [other for other in kept if other.symptom.broad == each.symptom.broad]
+        alike = [
+            other for other in kept if (other.symptom.broad, other.repeating) == (each.symptom.broad, each.repeating)
+        ]
         if not alike or (is_caused_alike and not any(set(other.needs) <= set(each.needs) for other in alike)):
             kept.append(each)
     violations = [each for each in kept[1:] if each.symptom.kind != "deviation"]

@@ -60,6 +60,7 @@ class Reproduction:
         needs: The unusual circumstances of the schedule, such as "a restart".
         requests: Each request and its result in words. For a standstill, those of the recovery are included.
         recovery: The positions among `requests` of the recovery's first request, and of the first that repeats.
+        repeating: The types of the messages that repeat in a standstill.
         end: The state of each server after them, in words.
         found_by: The part of the suite.
         original_length: The number of events before shrinking; None if it was not shrunk.
@@ -73,6 +74,7 @@ class Reproduction:
     saved: SavedSchedule
     requests: tuple[str, ...]
     recovery: tuple[int, int] | None
+    repeating: frozenset[str]
     end: tuple[str, ...]
     found_by: str
     original_length: int | None = None
@@ -196,9 +198,15 @@ def reproduction_of(run: FinishedRun, symptom: Symptom, found_by: str) -> Reprod
         saved_schedule(FinishedRun(cluster, standstill), end, violation, failed),
         tuple(map(request_in_words, shown)),
         standstill and (standstill.start, standstill.loop.start),
+        repeating_types(FinishedRun(cluster, standstill)),
         tuple(map(partial(server_in_words, cluster, shown), cluster.servers)),
         found_by,
     )
+
+
+def repeating_types(run: FinishedRun) -> frozenset[str]:
+    loop = run.standstill.loop if run.standstill else ()
+    return frozenset(filter(None, (run.cluster.executed[position].event.message_type for position in loop)))
 
 
 def request_in_words(executed: Executed) -> str:

@@ -22,6 +22,7 @@ from raftproof.adapter.findings.reproductions import (
     Reproduction,
     Symptom,
     deviation_symptoms,
+    repeating_types,
     reproduction_of,
     shrunk_reproduction,
     violation_symptom,
@@ -111,7 +112,7 @@ class BatchResult:
     """The results of a batch, as plain values.
 
     Attributes:
-        steps: The steps that were compared with the specification.
+        steps: The judged steps. In replays for a recovery, only the properties are checked.
         deviations: The number of steps with each kind of deviation, and an example for each guard.
         faults: For each signature that is still wanted, the shortest run.
         shrunk: The result of a `ShrinkingPart`.
@@ -359,7 +360,7 @@ class BatchRunner:
             schedule = run.schedule
             last = cluster.executed[-1].event if cluster.executed and not run.standstill else None
             shape = (last and last.do, last and last.message_type, len(cluster.setup.members), bool(schedule.down))
-            self._keep((ending, shape, frozenset(unsafe)), len(schedule.events), run, ending)
+            self._keep((ending, shape, frozenset(unsafe), repeating_types(run)), len(schedule.events), run, ending)
 
     def _keep_as_start(self, guard: str, cluster: AdapterCluster, length: int) -> None:
         deviating = [cluster.start, *cluster.executed][length]

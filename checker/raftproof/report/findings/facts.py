@@ -76,6 +76,8 @@ def reason_of(found: Reproduction) -> str:
 
 def variant_text(found: Reproduction) -> str:
     needs = f", with {listed(found.needs)}" if found.needs and found.symptom.kind != "deviation" else ""
+    if found.repeating:
+        needs += f"; {listed(sorted(found.repeating))} repeat"
     return f"{Finding(found).title}{needs} ({counted(found.length, 'request')})"
 
 

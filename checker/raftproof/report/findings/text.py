@@ -20,7 +20,7 @@ SHOWN_FIRST = 10
 SHOWN_LAST = 40
 """The numbers of requests at the two ends of a long schedule."""
 
-MAX_LABEL_WIDTH = 48
+MAX_LABEL_WIDTH = 52
 
 
 def judgement_text(judgement: AdapterJudgement, directory: Path | None = None) -> str:
@@ -69,7 +69,9 @@ def finding_lines(number: int, finding: Finding, judgement: AdapterJudgement) ->
 
 def schedule_lines(found: Reproduction) -> Iterator[str]:
     headings = facts.schedule_headings(found)
-    marks = {cause.request: cause.deviation.guard for cause in found.causes}
+    marks: dict[int, list[str]] = {}
+    for request_number, deviation in found.causes:
+        marks.setdefault(request_number, []).append(deviation.guard)
     hidden = range(SHOWN_FIRST, found.length - SHOWN_LAST)
     for position, request in enumerate(found.requests):
         yield from wrapped(headings.get(position, ""), INDENT)
@@ -78,7 +80,7 @@ def schedule_lines(found: Reproduction) -> Iterator[str]:
         elif position == hidden.start:
             yield f"{INDENT}     ... the file of --save has all requests"
         if position + 1 in marks:
-            yield f"{INDENT}     ✗ deviates: {marks[position + 1]}"
+            yield f"{INDENT}     ✗ deviates: {', '.join(marks[position + 1])}"
     yield from wrapped(headings.get(len(found.requests), ""), INDENT)
     if found.saved.failed is not None:
         yield f"{INDENT}     ✗ it fails in this request"

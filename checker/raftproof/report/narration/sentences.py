@@ -50,11 +50,15 @@ def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep) 
     has_led = "leader" in (before.role, after.role) and before.term == after.term
     commits = after.commit > before.commit and (has_led or is_elected)
     if is_elected:
-        voter = f" by the vote of {step.message.sender}" if step.message else ""
+        is_refused = getattr(step.message, "granted", True) is False
+        by = "after a refusal from" if is_refused else "by the vote of"
+        voter = f" {by} {step.message.sender}" if step.message else ""
         told.text = f"becomes leader of term {after.term}{voter}"
         told.badge = after.term
     elif step.message:
         told.text = received_text(before, after, step.message, step.sends)
+    elif any(isinstance(sent, trace.PreVote) for sent in step.sends) and step.event in ("timeout", "other"):
+        told.text = "asks for pre-votes"
     elif step.event == "timeout":
         effects = {"candidate": f"starts an election for term {after.term}", "pre-candidate": "asks for pre-votes"}
         told.text = effects.get(after.role, "times out, but starts no election")
