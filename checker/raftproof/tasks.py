@@ -44,6 +44,9 @@ MAX_RETRIES = 3
 TASKS_AHEAD = 32
 """Tasks for each worker that are submitted before their results are needed."""
 
+BEFORE_WORKER_EXITS: list[Callable[[], None]] = []
+"""A worker calls these when it is cancelled, from another thread than that of its task."""
+
 
 class WorkerLostError(ChildProcessError):
     """The worker of a task died in every attempt."""
@@ -275,6 +278,8 @@ def work(lifeline: int) -> None:
 
     def exit_with_parent() -> None:
         os.read(lifeline, 1)
+        for clean_up in BEFORE_WORKER_EXITS:
+            clean_up()
         os._exit(0)
 
     threading.Thread(target=exit_with_parent, daemon=True).start()

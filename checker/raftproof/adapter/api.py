@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 
 from raftimpl.core.raft import MAX_SERVERS
@@ -25,7 +26,7 @@ from raftproof.adapter.protocol import Adapter, ClusterSetup
 from raftproof.adapter.replay import FinishedRun, replay
 from raftproof.adapter.suite.parts import EXPLORATIONS, ExplorationPart
 from raftproof.adapter.suite.rounds import METHODS, AdapterSuite, SuitePlan, SuiteProgress
-from raftproof.adapter.verdict import AdapterJudgement, deviations_of, judgement_of
+from raftproof.adapter.verdict import AdapterJudgement, deviations_of, judgement_of, lacking_requests
 from raftproof.errors import UsageError, unknown_name
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError
@@ -228,7 +229,7 @@ def judgement_of_replay(run: FinishedRun, baseline: tuple[BaselineEntry, ...]) -
         against=TraceValidator.against,
         assumptions=cluster.validator.assumptions,
         violation=next((finding.main.violation for finding in findings if finding.kind in VIOLATIONS), None),
-        inconclusive_reason=next(iter(errors), ""),
+        inconclusive_reason=next(chain(errors, lacking_requests(cluster.unsupported)), ""),
         deviations=deviations_of(cluster.validator.deviations, counts, baseline),
         findings=tuple(findings),
         deviation_counts=dict(counts),

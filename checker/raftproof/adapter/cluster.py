@@ -73,6 +73,7 @@ class AdapterCluster:
     Attributes:
         states: The last reported state of each server, also of a crashed one.
         logs: The entries of each server, also those in its snapshot.
+        applied: The number of entries in each state machine, if the adapter reports them.
         snapshots: The index up to which a server may have replaced entries by a snapshot.
         committed_log: The longest log that any server has committed.
         crashed: The servers that do not run.
@@ -102,6 +103,7 @@ class AdapterCluster:
         self.validator = (TraceValidator if checks == "specification" else SafetyValidator)(self.header, self.network)
         self.states: dict[str, TraceState] = {}
         self.logs: dict[str, list[TracedEntry]] = {server: [] for server in self.servers}
+        self.applied = dict.fromkeys(self.servers, 0)
         self.snapshots = dict.fromkeys(self.servers, 0)
         self.committed_log: list[TracedEntry] = []
         self.crashed: set[str] = set()
@@ -266,6 +268,10 @@ class AdapterCluster:
         self.states[server] = state
         if step.log is not None:
             log[step.log.keep :] = step.log.entries
+        if step.applied is not None:
+            self.applied[server] = step.applied.keep + len(step.applied.entries)
+        elif step.event == "start":
+            self.applied[server] = 0
         if type(step.message) is InstallSnapshot and before is not None and state.commit > before.commit:
             index = self.snapshots[server] = step.message.index
             if step.log is None and state.last == index:  # a step need not report the entries of a snapshot

@@ -177,7 +177,12 @@ class AdapterProcess:
         self._reader.join(STDERR_TIMEOUT_S)
         if code is None:
             return "closed its stdout"
-        return f"ended with exit code {code}" if code >= 0 else f"was ended by {signal.Signals(-code).name}"
+        return f"ended with exit code {code}" if code >= 0 else f"was ended by {signal_name(-code)}"
+
+    def stop_if_busy(self) -> None:
+        """Kill a process that owes a response; any other ends when its stdin does. Another thread may call this."""
+        if self._has_failed:
+            kill(self._process)
 
     def close(self) -> None:
         """End the process and its children: first by closing its stdin, then by SIGKILL."""
@@ -190,6 +195,10 @@ class AdapterProcess:
         self._reader.join(STDERR_TIMEOUT_S)
         self._stdout.close()
         self._stderr.close()
+
+
+def signal_name(number: int) -> str:
+    return next((each.name for each in signal.Signals if each == number), f"signal {number}")
 
 
 def unwritten_part(pipe: int, data: bytes) -> bytes:

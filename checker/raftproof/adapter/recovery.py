@@ -27,7 +27,7 @@ from raftproof.oracle import steps as msg
 from raftproof.wording import counted, listed
 from raftspec import properties
 
-Goal = Literal["election", "commit", "catch-up", "joint consensus", "read", "transfer"]
+Goal = Literal["election", "commit", "catch-up", "apply", "joint consensus", "read", "transfer"]
 
 FULL_PATIENCE = 8
 """The factor for the rounds of a recovery, before it is a standstill. Shrinking uses 1, and confirms with this."""
@@ -54,6 +54,7 @@ PROBLEMS: dict[Goal, str] = {
     "election": "no leader is elected",
     "commit": "the leader {} commits no write",
     "catch-up": "server {} does not catch up",
+    "apply": "server {} does not apply a committed write",
     "joint consensus": "the leader {} does not leave joint consensus",
     "read": "server {} answers no read",
     "transfer": "server {} campaigns at the request of its leader, but is not elected",
@@ -193,17 +194,30 @@ class Recovery:
             committed = cluster.logs[leader][: state.commit]
             if behind := [server for server in members if cluster.logs[server][: state.commit] != committed]:
                 return UnmetGoal("catch-up", behind[0])
-        if self._write is None or self._write.term != state.term:
-            self._write = PendingWrite(state.term, state.last + 1)
-        if state.last < self._write.at:
-            cluster.execute_at("propose", leader)
-        if cluster.states[leader].commit < self._write.at:
-            return UnmetGoal("commit", leader)
-        if behind := [server for server in members if cluster.states[server].commit < self._write.at]:
-            return UnmetGoal("catch-up", behind[0])
+        if unmet := self._request_write(leader, members):
+            return unmet
         if configuration.outgoing and "change_voters" in cluster.can:
             return UnmetGoal("joint consensus", leader)
-        return self._request_reads(leader, members) if "read" in cluster.can and not self._down else None
+        return self._request_reads(leader, members) if "read" in cluster.can else None
+
+    def _request_write(self, leader: str, members: Sequence[str]) -> UnmetGoal | None:
+        """All members must store, commit and apply a new write. A follower that is stuck is named before its leader."""
+        cluster = self._cluster
+        states = cluster.states
+        if self._write is None or self._write.term != states[leader].term:
+            self._write = PendingWrite(states[leader].term, states[leader].last + 1)
+        term, index = self._write
+        if states[leader].last < index:
+            cluster.execute_at("propose", leader)
+        if states[leader].last < index:
+            return UnmetGoal("commit", leader)
+        stages: list[tuple[Goal, list[str]]] = [
+            ("catch-up", [each for each in members if last_position(cluster.logs[each][:index]) != (term, index)]),
+            ("commit", [leader] if states[leader].commit < index else []),
+            ("catch-up", [each for each in members if states[each].commit < index]),
+            ("apply", [each for each in members if "applied" in cluster.can and cluster.applied[each] < index]),
+        ]
+        return next((UnmetGoal(goal, behind[0]) for goal, behind in stages if behind), None)
 
     def _request_reads(self, leader: str, members: Sequence[str]) -> UnmetGoal | None:
         """Read at the leader and at one more member. That one may refuse; but if it asks the leader, it must answer."""
@@ -280,10 +294,10 @@ class Recovery:
             yield self._live
 
     def _fire_slow_timers(self, server: str, goal: Goal) -> bool:
-        """Return False if a leader that works has stepped down. That would end any standstill of a follower.
+        """Return False if a leader that commits has stepped down. That would end any standstill of a follower.
 
         Many adapters let a whole election timeout pass without messages, which a leader takes for a lost quorum. So
-        this timer of a leader that works fires only as a last resort.
+        this timer of a leader that hears a quorum and takes writes fires only as a last resort.
         """
         cluster = self._cluster
         works = False
@@ -297,7 +311,8 @@ class Recovery:
             works = self._hears_quorum(server) and goal != "commit"
             if not works or 2 * len(self._round_starts) >= self._max_rounds:
                 cluster.execute_at("timeout", server)
-        if works and cluster.states[server].role != "leader":
+        has_committed = self._write is None or cluster.states[server].commit >= self._write.at
+        if works and has_committed and cluster.states[server].role != "leader":
             return False
         self._deliver_all()
         return True

@@ -1,7 +1,7 @@
 """The verdict about an adapter: its findings, and what was explored completely, sampled, and left out."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
@@ -21,8 +21,8 @@ from raftproof.oracle.trace.validator import TraceValidator
 from raftproof.verdict import Verdict
 from raftproof.wording import counted, listed
 
-ENOUGH_STEPS = 50_000
-"""In so many steps of random runs with three servers or more, every activity occurs hundreds of times."""
+ENOUGH_STEPS = 30_000
+"""In so many steps of random runs with three servers or more, every activity occurs many times."""
 
 ALWAYS_LEFT_OUT = "as for every library: the lengths of timeouts, the limits of messages, and races within a server"
 
@@ -167,13 +167,22 @@ def doubts(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
     for exploration in judgement.explorations:
         if exploration.ending == "unsound hash" or (suite.plan.single and exploration.ending == "limit"):
             yield exploration.reason
-    for do in sorted({do for result in suite.results for do in result.unsupported if do in recovery.NEEDED_REQUESTS}):
-        yield f"the adapter does not support {do}, which every cluster needs"
+    for result in suite.results:
+        yield from lacking_requests(result.unsupported)
     if sampled_steps(suite.results) >= ENOUGH_STEPS:
         yield from (f"{name}: 0 in all runs, although the adapter takes the requests" for name in never_happened(suite))
+    usual = [each for each in suite.results if isinstance(each.part, RandomPart) and len(each.part.setup.members) >= 3]
+    if usual and not any(result.runs for result in usual):
+        yield f"{usual[0].part}: {usual[0].left_out}"
     is_tested = judgement.explorations or any(result.runs and not result.left_out for result in suite.results)
     if not is_tested and suite.plan.methods != ("self-check",):
         yield next((f"{result.part}: {result.left_out}" for result in suite.results), "the adapter can follow no part")
+
+
+def lacking_requests(unsupported: Collection[str]) -> Iterator[str]:
+    for do in recovery.NEEDED_REQUESTS:
+        if do in unsupported:
+            yield f"the adapter does not support {do}, which every cluster needs"
 
 
 def sampled_steps(results: Sequence[BatchResult]) -> int:
@@ -201,7 +210,7 @@ def left_out(suite: AdapterSuite) -> Iterator[str]:
         yield from (f"the request {do}: {reason}" for do, reason in result.unsupported.items())
         if result.left_out or result.error:
             yield f"{'the rest of ' if result.runs else ''}{result.part}: {result.left_out or result.error}"
-    explored = {result.exploration.name for result in suite.results if result.exploration}
+    explored = {result.part.exploration.name for result in suite.results if isinstance(result.part, ExplorationPart)}
     unexplored = [each.name for each in suite.explorations if each.name not in explored]
     if unexplored and not suite.early_end:
         yield f"explorations that need more --effort, or --exploration NAME: {', '.join(unexplored)}"

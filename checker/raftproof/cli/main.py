@@ -99,6 +99,8 @@ def find_command(group: str | None, word: str) -> Command:
     """Return a command of a group, or of the program. Raises UsageError."""
     if group:
         known = {command.name.removeprefix(f"{group} "): command for command in commands_in(group)}
+        if word not in known and OTHER_WORDS.get(word, "").startswith(f"{group} "):
+            raise UsageError(f"unknown {group} command {word!r}: did you mean {OTHER_WORDS[word]!r}?")
         if word not in known:
             raise unknown_name(f"{group} command", word, known)
         return known[word]
@@ -161,6 +163,8 @@ def usage_error_of(error: Any, parser: CommandParser) -> UsageError:
         known = [name for parameter in parser.params for name in (*parameter.opts, *parameter.secondary_opts)]
         options = [name for name in known if name.startswith("-")]
         advice = f"raftproof {parser.name} -h lists all options"
+        if error.option_name == "--adapter":
+            advice = "for another library, use raftproof judge adapter COMMAND"
         return unknown_name("option", error.option_name, [*options, "--help"], advice)
     message = error.format_message().removesuffix(".")
     return UsageError(message[:1].lower() + message[1:])

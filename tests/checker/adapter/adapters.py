@@ -108,6 +108,6 @@ def two_leaders(network: Network | None = None) -> SavedSchedule:
     return replayed(adapter, Schedule(setup._replace(network=network), events)).findings[0].main.saved
 
 
-def reproduce(adapter: Adapter, run: FinishedRun, symptom: Symptom) -> Reproduction:
+def reproduce(adapter: Adapter, run: FinishedRun, symptom: Symptom, max_requests: int = 40_000) -> Reproduction:
     """Return the shrunk reproduction of a run's fault."""
-    return shrunk_reproduction(adapter, reproduction_of(run, symptom, ""), lambda: False)
+    return shrunk_reproduction(adapter, reproduction_of(run, symptom, ""), max_requests, lambda: False)

@@ -5,10 +5,11 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
 from raftproof.adapter import judge_adapter, replay_schedule
-from raftproof.adapter.findings.baseline import BaselineEntry, DeviationKind, read_baseline, write_baseline
+from raftproof.adapter.findings.baseline import BaselineEntry, DeviationKind, extend_baseline, read_baseline
 from raftproof.adapter.findings.saved import SavedSchedule, write_schedule
 from raftproof.cli.main import main
 from raftproof.errors import UsageError
@@ -38,7 +39,9 @@ def leader_of_a_half() -> SavedSchedule:
 
 
 def baseline_with(directory: Path, *entries: BaselineEntry) -> Path:
-    write_baseline(directory / "baseline.toml", entries, ())
+    fields = (msgspec.to_builtins(entry).items() for entry in entries)
+    tables = ("[[accept]]\n" + "".join(f'{name} = "{value}"\n' for name, value in each) for each in fields)
+    (directory / "baseline.toml").write_text("".join(tables), encoding="utf-8")
     return directory / "baseline.toml"
 
 
@@ -100,20 +103,21 @@ def test_a_written_baseline_accepts_the_same_runs_and_a_narrower_one_does_not(tm
     first = sampled(mutant("match-goes-back"), 5_000)
     assert first.verdict == "deviates"
     assert f"--allow {first.findings[0].rule}" in judgement_text(first)
-    write_baseline(file, (), first.deviation_counts)
+    extend_baseline(file, first.deviation_counts)
     assert sampled(mutant("match-goes-back"), 5_000, baseline=file).is_accepted
-    write_baseline(file, [BaselineEntry(first.findings[0].rule, input="crash")], ())
+    baseline_with(tmp_path, BaselineEntry(first.findings[0].rule, input="crash"))
     assert sampled(mutant("match-goes-back"), 5_000, baseline=file).findings
 
 
-@pytest.mark.parametrize("reason", ["reviewed", 'a "quote", a \\ and\na second line', "\x7f \x00 ü 😀"], ids=ascii)
-def test_writing_keeps_reviewed_entries(reason: str, tmp_path: Path) -> None:
+def test_writing_keeps_reviewed_entries_and_comments(tmp_path: Path) -> None:
     file = tmp_path / "baseline.toml"
-    reviewed = (BaselineEntry("skip-terms", reason=reason),)
-    assert write_baseline(file, reviewed, [KIND, KIND._replace(guard="skip-terms")]) == 1
-    assert read_baseline(file) == (*reviewed, BaselineEntry(*KIND))
+    reviewed = '# Ask Ann.\n[[accept]]\nguard = "skip-terms"\nreason = "reviewed"'
+    file.write_text(reviewed, encoding="utf-8")
+    assert extend_baseline(file, [KIND, KIND._replace(guard="skip-terms")]) == 1
+    assert read_baseline(file) == (BaselineEntry("skip-terms", reason="reviewed"), BaselineEntry(*KIND))
+    assert file.read_text(encoding="utf-8").startswith(reviewed)
     assert file.read_text(encoding="utf-8").count("# unsafe") == 1
-    assert write_baseline(file, read_baseline(file), [KIND]) == 0
+    assert extend_baseline(file, [KIND]) == 0
 
 
 def test_the_command_adds_entries_to_a_baseline(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

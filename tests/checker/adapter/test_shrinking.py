@@ -93,12 +93,11 @@ def test_servers_options_and_faults_that_do_not_matter_are_left_out() -> None:
     )
 
 
-def test_shrinking_ends_at_its_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftproof.adapter.findings.reproductions.MAX_SHRINK_REQUESTS", 1)
+def test_shrinking_ends_at_its_limit() -> None:
     run, symptom = first_fault("forget-log")
     asked = []
     counting = Changed(lambda request, ask: asked.append(request) or ask(request), MUTANTS["forget-log"].variant)
-    assert reproduce(counting, run, symptom).is_repeated
+    assert reproduce(counting, run, symptom, max_requests=1).is_repeated
     assert len(asked) <= 2 * len(run.cluster.requests)
 
 

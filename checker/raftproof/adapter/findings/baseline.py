@@ -4,8 +4,7 @@ An entry is as narrow as a step can be described: besides the guard, it has the 
 new bug that makes the same guard false elsewhere is still reported. No baseline hides a violated property.
 """
 
-import json
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable
 from pathlib import Path
 from typing import Literal, NamedTuple
 
@@ -96,19 +95,14 @@ def read_baseline(path: Path) -> tuple[BaselineEntry, ...]:
     return entries
 
 
-def write_baseline(path: Path, kept: Sequence[BaselineEntry], kinds: Iterable[DeviationKind]) -> int:
-    """Write some entries, and one for each kind that they do not accept; return the number of new entries."""
-    new = [BaselineEntry(*kind) for kind in sorted(kinds) if kind.guard in GUARDS and not is_accepted(kind, kept)]
-    tables = []
-    for entry in (*kept, *new):
-        fields = msgspec.to_builtins(entry) | {"reason": entry.reason}
-        lines = [f"{name} = {toml_string(value)}" for name, value in fields.items()]
-        remark = "  # unsafe: the proof needs this guard" if GUARDS[entry.guard].is_needed else ""
-        tables.append("\n".join(["", f"[[accept]]{remark}", *lines, ""]))
-    write_file(path, HEADING + "".join(tables))
+def extend_baseline(path: Path, kinds: Iterable[DeviationKind]) -> int:
+    """Append an entry for each kind that a file does not accept yet; return their number. The file need not exist."""
+    known = read_baseline(path) if path.is_file() else ()
+    text = read_file(path).decode() if path.is_file() else HEADING
+    new = [kind for kind in sorted(kinds) if kind.guard in GUARDS and not is_accepted(kind, known)]
+    for kind in new:
+        remark = "  # unsafe: the proof needs this guard" if GUARDS[kind.guard].is_needed else ""
+        lines = [f'{name} = "{value}"' for name, value in kind._asdict().items()]
+        text += "\n".join(["", f"[[accept]]{remark}", *lines, 'reason = ""', ""])
+    write_file(path, text)
     return len(new)
-
-
-def toml_string(text: str) -> str:
-    """Return a quoted text. TOML has the escapes of JSON, but also forbids a raw DEL."""
-    return json.dumps(text, ensure_ascii=False).replace("\x7f", "\\u007f")

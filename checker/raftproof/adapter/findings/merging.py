@@ -5,15 +5,13 @@ from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import get_args
 
+from raftproof.adapter.cluster import TIMELY_RESPONSES
 from raftproof.adapter.findings.reproductions import VIOLATIONS, FaultClass, Reproduction
 
 MAX_VARIANTS = 5
 
 REQUESTS_PER_CIRCUMSTANCE = 10
 """A reader suspects each circumstance of a schedule. So one that needs fewer is better, even if it is longer."""
-
-REPLICATION_GOALS = ("commit", "catch-up")
-"""A follower that is stuck stops all commits as soon as the leader needs it. So these are one kind of standstill."""
 
 
 @dataclass(frozen=True)
@@ -45,7 +43,7 @@ class Finding:
         if self.kind == "deviation":
             return f"{'unsafe' if self.is_unsafe else 'harmless'} deviation: {self.rule}"
         if self.kind == "adapter":
-            return f"the adapter breaks the protocol: {self.rule}"
+            return "no response in time" if self.rule == TIMELY_RESPONSES else "a response does not fit the protocol"
         if self.kind == "standstill":
             return f"standstill: {self.main.violation.reason.rpartition(' in ')[0] or self.main.violation.reason}"
         return "the library fails" if self.kind == "panic" else f"{self.rule} is violated"
@@ -58,7 +56,7 @@ def merged(reproductions: Iterable[Reproduction]) -> list[Finding]:
     groups: dict[Hashable, list[Reproduction]] = defaultdict(list)
     owners: dict[str, Hashable] = {}  # for each guard, the first group that names it
     for each in violations:
-        key = cause_key(each, violations)
+        key = cause_key(each, ordered)
         groups[key].append(each)
         for guard in key if isinstance(key, frozenset) else ():
             owners.setdefault(guard, key)
@@ -80,27 +78,36 @@ def severity(reproduction: Reproduction) -> tuple[int, bool, int, int]:
     return kind, not reproduction.is_repeated, len(reproduction.guards), effort
 
 
-def effect_key(reproduction: Reproduction) -> Hashable:
-    symptom = reproduction.symptom
-    return "replication" if symptom.kind == "standstill" and symptom.detail in REPLICATION_GOALS else symptom
+def cause_key(reproduction: Reproduction, others: Sequence[Reproduction]) -> Hashable:
+    """Return the fewest of a reproduction's guards that are known to cause a safety violation; else its symptom.
 
-
-def cause_key(reproduction: Reproduction, violations: Sequence[Reproduction]) -> Hashable:
-    """Return the fewest of a reproduction's guards that are known to cause a safety violation; else its effect.
-
-    A standstill or a panic needs no deviation. It is taken for the effect of a known cause only if it never occurs
-    without one.
+    A standstill needs no deviation. Nor does a panic, which is taken for the effect of a known cause only if it never
+    occurs without one.
     """
-    known = [other.guards for other in violations if other.symptom.kind == "safety" and other.guards]
+    known = [other for other in others if other.symptom.kind == "safety" and other.guards]
 
     def causes_in(each: Reproduction) -> list[frozenset[str]]:
-        return [guards for guards in known if guards <= each.guards]
+        return [cause.guards for cause in known if cause.guards <= each.guards and explains(cause, each, others)]
 
-    effect = effect_key(reproduction)
-    alike = [other for other in violations if effect_key(other) == effect]
-    if reproduction.symptom.kind != "safety" and not all(map(causes_in, alike)):
-        return effect
-    return min(causes_in(reproduction), key=len, default=effect)
+    symptom = reproduction.symptom
+    alike = [other for other in others if other.symptom == symptom]
+    if symptom.kind == "safety" or (symptom.kind == "panic" and all(map(causes_in, alike))):
+        return min(causes_in(reproduction), key=len, default=symptom)
+    return symptom
+
+
+def explains(cause: Reproduction, effect: Reproduction, others: Sequence[Reproduction]) -> bool:
+    """Return whether the guards of one violation suffice for another, which has them too.
+
+    They do not if it violates another property, and has a further guard that is a bug of its own: one that is also
+    false without them, but has no other violation.
+    """
+    if cause.symptom == effect.symptom:
+        return True
+    apart = [other for other in others if other.guards.isdisjoint(cause.guards)]
+    independent = {guard for other in apart for guard in other.guards}
+    listed = {guard for other in apart if other.symptom.kind == "safety" for guard in other.guards}
+    return effect.guards.isdisjoint(independent - listed)
 
 
 def finding_of(group: Sequence[Reproduction], key: Hashable) -> Finding:

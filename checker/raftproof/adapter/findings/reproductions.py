@@ -27,9 +27,6 @@ VIOLATIONS: tuple[FaultClass, ...] = ("safety", "panic", "standstill")
 REPLAY = "the replay"
 """The `found_by` of a schedule that the user has given."""
 
-MAX_SHRINK_REQUESTS = 40_000
-"""For one schedule."""
-
 MAX_DETAIL_CHARACTERS = 200
 
 
@@ -123,12 +120,16 @@ def schedule_showing(run: FinishedRun, symptom: Symptom) -> Schedule | None:
     return None if end is None else Schedule(run.cluster.setup, tuple(run.cluster.events[:end]))
 
 
-def shrunk_reproduction(adapter: Adapter, found: Reproduction, must_stop: Callable[[], bool]) -> Reproduction:
+def shrunk_reproduction(
+    adapter: Adapter, found: Reproduction, max_requests: int, must_stop: Callable[[], bool]
+) -> Reproduction:
     """Shrink the schedule of a reproduction, and repeat the result with all checks."""
     symptom = found.symptom
+    if symptom.rule == TIMELY_RESPONSES:  # each attempt would wait as long
+        return found
     # A short recovery fails sooner. But a library may only be slow, so the result must be confirmed.
     for patience in (1, FULL_PATIENCE) if symptom.kind == "standstill" else (1,):
-        attempts = ShrinkAttempts(adapter, symptom, patience, must_stop)
+        attempts = ShrinkAttempts(adapter, symptom, patience, max_requests, must_stop)
         with suppress(*END_OF_RUN):
             repeated = replay(adapter, shrunk(found.saved.schedule, attempts))
             if schedule_showing(repeated, symptom):
@@ -143,11 +144,12 @@ class ShrinkAttempts:
     adapter: Adapter
     symptom: Symptom
     patience: int
+    max_requests: int
     must_stop: Callable[[], bool]
     requests: int = 0
 
     def __call__(self, schedule: Schedule) -> Schedule | None:
-        if self.requests >= MAX_SHRINK_REQUESTS or self.must_stop():
+        if self.requests >= self.max_requests or self.must_stop():
             raise LimitReachedError
         try:
             checks: Literal["specification", "properties"] = "specification" if self.symptom.deviation else "properties"

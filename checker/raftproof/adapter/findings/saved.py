@@ -17,6 +17,8 @@ from raftspec.properties import FORMER_NAMES
 FORMAT = "raftproof/schedule/1"
 FORMER_FORMAT = "raftproof/lockstep/1"
 
+NEEDED_FIELDS = {"change": ("member", "to"), "transfer": ("member",)}
+
 
 class FailedRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The last request of a schedule, if no step was reported for it: its server, its input, and its message."""
@@ -107,4 +109,7 @@ def read_schedule(path: Path) -> SavedSchedule:
             if name not in known:
                 text = f"event {event.number} names server {name!r}, which is not in `servers`"
                 raise FormatError(str(path), 0, text)
+        for name in NEEDED_FIELDS.get(event.do, ()):
+            if getattr(event, name) is None:
+                raise FormatError(str(path), 0, f"event {event.number} is a {event.do}: expected its `{name}`")
     return msgspec.structs.replace(saved, rule=FORMER_NAMES.get(saved.rule, saved.rule))

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 
 from raftproof.adapter.cluster import AdapterCluster
-from raftproof.oracle.steps import InstallSnapshot, TraceState, TraceStep
+from raftproof.oracle.steps import InstallSnapshot, Other, TimeoutNow, TraceState, TraceStep
 
 NEEDED_REQUESTS: Mapping[str, str] = {
     "elections won": "timeout",
@@ -16,6 +16,9 @@ NEEDED_REQUESTS: Mapping[str, str] = {
     "logs truncated": "propose",
     "restarts": "restart",
     "membership changes": "change",
+    "joint changes": "change_voters",
+    "transfers": "transfer",
+    "lost quorums": "check_quorum",
     "snapshots installed": "compact",
     "reads answered": "read",
 }
@@ -30,6 +33,8 @@ def statistics_of(cluster: AdapterCluster) -> Counter[str]:
             for name in activities_of(step, before):
                 statistics[name] += 1
             before = step.state
+        if executed.event.do == "change_voters" and any(step.log for step in executed.steps):
+            statistics["joint changes"] += 1
     return statistics
 
 
@@ -43,6 +48,10 @@ def activities_of(step: TraceStep, before: TraceState) -> Iterator[str]:
         yield "logs truncated"
     elif step.log is not None and step.event == "propose":
         yield "membership changes" if any(entry.configuration for entry in step.log.entries) else "writes appended"
+    if step.event == "check_quorum" and before.role == "leader" and state.role != "leader":
+        yield "lost quorums"
+    if type(step.message) in (TimeoutNow, Other) and before.role == "follower" and state.role != "follower":
+        yield "transfers"
     if step.answers:
         yield "reads answered"
     if type(step.message) is InstallSnapshot and state.commit > before.commit:

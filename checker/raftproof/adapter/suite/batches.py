@@ -209,7 +209,7 @@ class BatchRunner:
             case ExplorationPart():
                 self._run_exploration(part)
             case ShrinkingPart():
-                self.result.shrunk = shrunk_reproduction(self._adapter, part.found, self._is_late)
+                self.result.shrunk = shrunk_reproduction(self._adapter, part.found, self._batch.requests, self._is_late)
 
     def _run_script(self, part: ScriptPart) -> None:
         """Follow a script as far as the library can, then judge its events like those of any run."""

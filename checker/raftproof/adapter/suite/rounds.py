@@ -32,7 +32,7 @@ from raftproof.adapter.suite.parts import (
 from raftproof.budget import SearchProgress
 from raftproof.engine.simulation.walks import seed_of_walk
 from raftproof.oracle.errors import NoResponseError
-from raftproof.tasks import Tasks
+from raftproof.tasks import BEFORE_WORKER_EXITS, Tasks
 
 Method = Literal["self-check", "scripts", "random", "explorations"]
 
@@ -43,6 +43,10 @@ REQUESTS = 900_000
 
 ROUND_REQUESTS = (30_000, 60_000, 120_000)
 """The requests of the first rounds; all later ones are like the last. A small first round shows shallow bugs soon."""
+
+SHRINK_REQUESTS = 40_000
+MIN_SHRINK_REQUESTS = 10_000
+"""The limit for one schedule: by default, and with any effort."""
 
 MORE_SHRUNK = 6
 SHRINKING_SHARE = 0.3
@@ -89,8 +93,10 @@ class SuiteProgress(NamedTuple):
 
 @cache
 def adapter_of_worker(command: str, timeout: float) -> AdapterProcess:
-    """Start one adapter in each worker. It ends with the worker, which closes its stdin."""
-    return AdapterProcess(command, timeout)
+    """Start one adapter in each worker. It ends with the worker, even if it hangs."""
+    adapter = AdapterProcess(command, timeout)
+    BEFORE_WORKER_EXITS.append(adapter.stop_if_busy)
+    return adapter
 
 
 def run_in_worker(command: str, timeout: float, batch: SuiteBatch) -> BatchResult:
@@ -150,11 +156,12 @@ class AdapterSuite:
                     self.questions.append(answer)
                     if answer.answer == "no":
                         self._progress(SuiteProgress(f"adapter: {answer.question} no", is_news=True))
+            shrink_requests = max(MIN_SHRINK_REQUESTS, round(SHRINK_REQUESTS * min(1, self.plan.effort)))
             for parts in self._rounds():
                 first = len(self.results)
                 self._run_round(tasks, parts)
                 if self.early_end in ("", FAIL_FAST):
-                    self._run_round(tasks, [(part, 0) for part in self._shrinking(self.results[first:])])
+                    self._run_round(tasks, [(part, shrink_requests) for part in self._shrinking(self.results[first:])])
                 if self.early_end:
                     return
         except NoResponseError as error:

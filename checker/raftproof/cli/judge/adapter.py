@@ -1,6 +1,7 @@
 """`raftproof judge adapter`: drive another implementation through its adapter, and list its bugs."""
 
 import shlex
+import signal
 import sys
 from pathlib import Path
 from typing import Annotated, Any
@@ -8,7 +9,7 @@ from typing import Annotated, Any
 import typer
 
 from raftproof.adapter.api import judge_adapter, replay_schedule
-from raftproof.adapter.findings.baseline import BaselineEntry, read_baseline, write_baseline
+from raftproof.adapter.findings.baseline import extend_baseline, read_baseline
 from raftproof.adapter.process import RESPONSE_TIMEOUT_S
 from raftproof.adapter.suite.rounds import METHODS
 from raftproof.adapter.verdict import AdapterJudgement
@@ -111,8 +112,8 @@ def adapter(
     """
     program = adapter_command(command, rules)
     has_bounds = require_compatible(context, (*bound_options, "candidates", "cut"))
-    require_writable(json, junit, new_baseline, save and save / PAGE_NAME)
-    reviewed_entries(new_baseline)  # refuse an invalid file before the long run
+    require_outputs(save, json, junit, new_baseline, replay)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # like Ctrl-C: a cancelled job keeps its findings
     explore: Bounds | str | None = exploration
     if has_bounds:
         links = {"candidates": o.parse_candidates(candidates), "cut": o.parse_cut(cut)}
@@ -167,6 +168,20 @@ def require_compatible(context: typer.Context, all_bounds: tuple[str, ...]) -> b
     return bool(bounds)
 
 
+def require_outputs(
+    save: Path | None, json: str | None, junit: Path | None, new_baseline: Path | None, replay: Path | None
+) -> None:
+    """Raise UsageError or FormatError before the long run, if a file cannot be written or would be lost."""
+    files = [Path(each).resolve() for each in (json, junit, new_baseline, save and save / PAGE_NAME) if each]
+    if len(set(files)) < len(files):
+        raise UsageError("--json, --junit, --write-baseline and --save name the same file: expected one for each")
+    if save and replay and replay.resolve().parent == save.resolve():
+        raise UsageError(f"--save {save} would replace the report of the replayed schedule: give another directory")
+    require_writable(json, junit, new_baseline, save and save / PAGE_NAME)
+    if new_baseline and new_baseline.is_file():
+        read_baseline(new_baseline)
+
+
 def adapter_command(command: str | None, rules: str | None) -> str:
     """Return the command of the adapter, or that of the reference adapter with --rules."""
     if (command is None) == (rules is None):
@@ -174,10 +189,6 @@ def adapter_command(command: str | None, rules: str | None) -> str:
     if command is not None:
         return command
     return shlex.join([sys.executable, "-m", REFERENCE_ADAPTER, *variant_options(variant_name(None, rules))])
-
-
-def reviewed_entries(baseline: Path | None) -> tuple[BaselineEntry, ...]:
-    return read_baseline(baseline) if baseline and baseline.is_file() else ()
 
 
 def print_reports(
@@ -191,7 +202,7 @@ def print_reports(
     if save:
         save_report(judgement, save)
     if baseline:
-        added = write_baseline(baseline, reviewed_entries(baseline), judgement.deviation_counts)
+        added = extend_baseline(baseline, judgement.deviation_counts)
         print_text(f"\n{baseline} has {counted(added, 'new entry', 'new entries')} to review.", json)
     is_faulty = judgement.adapter_errors and judgement.verdict != "reject"
     return USAGE_ERROR if is_faulty else EXIT_CODES[judgement.verdict]
