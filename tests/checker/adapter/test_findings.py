@@ -79,7 +79,7 @@ def found(kind: FaultClass, rule: str, guards: str = "", detail: str = "", needs
     violation = Violation("", "", rule, "")
     causes = tuple(DeviatingStep(1, Deviation(violation, guard, is_unsafe=True)) for guard in guards)
     return Reproduction(
-        Symptom(kind, rule, detail), violation, causes, tuple(needs), two_leaders(), (), None, (), "", 0
+        Symptom(kind, rule, detail), violation, causes, tuple(needs), two_leaders(), (), None, frozenset(), (), "", 0
     )
 
 
@@ -93,7 +93,11 @@ GROUPS = {
     "the same panic twice": ([("panic", "P", "", "x"), ("panic", "P", "", "x")], [["P"]]),
     "two panics": ([("panic", "P", "", "x"), ("panic", "P", "", "y")], [["P"], ["P"]]),
     "a panic that needs no guard": ([("panic", "P", "a", "x"), ("panic", "P", "", "x")], [["P"]]),
-    "a stuck follower": ([("standstill", "A", "", "commit"), ("standstill", "L", "", "catch-up")], [["A", "L"]]),
+    "a standstill after a bug": ([("safety", "A", "a"), ("standstill", "L", "a", "read")], [["A"], ["L"]]),
+    "a second bug beside a frequent one": (
+        [("safety", "A", "a"), ("safety", "B", "ab"), ("deviation", "b", "b")],
+        [["A"], ["B"]],
+    ),
     "two standstills": ([("standstill", "A", "", "election"), ("standstill", "L", "", "read")], [["A"], ["L"]]),
     "other circumstances": ([("safety", "A", "a", "", "r"), ("safety", "A", "a", "", "s")], [["A", "A"]]),
     "more circumstances": ([("safety", "A", "a", "", "r"), ("safety", "A", "a", "", "rs")], [["A"]]),

@@ -125,6 +125,30 @@ def test_a_standstill_may_need_a_server_that_is_down() -> None:
 
 
 @pytest.mark.thorough
+class StopsApplying(ReferenceServer):
+    def applied(self) -> list[dict[str, Any]]:
+        return list(super().applied())[:1]
+
+
+class ReadsWaitForAll(Raft):
+    def is_read_confirmed(self, state: core.ServerState, read: core.PendingRead) -> bool:
+        return all(state.acked_round[peer] >= read.read_round for peer in self.peers(state))
+
+
+def test_a_state_machine_that_gets_no_entries_is_a_standstill() -> None:
+    assert replay(Cluster("", partial(StopsApplying, Raft)), IDLE).standstill.goal == "apply"
+
+
+def test_reads_must_be_answered_while_a_minority_is_down() -> None:
+    assert replay(ReferenceAdapter(ReadsWaitForAll), IDLE).standstill is None
+    assert replay(ReferenceAdapter(ReadsWaitForAll), IDLE._replace(down=("3",))).standstill.goal == "read"
+
+
+def test_a_replay_without_heartbeats_is_no_accept() -> None:
+    schedule = schedule_of(leave_one_behind, ReferenceAdapter())._replace(down=())
+    assert replayed(responding("heartbeat", {"unsupported": "no"}), schedule).verdict == "inconclusive"
+
+
 def test_the_suite_tries_recoveries_without_a_minority() -> None:
     judgement = sampled(ReferenceAdapter(WaitsForAll), 20_000, fail_fast=True)
     assert judgement.findings[0].kind == "standstill"
@@ -249,6 +273,27 @@ def test_a_habit_is_no_standstill(habit: str, script: Script, down: str) -> None
     assert cluster.violation is None
     live = [server for server in cluster.servers if server not in down]
     assert all(cluster.committed_log[-1].data.startswith("w") and cluster.states[server].commit for server in live)
+
+
+class BacksUpAtHeartbeats(StepsDownAtTimeout):
+    """After a rejection, it tries the entry before at its next heartbeat."""
+
+    def handle_rejection(
+        self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse
+    ) -> core.Step:
+        if not self.counts_rejection(state, follower, response):
+            return core.Step(state)
+        return core.Step(self.probing_from(state, follower, response.index))
+
+
+def test_a_leader_that_needs_long_for_its_only_follower_is_not_deposed() -> None:
+    def leave_one_far_behind(cluster: ScriptedCluster) -> None:
+        cluster.elect("1", "12")
+        for value in range(30):
+            cluster.replicate("1", "12", f"v{value}")
+        cluster.take_over("2", "12")
+
+    assert after(leave_one_far_behind, ReferenceAdapter(BacksUpAtHeartbeats), down="1").cluster.violation is None
 
 
 def test_each_leader_has_heartbeat_timeouts() -> None:

@@ -215,3 +215,13 @@ def test_the_suite_ends_if_no_further_run_can_begin(response: dict[str, str]) ->
 
     judgement = judge_adapter(Changed(change))
     assert judgement.verdict == "inconclusive"
+
+
+def test_an_adapter_for_single_servers_only_is_not_accepted() -> None:
+    begins = count()
+
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        is_refused = request["do"] == "begin" and next(begins) and len(request["servers"]) > 1
+        return {"unsupported": "too many"} if is_refused else ask(request)
+
+    assert sampled(Changed(change), servers=None).verdict == "inconclusive"

@@ -85,3 +85,23 @@ def test_two_voters_have_no_leader_after_an_interrupted_removal(reproduction: Re
         cluster.reboot("1")
         cluster.settle("12")
         cluster.elect("2", "12")
+
+
+def test_a_refused_pre_vote_does_not_spread_the_newer_term(reproduction: Reproduction) -> None:
+    """Server 2 has the longer log and server 1 the later term. Each refuses the other, in forty timeouts."""
+    with reproduction("microraft") as cluster:
+        cluster.waiting.clear()
+        cluster.elect("2", "23")
+        cluster.reboot("2")
+        cluster.waiting.clear()
+        for candidate, voter in ("13", "31"):  # each gets a vote, but does not learn of it
+            cluster.ask("timeout", candidate)
+            cluster.exchange(candidate, voter)
+            cluster.ask("timeout", candidate)
+            cluster.pass_on(candidate, voter)
+            cluster.waiting.clear()
+        cluster.ask("crash", "3")
+        for server in "12" * 20:
+            cluster.ask("timeout", server)
+            cluster.settle("12")
+            assert cluster.states[server].role == "follower"

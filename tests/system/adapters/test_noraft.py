@@ -60,3 +60,18 @@ def test_truncated_entries_return_after_a_restart(reproduction: Reproduction) ->
         cluster.ask("crash", "1")
         cluster.ask("restart", "1")
         assert cluster.values("1") == ["no-op"]
+
+
+def test_a_leader_that_has_appended_its_own_removal_never_campaigns_again(reproduction: Reproduction) -> None:
+    """Server 1 has the best log, but no longer campaigns. Server 2 needs its vote, in forty timeouts."""
+    with reproduction("noraft", servers="12") as cluster:
+        cluster.elect("1", "12")
+        cluster.replicate("1", "12")
+        cluster.ask("change", "1", member="1", to="removed")
+        cluster.exchange("1", "2")
+        cluster.reboot("1")
+        cluster.waiting.clear()
+        for server in "12" * 20:
+            cluster.ask("timeout", server)
+            cluster.settle("12")
+        assert not cluster.leaders()

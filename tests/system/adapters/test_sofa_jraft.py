@@ -90,3 +90,25 @@ def test_a_late_refusal_during_a_snapshot_stops_replication(reproduction: Reprod
         cluster.elect("2", "123")
         cluster.replicate("2", "123")
         assert applied(cluster, "3") == applied(cluster, "1")
+
+
+def test_a_follower_that_compacts_after_a_lost_response_never_catches_up(reproduction: Reproduction) -> None:
+    """Server 3 refuses each probe, because its snapshot has replaced the entry before. The leader never goes on."""
+    with reproduction("sofa_jraft", "--compact") as cluster:
+        cluster.elect("1", "123")
+        cluster.replicate("1", "123")
+        cluster.replicate("1", "12", "a")
+        for _ in range(5):
+            if cluster.states["3"].commit < 2:
+                cluster.ask("heartbeat", "1")
+                cluster.exchange("1", "3")
+                cluster.pass_on("1", "3")
+        cluster.waiting.clear()
+        cluster.ask("compact", "3")
+        cluster.ask("propose", "1", value="b")
+        cluster.settle("123")
+        cluster.ask("propose", "1", value="c")
+        for _ in range(20):
+            cluster.ask("heartbeat", "1")
+            cluster.settle("123")
+        assert cluster.states["3"].commit < cluster.states["1"].commit
