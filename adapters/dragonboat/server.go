@@ -80,9 +80,9 @@ func (s *server) tickAfter(elapsed uint64) {
 	s.work()
 }
 
-// Timeout also makes a leader give up a transfer. With CheckQuorum, the request of that name does.
+// Timeout also makes a leader give up a transfer. With CheckQuorum, it steps down if no quorum has answered.
 func (s *server) Timeout() {
-	if s.role() != "leader" || (!*checkQuorum && s.field("leaderTransferTarget").Uint() != raft.NoNode) {
+	if s.role() != "leader" || s.field("leaderTransferTarget").Uint() != raft.NoNode {
 		s.tickAfter(2 * electionTicks)
 	}
 }

@@ -138,13 +138,14 @@ func (a *adapter) setElapsed(ticks int) {
 	*(*int)(field.Addr().UnsafePointer()) = ticks
 }
 
-// Timeout also makes a leader give up a transfer. With CheckQuorum, the request of that name does.
+// Timeout also makes a leader give up a transfer. With CheckQuorum, it steps down if no quorum has answered.
 func (a *adapter) Timeout() {
-	if !a.settings.checkQuorum && a.node.BasicStatus().LeadTransferee != raft.None {
+	if a.node.BasicStatus().LeadTransferee != raft.None {
 		a.setElapsed(electionTicks)
 		a.node.Tick()
+	} else {
+		_ = a.node.Campaign()
 	}
-	_ = a.node.Campaign()
 	a.work()
 }
 

@@ -203,9 +203,9 @@ impl Server for Adapter {
         self.reads.clear();
     }
 
-    /// This also makes a leader give up a transfer. With CheckQuorum, the request of that name does.
+    /// This also makes a leader give up a transfer. With CheckQuorum, it steps down if no quorum has answered.
     fn timeout(&mut self, host: &mut Host<Self>) {
-        if !self.is_leader() || (!self.options.check_quorum && self.node().raft.lead_transferee.is_some()) {
+        if !self.is_leader() || self.node().raft.lead_transferee.is_some() {
             self.tick_after(ELECTION_TICKS);
             self.work(host);
         }

@@ -7,10 +7,11 @@ import pytest
 
 from adapters.catalogue import describe, library_names
 from adapters.cli import main
-from raftproof.adapter import ScriptedCluster
+from raftproof.adapter import ScriptedCluster, scripted
 from raftproof.adapter.capabilities import capabilities_of
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import single_entries
+from raftproof.adapter.recovery import recover
 from raftproof.adapter.schedules.figure_8 import SERVERS, figure_8
 from raftproof.oracle.errors import InconclusiveError
 from tests.support.toolchains import adapter
@@ -52,6 +53,18 @@ def test_figure_8(name: str) -> None:
     expected_verdict, expected_text = FIGURE_8.get(name, ("accept", ""))
     assert verdict == expected_verdict, reason
     assert expected_text in reason
+
+
+@pytest.mark.parametrize(
+    ("name", "option"), [("etcd_raft", "-check-quorum"), ("raft_rs", "--check-quorum"), ("dragonboat", "-check-quorum")]
+)
+def test_a_leader_with_check_quorum_gives_up_a_transfer_to_a_server_that_is_down(name: str, option: str) -> None:
+    with scripted(adapter(name, option)) as cluster:
+        cluster.elect("1", "123")
+        cluster.replicate("1", "123")
+        cluster.ask("transfer", "1", member="2")
+        assert recover(cluster, down=["2"]) is None
+        assert cluster.violation is None
 
 
 @pytest.mark.parametrize("name", DRIVEN)
