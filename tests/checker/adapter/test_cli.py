@@ -51,8 +51,8 @@ def test_a_finding_is_saved_and_replayed(tmp_path: Path, capsys: Capture) -> Non
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("workers", ["1", "2"])
-def test_ctrl_c_keeps_the_findings(workers: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("workers", "stop"), [("1", signal.SIGINT), ("2", signal.SIGINT), ("2", signal.SIGTERM)])
+def test_ctrl_c_keeps_the_findings(workers: str, stop: signal.Signals, tmp_path: Path) -> None:
     """The budget is far too large to end by itself."""
     options = ["--effort", "1000", "--workers", workers, "--save", str(tmp_path)]
     with subprocess.Popen(
@@ -64,7 +64,7 @@ def test_ctrl_c_keeps_the_findings(workers: str, tmp_path: Path) -> None:
         preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),  # a background job ignores it
     ) as process:
         assert any("finding: " in line for line in process.stderr)
-        os.killpg(process.pid, signal.SIGINT)  # as a terminal does
+        os.killpg(process.pid, stop)  # as a terminal does, or a CI job at its limit
         out, err = process.communicate()
     assert (process.returncode, out[:6]) == (1, "REJECT")
     assert "the rest of the suite: interrupted" in out
