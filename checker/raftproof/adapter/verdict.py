@@ -22,7 +22,7 @@ from raftproof.verdict import Verdict
 from raftproof.wording import counted, listed
 
 ENOUGH_STEPS = 30_000
-"""In so many steps of random runs with three servers or more, every activity occurs many times."""
+"""In this number of steps of random runs with three servers or more, every activity occurs many times."""
 
 ALWAYS_LEFT_OUT = "as for every library: the lengths of timeouts, the limits of messages, and races within a server"
 

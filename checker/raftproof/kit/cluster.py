@@ -33,7 +33,7 @@ QUIET_EVENTS = ("timeout", "heartbeat", "propose", "other")
 """These steps are reported only if they have a visible effect."""
 
 MAX_TICKS = 100
-"""A library that still works after so many iterations without an input has failed."""
+"""A library that still works after this number of iterations without an input has failed."""
 
 FAILURES = (Exception, SystemExit)
 """Each of these is a failure of the library."""
