@@ -4,6 +4,7 @@ import os
 import sys
 import tempfile
 import time
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -17,7 +18,8 @@ def test_a_worker_refuses_other_code() -> None:
 
 
 def test_a_worker_that_always_dies_has_no_result() -> None:
-    assert list(LocalTasks(1).completed(os._exit, [9], 1)) == [(9, None)]
+    with closing(LocalTasks(1)) as tasks:
+        assert list(tasks.completed(os._exit, [9], 1)) == [(9, None)]
 
 
 def process_id(_: int) -> int:
