@@ -91,7 +91,7 @@ def adapter(
     unusual states, a majority must recover: elect, commit, and bring its members up to date.
 
     Each finding has its cause and a shrunk schedule. The report ends with what was explored completely, sampled and
-    left out. This takes about three minutes on two cores; Ctrl-C keeps the findings so far.
+    left out. With a fast adapter, this takes about three minutes on two cores. Ctrl-C keeps the findings so far.
 
     Exit codes:
       0  accept
