@@ -19,7 +19,7 @@ MAX_WINDOW = 4
 
 
 class LimitReachedError(Exception):
-    """Raised by an `Attempt` that may make no more requests."""
+    """Raised by an `Attempt` whose budget of requests is spent."""
 
 
 def shrunk(schedule: Schedule, attempt: Attempt) -> Schedule:

@@ -42,7 +42,7 @@ class LiveSet(NamedTuple):
 
 
 class Situation(NamedTuple):
-    """A state of a cluster, as far as the choice depends on it. The pair of a server with itself describes it alone."""
+    """The features of a cluster's state that the choice uses. A server paired with itself stands for it alone."""
 
     pairs: tuple[tuple[Pair, int], ...]
     leaders: frozenset[str]
