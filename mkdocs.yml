@@ -55,6 +55,7 @@ nav:
       - Run a cluster: tutorials/run.md
       - Replicate a job queue: tutorials/job-queue.md
       - Judge a history: tutorials/judge.md
+      - The MIT Raft lab: tutorials/lab.md
   - Guides:
       - Model your protocol: guides/protocols.md
       - Simulate a large cluster: guides/simulate.md
@@ -64,7 +65,7 @@ nav:
       - How many servers, and where?: guides/placement.md
       - Prove a quorum rule: guides/quorums.md
       - Find the bugs of another Raft: guides/adapter.md
-      - Test a Raft with threads: guides/threads.md
+      - Find the races of a Go Raft: guides/threads.md
       - Replicate your state machine: guides/library.md
       - Operate a cluster: guides/operations.md
       - Replace a failed server: guides/replace.md
@@ -90,6 +91,7 @@ nav:
       - Architecture: design/architecture.md
       - How exploration works: design/exploration.md
       - How the server works: design/server.md
+      - The runtime for Go: design/go-runtime.md
       - The proof: design/proof.md
       - The proof of liveness: design/liveness.md
       - Claims: design/claims.md

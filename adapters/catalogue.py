@@ -16,12 +16,11 @@ class Description(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     name: str
     """The name of the library, as its authors write it."""
-    toolchain: Literal["c", "go", "go-test", "rust", "java", "node", "python"]
-    """With "go-test", the adapter is a compiled test, which may use testing/synctest."""
+    toolchain: Literal["c", "go", "rust", "java", "node", "python"]
     version: str = ""
     """For the list of libraries. The lock file of the toolchain decides which version is built."""
-    mode: Literal["adapter", "trace"] = "adapter"
-    """The subcommand of `raftproof judge`. With "trace", the program runs by itself and prints a trace."""
+    mode: Literal["adapter", "threads"] = "adapter"
+    """The subcommand of `raftproof judge`. With "threads", the judge builds the directory itself."""
     build: tuple[str, ...] = ()
     """More arguments for the compiler."""
     arguments: tuple[str, ...] = ()
@@ -62,8 +61,6 @@ def build_program(directory: Path, description: Description) -> tuple[str, ...]:
             return (str(toolchains.c_program(directory, flags)),)
         case "go":
             return (str(toolchains.go_program(directory, directory.name, command=("build", *flags))),)
-        case "go-test":
-            return (str(toolchains.go_program(directory, directory.name, command=("test", "-c", *flags))),)
         case "rust":
             return (str(toolchains.rust_program(directory, flags)),)
         case "java":

@@ -1,13 +1,13 @@
 """The command `python -m adapters`: build the adapter of a library, and run `raftproof judge` on it."""
 
 import argparse
+import os
 import shlex
-import subprocess
 import sys
 from collections.abc import Sequence
 
-from adapters import faulty, toolchains
-from adapters.catalogue import build, describe, library_names
+from adapters import faulty
+from adapters.catalogue import ADAPTERS, build, describe, library_names
 from raftproof.cli.exits import USAGE_ERROR
 from raftproof.cli.main import main as raftproof
 from raftproof.errors import RaftproofError, UsageError
@@ -17,8 +17,8 @@ USAGE = "python -m adapters [NAME] [--build] [--fault FAULT] [JUDGE OPTIONS] [--
 DESCRIPTION = """\
 Build the adapter of a Raft library, and judge the library. Without NAME, list the libraries.
 
-Judge options go to `raftproof judge adapter`; see its --help. For a library that is recorded,
-they go to `raftproof judge trace`. Adapter options replace the `options` in NAME/adapter.toml;
+Judge options go to `raftproof judge adapter`; see its --help. For a library with threads,
+they go to `raftproof judge threads`. Adapter options replace the `options` in NAME/adapter.toml;
 NAME/README.md lists them.
 """
 
@@ -70,11 +70,17 @@ def main(arguments: Sequence[str]) -> int:
         if chosen.name is None:
             print_libraries()
             return 0
+        if describe(chosen.name).mode == "threads":
+            if chosen.build or chosen.fault or adapter_options is not None:
+                raise UsageError(
+                    f"{chosen.name} has no adapter to build or to give options: the judge runs its threads"
+                )
+            return judge("threads", os.path.relpath(ADAPTERS / chosen.name), judge_options)
         command = adapter_command(chosen.name, adapter_options, chosen.fault)
         if chosen.build:
             print(shlex.join(command))
             return 0
-        return judge(chosen.name, command, judge_options)
+        return judge("adapter", shlex.join(command), judge_options)
     except RaftproofError as error:
         print(f"adapters: {error}", file=sys.stderr)
         return USAGE_ERROR
@@ -93,28 +99,13 @@ def print_libraries() -> None:
 def adapter_command(name: str, options: Sequence[str] | None, fault: str | None) -> list[str]:
     """Build an adapter; return its command with options. None stands for those of its description."""
     description = describe(name)
-    if fault and description.mode != "adapter":
-        raise UsageError(f"--fault needs an adapter, but {name} records a trace")
     print(f"building {name} ({description.toolchain})", file=sys.stderr)
     command = [*build(name), *(description.options if options is None else options)]
     return faulty.with_fault(fault, command) if fault else command
 
 
-def judge(name: str, command: Sequence[str], options: Sequence[str]) -> int:
-    """Run the judge on a built adapter. Print its command first, so that the user can repeat and vary it."""
-    mode = describe(name).mode
-    subject = shlex.join(command) if mode == "adapter" else record(name, command)
+def judge(mode: str, subject: str, options: Sequence[str]) -> int:
+    """Run the judge. Print its command first, so that the user can repeat and vary it."""
     arguments = ["judge", mode, subject, *options]
     print(shlex.join(["raftproof", *arguments]), file=sys.stderr)
     return raftproof(arguments)
-
-
-def record(name: str, command: Sequence[str]) -> str:
-    """Run a program that prints a trace; return the path of a file with this trace."""
-    path = toolchains.BUILD / f"{name}.trace.ndjson"
-    print(f"{shlex.join(command)} > {shlex.quote(str(path))}", file=sys.stderr)
-    with path.open("wb") as trace:
-        done = subprocess.run(command, stdout=trace, check=False)
-    if done.returncode:
-        raise UsageError(f"the recording of {name} ended with exit code {done.returncode}")
-    return str(path)

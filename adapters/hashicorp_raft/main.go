@@ -1,178 +1,120 @@
-// Command hashicorp_raft records what a cluster of hashicorp/raft does, as a trace of docs/reference/traces.md. The library has
-// goroutines and timers of its own, so no two recordings are the same.
+// Command hashicorp_raft lets `raftproof judge threads` run hashicorp/raft, unchanged, in virtual time.
 package main
 
 import (
-	"bufio"
-	"flag"
-	"fmt"
 	"io"
-	"math/rand"
-	"os"
-	"runtime/debug"
-	"sync/atomic"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"raftproof/simulation"
 )
 
-// timeout is that of heartbeats and elections. A shorter one leads to more elections.
-const timeout = 60 * time.Millisecond
+const timeout = 300 * time.Millisecond
 
 func main() {
-	size := flag.Int("servers", 3, "in the cluster")
-	duration := flag.Duration("duration", 2*time.Second, "how long to record")
-	loss := flag.Float64("loss", 0.05, "the chance that a message is lost")
-	crashWhileVoting := flag.Float64("crash-while-voting", 0, "the chance that a server stops in the middle of writing a vote")
-	flag.Parse()
-	c := newCluster(*size, *loss, *crashWhileVoting)
-	c.run(*duration)
-	out := bufio.NewWriter(os.Stdout)
-	c.recorder.lock.Lock() // For ever: what happens from now on is not recorded.
-	must(write(out, header{"raftproof/trace/1", c.names, "unordered", source()}, c.recorder.steps))
-	must(out.Flush())
+	simulation.Main(simulation.Library{
+		Name:         "hashicorp/raft v1.7.3",
+		Start:        start,
+		NewDisk:      func() simulation.Disk { return newDisk() },
+		IsTested:     func(function, _ string) bool { return strings.HasPrefix(function, "github.com/hashicorp/raft.") },
+		Describe:     describe,
+		HasSnapshots: true,
+		HasTransfers: true,
+		SkipsIndexes: true,
+	})
 }
 
-// source names the library and its version.
-func source() string {
-	info, _ := debug.ReadBuildInfo()
-	for _, module := range info.Deps {
-		if module.Path == "github.com/hashicorp/raft" {
-			return module.Path + " " + module.Version
-		}
-	}
-	return ""
+// Every server of this library begins in term 1, with an entry that names the members. The reports count terms and
+// indexes from there, so that all servers begin in term 0 with an empty log.
+func shown(termOrIndex uint64) int { return max(int(termOrIndex), 1) - 1 }
+
+func nameOf(id int) string { return strconv.Itoa(id) }
+
+type server struct {
+	*transport
+	host *simulation.Host
+	disk *disk
+	raft *raft.Raft
 }
 
-// A cluster is its servers, and what happens to them.
-type cluster struct {
-	recorder         *recorder
-	network          *network
-	names            []string
-	isolated         atomic.Value // the name of a server that is cut off from all others, or ""
-	crashWhileVoting float64
-	values           int
-}
-
-func newCluster(size int, loss, crashWhileVoting float64) *cluster {
-	c := &cluster{recorder: &recorder{servers: map[string]*server{}}, crashWhileVoting: crashWhileVoting}
-	c.isolated.Store("")
-	c.network = &network{recorder: c.recorder, loss: loss, inboxes: map[string]chan *transport{}, isCut: c.isCut}
-	var members raft.Configuration
-	for i := range size {
-		name := fmt.Sprint(i + 1)
-		c.names = append(c.names, name)
-		members.Servers = append(members.Servers, raft.Server{ID: raft.ServerID(name), Address: raft.ServerAddress(name)})
-	}
-	for _, name := range c.names {
-		s := &server{name: name, recorder: c.recorder, stable: raft.NewInmemStore(), logs: raft.NewInmemStore()}
-		c.recorder.servers[name] = s
-		c.network.inboxes[name] = make(chan *transport, 1)
-		unused := &transport{life: &life{server: s}}
-		must(raft.BootstrapCluster(config(name), s.logs, s.stable, raft.NewDiscardSnapshotStore(), unused, members))
-		s.term, s.length, s.shownLength, s.shownKeep = bootTerm, bootIndex, bootIndex, bootIndex
-	}
-	for _, name := range c.names {
-		c.start(c.recorder.servers[name])
-	}
-	return c
-}
-
-func config(name string) *raft.Config {
+func start(host *simulation.Host) simulation.Server {
+	s := &server{transport: &transport{host: host, consumer: make(chan raft.RPC)}, host: host, disk: host.Disk.(*disk)}
 	config := raft.DefaultConfig()
-	config.LocalID = raft.ServerID(name)
-	config.HeartbeatTimeout, config.ElectionTimeout, config.LeaderLeaseTimeout = timeout, timeout, timeout
-	config.CommitTimeout = timeout / 10
-	config.MaxAppendEntries = 4
-	config.SnapshotThreshold, config.SnapshotInterval = 1<<40, time.Hour
-	config.Logger = hclog.New(&hclog.LoggerOptions{Output: io.Discard})
-	return config
-}
-
-// start gives a server a node, and then its inbox to whoever has something for it.
-func (c *cluster) start(s *server) {
-	l := &life{server: s, ended: make(chan struct{})}
-	l.crashWhileVoting = func() bool { return rand.Float64() < c.crashWhileVoting }
-	t := &transport{life: l, network: c.network, consumer: make(chan raft.RPC)}
-	s.role, s.handling, s.answers = follower, nil, nil
-	node, err := raft.NewRaft(config(s.name), machine{}, l, l, raft.NewDiscardSnapshotStore(), t)
-	must(err)
-	node.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
-		role, ok := o.Data.(raft.RaftState)
-		return ok && l.writing(func() error { s.roleHasChanged(role); return nil }) != nil
-	}))
-	c.recorder.lock.Lock()
-	s.node, s.life = node, l
-	s.tell("start", nil)
-	c.recorder.lock.Unlock()
-	c.network.inboxes[s.name] <- t
-}
-
-// crash stops a server that is neither handling a call nor beginning an election. What is on its disk stays.
-func (c *cluster) crash(s *server) {
-	<-c.network.inboxes[s.name]
-	c.recorder.lock.Lock()
-	for s.isVoting && !s.life.hasEnded() {
-		c.recorder.lock.Unlock()
-		time.Sleep(time.Millisecond)
-		c.recorder.lock.Lock()
+	config.LocalID = raft.ServerID(nameOf(host.ID))
+	config.HeartbeatTimeout, config.ElectionTimeout, config.LeaderLeaseTimeout = timeout, timeout, timeout/2
+	config.SnapshotInterval = time.Hour // the simulation asks for snapshots
+	config.TrailingLogs = 2             // or no follower would ever need one
+	config.Logger = hclog.NewNullLogger()
+	if len(s.disk.logs) == 0 && s.disk.snapshot == nil {
+		s.disk.bootstrap(host.Servers)
 	}
-	node := s.node
-	if !s.life.hasEnded() {
-		close(s.life.ended)
-	}
-	s.node = nil
-	c.recorder.lock.Unlock()
-	must(node.Shutdown().Error())
-}
-
-func (c *cluster) isCut(from, to string) bool {
-	isolated := c.isolated.Load()
-	return isolated == from || isolated == to
-}
-
-// run lets things happen for some time.
-func (c *cluster) run(duration time.Duration) {
-	for end := time.Now().Add(duration); time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
-		s := c.recorder.servers[c.names[rand.Intn(len(c.names))]]
-		switch chance := rand.Intn(100); {
-		case s.life.hasEnded(), chance < 1:
-			c.crash(s)
-			time.Sleep(time.Duration(rand.Int63n(int64(timeout))))
-			c.start(s)
-		case chance < 3:
-			c.isolated.Store(s.name)
-		case chance < 6:
-			c.isolated.Store("")
-		case chance < 40:
-			c.propose()
-		}
-	}
-}
-
-// propose gives values to all servers. Those that are no leaders refuse.
-func (c *cluster) propose() {
-	for _, name := range c.names {
-		c.values++
-		c.recorder.servers[name].node.Apply([]byte(fmt.Sprint(c.values)), timeout)
-	}
-}
-
-// A machine is a state machine that has no state.
-type machine struct{}
-
-// Apply implements raft.FSM.
-func (machine) Apply(*raft.Log) any { return nil }
-
-// Snapshot implements raft.FSM.
-func (machine) Snapshot() (raft.FSMSnapshot, error) { return nil, errUnsupported }
-
-// Restore implements raft.FSM.
-func (machine) Restore(snapshot io.ReadCloser) error { return snapshot.Close() }
-
-func must(err error) {
-	if err != nil {
+	var err error
+	if s.raft, err = raft.NewRaft(config, machine{s}, s.disk, s.disk, snapshotStore{s.disk}, s.transport); err != nil {
 		panic(err)
 	}
+	return s
 }
+
+func (s *server) Propose(command int) (index, term int) {
+	s.raft.Apply([]byte(strconv.Itoa(command)), timeout)
+	return 0, 0
+}
+
+func (s *server) Leadership() (int, bool) {
+	return shown(s.raft.CurrentTerm()), s.raft.State() == raft.Leader
+}
+
+func (s *server) Transfer(to int) {
+	s.raft.LeadershipTransferToServer(raft.ServerID(nameOf(to)), raft.ServerAddress(nameOf(to)))
+}
+
+func (s *server) State() (simulation.State, bool) {
+	d := s.disk
+	state := simulation.State{Term: shown(d.numbers["CurrentTerm"]), Vote: simulation.Nobody, Commit: shown(s.raft.CommitIndex())}
+	if vote, err := strconv.Atoi(d.texts["LastVoteCand"]); err == nil && d.numbers["LastVoteTerm"] == d.numbers["CurrentTerm"] {
+		state.Vote = vote
+	}
+	if d.snapshot != nil {
+		state.Offset = shown(d.snapshot.Index)
+	}
+	for index := uint64(state.Offset) + 2; d.logs[index].Index == index; index++ {
+		state.Log = append(state.Log, entryOf(d.logs[index]))
+	}
+	return state, true
+}
+
+func entryOf(log raft.Log) simulation.Entry {
+	command, _ := strconv.Atoi(string(log.Data))
+	return simulation.Entry{Term: shown(log.Term), Command: command}
+}
+
+// A machine is the raft.FSM.
+type machine struct{ *server }
+
+func (m machine) Apply(log *raft.Log) any {
+	if m.host.Apply(shown(log.Index), entryOf(*log).Command) && m.raft != nil {
+		go m.raft.Snapshot()
+	}
+	return nil
+}
+
+func (m machine) Snapshot() (raft.FSMSnapshot, error) { return content(m.host.Snapshot()), nil }
+
+func (m machine) Restore(snapshot io.ReadCloser) error {
+	data, err := io.ReadAll(snapshot)
+	m.host.Restore(simulation.SnapshotIndex(data), data)
+	return err
+}
+
+type content []byte
+
+func (c content) Persist(sink raft.SnapshotSink) error {
+	_, err := sink.Write(c)
+	return err
+}
+
+func (content) Release() {}

@@ -93,3 +93,9 @@ def temporary_directory(prefix: str, option: str) -> Path:
         return Path(mkdtemp(prefix=prefix))
     except OSError as error:
         raise UsageError(f"cannot create a temporary directory: {error}; give {option} DIR") from error
+
+
+def cache_home() -> Path:
+    """Return the directory for files that can be made again. It may not exist yet."""
+    home = os.environ.get("RAFTPROOF_CACHE") or Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache", "raftproof")
+    return Path(home).expanduser().absolute()

@@ -7,6 +7,7 @@ To add a property, name it here. Then write its check for each tool that can obs
 - `raftproof.raft.properties.invariants`: a predicate on a whole cluster and its history, for the model checker.
 - `raftproof.raft.properties.contract`: a clause about the outputs of one step, for the model checker.
 - `raftproof.oracle.trace.properties`: a check of the reported steps of any implementation.
+- `raftproof.threads.monitor`: a check at the interface of a Go Raft with goroutines.
 
 The checks are separate on purpose: each tool sees other data, and a mistake in one check does not blind the others.
 The catalogue is in this package because all others may import it.

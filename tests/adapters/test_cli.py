@@ -91,7 +91,10 @@ def test_a_failed_download_is_tried_again(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("arguments", "error"),
-    [(["etcd-raft"], "did you mean 'etcd_raft'?"), (["hashicorp_raft", "--fault", "drop-vote"], "records a trace")],
+    [
+        (["etcd-raft"], "did you mean 'etcd_raft'?"),
+        (["hashicorp_raft", "--fault", "drop-vote"], "has no adapter to build"),
+    ],
 )
 def test_invalid_arguments(arguments: list[str], error: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(arguments) == 2

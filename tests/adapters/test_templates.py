@@ -14,14 +14,14 @@ from tests.support import toolchains
 pytestmark = pytest.mark.thorough
 
 
-@pytest.mark.parametrize("language", ["c", "go", "go_threads", "rust", "java"])
+@pytest.mark.parametrize("language", ["c", "go", "rust", "java"])
 def test_a_template_is_accepted(language: str) -> None:
     judgement = judge_adapter(toolchains.adapter(f"templates/{language}"), effort=0.03, workers=1)
     assert judgement.is_accepted, str(judgement)
     assert "script figure-8" in [part.name for part in judgement.sampled]
     assert not [reason for reason in judgement.left_out if "figure-8" in reason]
     answers = {question.name: question.answer for question in judgement.questions}
-    assert answers["unsynced"] == ("not_applicable" if language == "go_threads" else "yes")
+    assert answers["unsynced"] == "yes"
 
 
 @pytest.mark.parametrize("language", ["c", "go", "rust", "java"])
@@ -32,28 +32,21 @@ def test_a_kit_can_be_explored(language: str) -> None:
     assert [(each.ending, each.deviations) for each in judgement.explorations] == [("complete", ())]
 
 
-def built_without(directory: Path, template: str, condition: str, *command: str) -> str:
+def built_without(directory: Path, template: str, condition: str) -> str:
     """Build a copy of a template for Go whose Raft lacks a condition; return the program."""
     toolchains.adapter(f"templates/{template}")  # skips the test without Go
     shutil.copytree(ADAPTERS / "templates" / template, directory / template)
     source = directory / template / "raft.go"
     assert source.read_text().count(condition) == 1
     source.write_text(source.read_text().replace(condition, ""))
-    subprocess.run(["go", *command, "-o", "adapter"], cwd=source.parent, check=True)
+    subprocess.run(["go", "build", "-o", "adapter"], cwd=source.parent, check=True)
     return str(source.with_name("adapter"))
 
 
 def test_a_script_and_an_exploration_find_a_commit_of_an_old_term(tmp_path: Path) -> None:
-    buggy = [built_without(tmp_path, "go", " && r.termAt(index) == r.Term", "build")]
+    buggy = [built_without(tmp_path, "go", " && r.termAt(index) == r.Term")]
     scripts = judge_adapter(buggy, only=["scripts"], fail_fast=True, workers=1)
     exploration = judge_adapter(buggy, explore="Figure 8", fail_fast=True, workers=1)
     for judgement in (scripts, exploration):
         assert judgement.verdict == "reject", str(judgement)
         assert "commit-of-old-terms" in judgement.findings[0].main.guards
-
-
-def test_a_vote_that_returns_in_a_later_election_is_found(tmp_path: Path) -> None:
-    """The classic bug of this style: the state is not checked again after a blocking call."""
-    buggy = [built_without(tmp_path, "go_threads", " && r.CurrentTerm == args.Term", "test", "-c")]
-    judgement = judge_adapter(buggy, effort=0.05, fail_fast=True, workers=1)
-    assert judgement.verdict == "reject", str(judgement)

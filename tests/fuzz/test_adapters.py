@@ -11,15 +11,16 @@ from raftproof.adapter.protocol import Adapter, AdapterError, ClusterSetup, Stop
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.replay import Schedule
 from raftproof.errors import FormatError
-from raftproof.report.findings.page import judgement_page
-from raftproof.report.findings.text import judgement_text
+from raftproof.report.findings.adapters import adapter_report
+from raftproof.report.findings.page import report_page
+from raftproof.report.findings.text import report_text
 from tests.checker.adapter.adapters import replayed, responding, sampled, two_leaders
 from tests.support.fuzzing import fuzz
 
 
 def reported(judgement: AdapterJudgement) -> AdapterJudgement:
-    assert judgement_text(judgement)
-    assert judgement_page(judgement)
+    assert report_text(adapter_report(judgement))
+    assert report_page(adapter_report(judgement))
     return judgement
 
 

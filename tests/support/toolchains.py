@@ -11,6 +11,7 @@ from typing import NoReturn
 import pytest
 
 from adapters import catalogue, toolchains
+from raftproof.goruntime.toolchain import Toolchain, ToolchainError, find_toolchain
 from tests.conftest import ROOT
 
 
@@ -25,6 +26,14 @@ def building() -> Iterator[None]:
     try:
         yield
     except toolchains.UnavailableError as error:
+        missing(str(error))
+
+
+def supported_go() -> Toolchain:
+    """Return a Go that the deterministic runtime supports."""
+    try:
+        return find_toolchain()
+    except ToolchainError as error:
         missing(str(error))
 
 

@@ -47,6 +47,11 @@ SUBJECTS = (
     Part("commands", "the commands, their reports, and Ray", ("checker",)),
     Part("histories", "the judge of histories, and damaged inputs", ("checker/history", "fuzz")),
     Part("oracle", "the judges of other Rafts", ("checker/adapter", "checker/oracle", "adapters"), shards=3),
+    Part(
+        "threads",
+        "Go with goroutines: the runtime, and the lab",
+        ("checker/goruntime", "checker/threads", "checker/lab"),
+    ),
     Part("torture", "whole servers under faults, and their known bugs", ("checker/torture",), shards=2),
     Part("server", "the core, the library, the store and the API", ("impl",)),
     Part("cluster", "real processes: kills, members, upgrades, clients", ("system",)),

@@ -1,7 +1,3 @@
-module adapter
+module raftproof/adapters/templates/go_threads
 
-go 1.25
-
-require raftproof/kit v0.0.0
-
-replace raftproof/kit => ./kit
+go 1.24

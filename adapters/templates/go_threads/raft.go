@@ -1,6 +1,7 @@
-// Package raft is a small Raft in the style of most courses: a mutex, goroutines that sleep, and blocking calls.
+// This file is a small Raft in the style of most courses: a mutex, goroutines that sleep, and blocking calls.
 // Replace it with yours. It knows nothing of raftproof.
-package raft
+
+package main
 
 import (
 	"math/rand/v2"

@@ -9,14 +9,14 @@ from raftproof.adapter import recovery
 from raftproof.adapter.capabilities import WANTED, Capabilities
 from raftproof.adapter.explore.search import ExplorationSummary
 from raftproof.adapter.findings.baseline import BaselineEntry, DeviationKind, is_accepted
-from raftproof.adapter.findings.merging import Finding
-from raftproof.adapter.findings.reproductions import VIOLATIONS
+from raftproof.adapter.findings.judgement import SuiteJudgement
+from raftproof.adapter.findings.reproductions import VIOLATIONS, Reproduction
 from raftproof.adapter.self_check import QuestionResult
 from raftproof.adapter.suite.activity import NEEDED_REQUESTS
 from raftproof.adapter.suite.batches import BatchResult
 from raftproof.adapter.suite.parts import ExplorationPart, RandomPart
 from raftproof.adapter.suite.rounds import METHODS, AdapterSuite
-from raftproof.judgement import Deviation, Judgement
+from raftproof.judgement import Deviation
 from raftproof.oracle.trace.validator import TraceValidator
 from raftproof.verdict import Verdict
 from raftproof.wording import counted, listed
@@ -37,17 +37,14 @@ class SampledPart(NamedTuple):
 
 
 @dataclass(frozen=True)
-class AdapterJudgement(Judgement):
-    """The answer of `judge_adapter`. `violation` is that of the first finding, and `str()` lists all findings.
+class AdapterJudgement(SuiteJudgement[Reproduction]):
+    """The answer of `judge_adapter`. Deviations that the baseline accepts are not among its `findings`.
 
     Attributes:
         command: The command that starts the adapter.
-        findings: One for each cause, the most severe first. Deviations that the baseline accepts are not among them.
         questions: The answers to the test of the adapter.
         explorations: The explorations that have run, also the incomplete ones.
         sampled: The scripts and the random runs.
-        left_out: The things that were not tested, each with its reason.
-        statistics: How often servers were elected, restarted and so on.
         deviation_counts: The number of steps with each kind of deviation, also with the accepted ones.
         baseline: The accepted deviations.
         adapter_errors: How the adapter has broken the protocol.
@@ -56,12 +53,9 @@ class AdapterJudgement(Judgement):
 
     command: str = ""
     capabilities: Capabilities | None = None
-    findings: tuple[Finding, ...] = ()
     questions: tuple[QuestionResult, ...] = ()
     explorations: tuple[ExplorationSummary, ...] = ()
     sampled: tuple[SampledPart, ...] = ()
-    left_out: tuple[str, ...] = ()
-    statistics: Mapping[str, int] = field(default_factory=dict)
     deviation_counts: Mapping[DeviationKind, int] = field(default_factory=dict)
     baseline: tuple[BaselineEntry, ...] = ()
     adapter_errors: tuple[str, ...] = ()
@@ -72,30 +66,6 @@ class AdapterJudgement(Judgement):
         """The answer. A standstill and a failure of the library count as violations."""
         verdict = super().verdict
         return "vacuous" if verdict == "accept" and self.is_vacuous else verdict
-
-    @property
-    def summary(self) -> str:
-        """The reason for the verdict."""
-        kinds = Counter(finding.kind for finding in self.findings)
-        nouns = {"safety": "safety violation", "panic": "failure", "standstill": "standstill", "deviation": "deviation"}
-        found = listed([counted(kinds[kind], noun) for kind, noun in nouns.items() if kinds[kind]])  # type: ignore[index]
-        unsafe = ", ".join(deviation.guard for deviation in self.unsafe)
-        return {
-            "reject": found,
-            "deviates": f"{found}; no property is violated in {counted(self.checked, 'step')}",
-            "inconclusive": self.inconclusive_reason,
-            "vacuous": "a situation that should occur never did",
-        }.get(self.verdict, f"no finding, but unsafe deviations are accepted: {unsafe}" if unsafe else "no finding")
-
-    @property
-    def headline(self) -> str:
-        """The first line of a report."""
-        return f"{self.verdict.upper()}: {self.subject}: {self.summary} ({self.seconds:.1f} s)"
-
-    def _lines(self) -> Iterator[str]:
-        yield self.headline
-        for number, finding in enumerate(self.findings, 1):
-            yield f"  {number}. {finding.title}: {finding.main.violation.reason}"
 
 
 def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJudgement:

@@ -51,6 +51,8 @@ USES = {
         ),
         Command("judge trace", "judge.trace.trace", "Check the recorded steps of a cluster against the specification"),
         Command("judge adapter", "judge.adapter.adapter", "Drive an implementation through faults, and list its bugs"),
+        Command("judge lab", "judge.threads.lab", "Find the bugs in a solution of the MIT 6.824 / 6.5840 lab"),
+        Command("judge threads", "judge.threads.threads", "Find the races in any Go Raft with goroutines and locks"),
     ),
     "Run a key-value store with etcd's API": (
         Command("cluster", "cluster.command.cluster", "Run a cluster on this machine"),
@@ -74,7 +76,8 @@ GROUPS = {
     "judge": """Judge another implementation: does its behaviour follow Raft?
 
     Choose the command by what you have. For the requests and responses of clients, as Jepsen records them, use history.
-    For a log of the servers' steps, use trace. For the code itself, write a small adapter and use adapter.
+    For a log of the servers' steps, use trace. For the code itself, write a small adapter and use adapter. For Go
+    code with goroutines and sleeps, use threads; for a solution of the MIT Raft lab, use lab, which needs no adapter.
 
     Exit codes:
       0  accept: everything that was read is allowed
@@ -100,6 +103,8 @@ OTHER_WORDS = {
     "history": "judge history",
     "trace": "judge trace",
     "adapter": "judge adapter",
+    "lab": "judge lab",
+    "threads": "judge threads",
     "lockstep": "judge adapter",
     "restore": "snapshot restore",
     "inspect": "data inspect",

@@ -13,7 +13,8 @@ from raftproof.adapter.findings.baseline import BaselineEntry, DeviationKind, ex
 from raftproof.adapter.findings.saved import SavedSchedule, write_schedule
 from raftproof.cli.main import main
 from raftproof.errors import UsageError
-from raftproof.report.findings.text import judgement_text
+from raftproof.report.findings.adapters import adapter_report
+from raftproof.report.findings.text import report_text
 from tests.checker.adapter.adapters import (
     REFERENCE,
     Ask,
@@ -59,7 +60,7 @@ def baseline_with(directory: Path, *entries: BaselineEntry) -> Path:
 def test_an_entry_accepts_only_its_kind_of_step(entry: BaselineEntry, verdict: str, tmp_path: Path) -> None:
     judgement = replay_schedule(mutant("half-rounded-up"), leader_of_a_half(), baseline=baseline_with(tmp_path, entry))
     assert (judgement.verdict, len(judgement.findings)) == (verdict, int(verdict == "deviates"))
-    assert ("did not occur" in judgement_text(judgement)) == (verdict == "deviates")
+    assert ("did not occur" in report_text(adapter_report(judgement))) == (verdict == "deviates")
 
 
 def test_a_baseline_hides_no_violation(tmp_path: Path) -> None:
@@ -102,7 +103,7 @@ def test_a_written_baseline_accepts_the_same_runs_and_a_narrower_one_does_not(tm
     file = tmp_path / "baseline.toml"
     first = sampled(mutant("match-goes-back"), 5_000)
     assert first.verdict == "deviates"
-    assert f"--allow {first.findings[0].rule}" in judgement_text(first)
+    assert f"--allow {first.findings[0].rule}" in report_text(adapter_report(first))
     extend_baseline(file, first.deviation_counts)
     assert sampled(mutant("match-goes-back"), 5_000, baseline=file).is_accepted
     baseline_with(tmp_path, BaselineEntry(first.findings[0].rule, input="crash"))

@@ -8,6 +8,7 @@ from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import ClusterSetup
 from raftproof.adapter.replay import FinishedRun
 from raftproof.oracle import steps as msg
+from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.text import SHOWN_FIRST, SHOWN_LAST, schedule_lines
 from tests.checker.adapter.adapters import lying
 
@@ -31,7 +32,7 @@ def test_a_long_schedule_is_cut_in_the_report_only() -> None:
         run.execute_at("timeout", "1")
     run.execute_at("crash", "1")
     run.execute_at("restart", "1")
-    found = judgement_of_replay(FinishedRun(run), ()).findings[0].main
-    numbers = re.findall(r"^ *(\d+)\. ", "\n".join(schedule_lines(found)), re.MULTILINE)
+    shown = adapter_report(judgement_of_replay(FinishedRun(run), ())).findings[0].main
+    numbers = re.findall(r"^ *(\d+)\. ", "\n".join(schedule_lines(shown)), re.MULTILINE)
     assert list(map(int, numbers)) == [*range(1, SHOWN_FIRST + 1), *range(101 - SHOWN_LAST, 101)]
-    assert found.length == 100
+    assert shown.found.length == 100

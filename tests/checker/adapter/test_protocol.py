@@ -19,8 +19,9 @@ from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import AdapterError, ClusterSetup, StoppedError
 from raftproof.errors import UsageError
-from raftproof.report.findings.page import judgement_page
-from raftproof.report.findings.text import judgement_text
+from raftproof.report.findings.adapters import adapter_report
+from raftproof.report.findings.page import report_page
+from raftproof.report.findings.text import report_text
 from tests.checker.adapter.adapters import COMMAND, Ask, Changed, sampled, two_halves
 
 BEGIN = {"do": "begin", "servers": ["1"], "seed": 0}
@@ -170,7 +171,7 @@ def test_a_rejection_stands_when_the_adapter_fails_afterwards() -> None:
     judgement = sampled(Changed(change))
     assert judgement.verdict == "reject"
     assert not judgement.findings[0].main.is_repeated
-    assert "a replay did not show this again" in judgement_text(judgement)
+    assert "a replay did not show this again" in report_text(adapter_report(judgement))
 
 
 def test_an_adapter_that_has_failed_is_started_anew() -> None:
@@ -297,7 +298,7 @@ def test_a_bad_answer_after_the_start_gives_no_verdict_about_the_library(name: s
     judgement = sampled(Changed(BAD_ANSWERS[name][0]), 300)
     assert judgement.verdict == "inconclusive"
     assert judgement.adapter_errors
-    assert judgement_page(judgement)
+    assert report_page(adapter_report(judgement))
 
 
 def test_an_error_is_a_rejection() -> None:

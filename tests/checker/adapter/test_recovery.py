@@ -19,7 +19,8 @@ from raftproof.adapter.recovery import MAX_LOOP_EVENTS, recover
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.kit import Cluster, Host
-from raftproof.report.findings.text import judgement_text
+from raftproof.report.findings.adapters import adapter_report
+from raftproof.report.findings.text import report_text
 from raftproof.report.narration.recordings import narrate_schedule
 from tests.checker.adapter.adapters import Ask, Changed, mutant, replayed, reproduce, responding, sampled, schedule_of
 
@@ -191,7 +192,10 @@ def test_a_saved_standstill_is_repeated_and_drawn_with_its_loop(tmp_path: Path) 
     write_schedule(saved, file)
     judgement = replay_schedule(adapter, file)
     assert judgement.findings[0].main.saved == saved
-    assert "AppendEntriesResponse(term 1, success False" in judgement_text(judgement).partition("This repeats:")[2]
+    assert (
+        "AppendEntriesResponse(term 1, success False"
+        in report_text(adapter_report(judgement)).partition("This repeats:")[2]
+    )
     loop = [step for step in narrate_schedule(saved).steps if step.repeats]
     assert 0 < len(loop) == len(saved.trace) - saved.loop_start
     assert "These steps repeat" in loop[0].heading
@@ -350,4 +354,4 @@ def test_a_sticky_leader_of_an_old_term_gets_heartbeats() -> None:
 @pytest.mark.parametrize("habit", HABITS)
 def test_the_suite_accepts_a_habit(habit: str) -> None:
     judgement = sampled(Cluster(habit, HABITS[habit]), 25_000, servers=None)
-    assert judgement.is_accepted, judgement_text(judgement)
+    assert judgement.is_accepted, report_text(adapter_report(judgement))

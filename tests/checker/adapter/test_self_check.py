@@ -13,7 +13,7 @@ from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.self_check import QUESTIONS
 from raftproof.cli.main import main
 from raftproof.oracle.errors import InconclusiveError, NoResponseError
-from raftproof.report.findings.facts import adapter_facts
+from raftproof.report.findings.adapters import adapter_facts
 from tests.checker.adapter.adapters import REFERENCE, Ask, Changed, lying, responding
 
 

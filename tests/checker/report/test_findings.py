@@ -15,9 +15,10 @@ from raftproof.adapter.protocol import ClusterEvent, ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.replay import Schedule
 from raftproof.cli.output import write_document
-from raftproof.report.findings.documents import judgement_document, junit_xml
-from raftproof.report.findings.page import judgement_page, save_report
-from raftproof.report.findings.text import judgement_text
+from raftproof.report.findings.adapters import adapter_report
+from raftproof.report.findings.documents import junit_xml, report_document
+from raftproof.report.findings.page import report_page, save_report
+from raftproof.report.findings.text import report_text
 from tests.checker.adapter.adapters import Ask, Changed, mutant, replayed, responding, sampled, schedule_of, two_leaders
 
 HOSTILE = '<script>alert(1)</script>"><img src=x>]]>&{title}\x00\x1b[2J'
@@ -37,13 +38,13 @@ def hostile() -> AdapterJudgement:
 
 
 def test_the_page_escapes_the_texts_of_a_library() -> None:
-    page = judgement_page(hostile())
+    page = report_page(adapter_report(hostile()))
     assert "&lt;script&gt;alert(1)" in page
     assert re.findall(r"<script|<img|\x00|\x1b", page) == []
 
 
 def test_the_text_has_no_control_characters_of_a_library() -> None:
-    assert re.findall(r"\x00|\x1b", judgement_text(hostile())) == []
+    assert re.findall(r"\x00|\x1b", report_text(adapter_report(hostile()))) == []
 
 
 @pytest.mark.parametrize(
@@ -60,7 +61,7 @@ def test_the_text_has_no_control_characters_of_a_library() -> None:
 def test_junit_has_a_test_for_the_verdict_and_for_each_finding(
     judge: Callable[[], AdapterJudgement], failures: int, errors: int
 ) -> None:
-    (suite,) = ElementTree.fromstring(junit_xml(judge()))
+    (suite,) = ElementTree.fromstring(junit_xml(adapter_report(judge())))
     assert (len(suite.findall("*/failure")), len(suite.findall("*/error"))) == (failures, errors)
     assert [suite.get(name) for name in ("tests", "failures", "errors")] == [
         str(len(suite)),
@@ -71,8 +72,8 @@ def test_junit_has_a_test_for_the_verdict_and_for_each_finding(
 
 def test_json_names_the_cause_and_the_saved_file(tmp_path: Path) -> None:
     judgement = rejected()
-    write_document("judge", judgement_document(judgement), str(tmp_path / "result.json"))
-    save_report(judgement, tmp_path)
+    write_document("judge", report_document(adapter_report(judgement)), str(tmp_path / "result.json"))
+    save_report(adapter_report(judgement), tmp_path)
     document = json.loads((tmp_path / "result.json").read_text(encoding="utf-8"))
     (finding,) = document["details"]["findings"]
     (found,) = finding["reproductions"]
@@ -88,7 +89,7 @@ def test_json_names_the_cause_and_the_saved_file(tmp_path: Path) -> None:
 def test_saving_deletes_only_the_schedules_of_an_earlier_report(tmp_path: Path) -> None:
     for name in ("finding-7b-log-matching.json", "finding-mine.json", "notes.txt"):
         (tmp_path / name).touch()
-    save_report(rejected(), tmp_path)
+    save_report(adapter_report(rejected()), tmp_path)
     kept = {"finding-mine.json", "notes.txt"}
     assert {path.name for path in tmp_path.iterdir()} == {*kept, "report.html", "finding-1-election-safety.json"}
 
@@ -115,4 +116,4 @@ def test_entries_that_differ_only_in_their_data_look_different(prefix: str) -> N
     assert judgement.violation.rule == "Log Matching"
     first, second, _ = (line.partition(" log ")[2] for line in judgement.findings[0].main.end)
     assert first != second
-    assert first in judgement_text(judgement).partition("At the end")[2]
+    assert first in report_text(adapter_report(judgement)).partition("At the end")[2]

@@ -16,8 +16,3 @@ def reproduction(request: pytest.FixtureRequest) -> Reproduction:
 @pytest.fixture(scope="session")
 def etcd_raft() -> Path:
     return Path(adapter("etcd_raft")[0])
-
-
-@pytest.fixture(scope="session")
-def hashicorp_raft() -> Path:
-    return Path(adapter("hashicorp_raft")[0])

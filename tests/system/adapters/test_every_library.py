@@ -14,7 +14,7 @@ from raftproof.adapter.protocol import single_entries
 from raftproof.adapter.recovery import recover
 from raftproof.adapter.schedules.figure_8 import SERVERS, figure_8
 from raftproof.oracle.errors import InconclusiveError
-from tests.support.toolchains import adapter
+from tests.support.toolchains import adapter, supported_go
 
 DRIVEN = [name for name in library_names() if describe(name).mode == "adapter"]
 
@@ -74,7 +74,7 @@ def test_an_adapter_ends_with_its_input(name: str) -> None:
     assert done.returncode == 0, done.stderr
 
 
-def test_the_command_records_a_library_that_cannot_be_driven(capsys: pytest.CaptureFixture[str]) -> None:
-    adapter("hashicorp_raft")
-    assert main(["hashicorp_raft", "--", "-servers", "1", "-duration", "1s"]) == 0
-    assert "raftproof judge trace " in capsys.readouterr().err
+def test_the_command_gives_a_library_with_threads_to_their_judge(capsys: pytest.CaptureFixture[str]) -> None:
+    supported_go()
+    assert main(["templates/go_threads", "--runs", "5"]) == 0
+    assert "raftproof judge threads " in capsys.readouterr().err

@@ -3,10 +3,12 @@
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import get_args
+from typing import Generic, Protocol, TypeVar, get_args
 
 from raftproof.adapter.cluster import TIMELY_RESPONSES
-from raftproof.adapter.findings.reproductions import VIOLATIONS, FaultClass, Reproduction
+from raftproof.adapter.findings.causes import DeviatingStep
+from raftproof.adapter.findings.reproductions import VIOLATIONS, FaultClass, Symptom
+from raftproof.judgement import Violation
 
 MAX_VARIANTS = 5
 
@@ -14,19 +16,43 @@ REQUESTS_PER_CIRCUMSTANCE = 10
 """A reader suspects each circumstance of a schedule. So one that needs fewer is better, even if it is longer."""
 
 
+class AnyReproduction(Protocol):
+    """The part of a `Reproduction` that merging needs. The judge of threads has its own kind."""
+
+    @property
+    def symptom(self) -> Symptom: ...
+    @property
+    def violation(self) -> Violation: ...
+    @property
+    def causes(self) -> tuple[DeviatingStep, ...]: ...
+    @property
+    def guards(self) -> frozenset[str]: ...
+    @property
+    def needs(self) -> tuple[str, ...]: ...
+    @property
+    def repeating(self) -> frozenset[str]: ...
+    @property
+    def length(self) -> int: ...
+    @property
+    def is_repeated(self) -> bool: ...
+
+
+R = TypeVar("R", bound=AnyReproduction)
+
+
 @dataclass(frozen=True)
-class Finding:
+class Finding(Generic[R]):
     """A cause, with its best reproduction. The `variants` show other effects of it, or need other circumstances."""
 
-    main: Reproduction
-    variants: tuple[Reproduction, ...] = ()
+    main: R
+    variants: tuple[R, ...] = ()
 
     @property
     def kind(self) -> FaultClass:
         return self.main.symptom.kind
 
     @property
-    def reproductions(self) -> tuple[Reproduction, ...]:
+    def reproductions(self) -> tuple[R, ...]:
         return self.main, *self.variants
 
     @property
@@ -49,11 +75,11 @@ class Finding:
         return "the library fails" if self.kind == "panic" else f"{self.rule} is violated"
 
 
-def merged(reproductions: Iterable[Reproduction]) -> list[Finding]:
+def merged(reproductions: Iterable[R]) -> list[Finding[R]]:
     """Return the findings, the most severe first."""
     ordered = sorted(reproductions, key=severity)
     violations = [each for each in ordered if each.symptom.kind != "deviation"]
-    groups: dict[Hashable, list[Reproduction]] = defaultdict(list)
+    groups: dict[Hashable, list[R]] = defaultdict(list)
     owners: dict[str, Hashable] = {}  # for each guard, the first group that names it
     for each in violations:
         key = cause_key(each, ordered)
@@ -72,13 +98,13 @@ def merged(reproductions: Iterable[Reproduction]) -> list[Finding]:
     return sorted(findings, key=lambda each: (severity(each.main)[0], each.kind == "deviation" and not each.is_unsafe))
 
 
-def severity(reproduction: Reproduction) -> tuple[int, bool, int, int]:
+def severity(reproduction: AnyReproduction) -> tuple[int, bool, int, int]:
     kind = get_args(FaultClass).index(reproduction.symptom.kind)
     effort = reproduction.length + REQUESTS_PER_CIRCUMSTANCE * len(reproduction.needs)
     return kind, not reproduction.is_repeated, len(reproduction.guards), effort
 
 
-def cause_key(reproduction: Reproduction, others: Sequence[Reproduction]) -> Hashable:
+def cause_key(reproduction: AnyReproduction, others: Sequence[AnyReproduction]) -> Hashable:
     """Return the fewest of a reproduction's guards that are known to cause a safety violation; else its symptom.
 
     A standstill needs no deviation. Nor does a panic, which is taken for the effect of a known cause only if it never
@@ -86,7 +112,7 @@ def cause_key(reproduction: Reproduction, others: Sequence[Reproduction]) -> Has
     """
     known = [other for other in others if other.symptom.kind == "safety" and other.guards]
 
-    def causes_in(each: Reproduction) -> list[frozenset[str]]:
+    def causes_in(each: AnyReproduction) -> list[frozenset[str]]:
         return [cause.guards for cause in known if cause.guards <= each.guards and explains(cause, each, others)]
 
     symptom = reproduction.symptom
@@ -96,7 +122,7 @@ def cause_key(reproduction: Reproduction, others: Sequence[Reproduction]) -> Has
     return symptom
 
 
-def explains(cause: Reproduction, effect: Reproduction, others: Sequence[Reproduction]) -> bool:
+def explains(cause: AnyReproduction, effect: AnyReproduction, others: Sequence[AnyReproduction]) -> bool:
     """Return whether the guards of one violation suffice for another, which has them too.
 
     They do not if it violates another property, and has a further guard that is a bug of its own: one that is also
@@ -110,7 +136,7 @@ def explains(cause: Reproduction, effect: Reproduction, others: Sequence[Reprodu
     return effect.guards.isdisjoint(independent - listed)
 
 
-def finding_of(group: Sequence[Reproduction], key: Hashable) -> Finding:
+def finding_of(group: Sequence[R], key: Hashable) -> Finding[R]:
     """Keep a reproduction only if none with the same symptom and repeating messages needs fewer circumstances."""
     main = next((each for each in group if each.guards == key), group[0])
     kept = [main]

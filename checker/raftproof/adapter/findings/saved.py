@@ -90,8 +90,8 @@ def saved_schedule(run: FinishedRun, end: int, violation: Violation, failed: Fai
     )
 
 
-def write_schedule(saved: SavedSchedule, path: Path) -> None:
-    """Write a file. Raises UsageError."""
+def write_schedule(saved: msgspec.Struct, path: Path) -> None:
+    """Write a schedule of any kind. Raises UsageError."""
     write_file(path, msgspec.json.format(msgspec.json.encode(saved), indent=1).decode() + "\n")
 
 

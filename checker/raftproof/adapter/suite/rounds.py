@@ -143,7 +143,7 @@ class AdapterSuite:
         has_answer = self.early_end == FAIL_FAST and any(each.symptom.kind in VIOLATIONS for each in shrunk)
         return shrunk if has_answer else [*shrunk, *by_symptom.values()]
 
-    def findings(self) -> list[Finding]:
+    def findings(self) -> list[Finding[Reproduction]]:
         """Return the findings so far, without the deviations that the baseline accepts."""
         return merged(self.reproductions)
 

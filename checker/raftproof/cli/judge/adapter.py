@@ -1,7 +1,6 @@
 """`raftproof judge adapter`: drive another implementation through its adapter, and list its bugs."""
 
 import shlex
-import signal
 import sys
 from pathlib import Path
 from typing import Annotated, Any
@@ -16,34 +15,29 @@ from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.cli import options as o
 from raftproof.cli.bounds import parse_bounds, parse_network, with_bounds
 from raftproof.cli.exits import EXIT_CODES, USAGE_ERROR
+from raftproof.cli.judge import findings as f
+from raftproof.cli.judge.findings import SUITE
 from raftproof.cli.judge.options import JUDGING, AllowOption, NetworkOption
-from raftproof.cli.output import print_text, write_document
+from raftproof.cli.output import print_text
 from raftproof.cli.progress import status_on_stderr
 from raftproof.errors import UsageError
-from raftproof.files import require_writable, write_file
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.rules import variant_name, variant_options
-from raftproof.report.findings.documents import judgement_document, junit_xml
-from raftproof.report.findings.files import PAGE_NAME
-from raftproof.report.findings.page import save_report
-from raftproof.report.findings.text import judgement_text
+from raftproof.report.findings.adapters import adapter_report
 from raftproof.wording import counted
 
 REFERENCE_ADAPTER = "raftproof.adapter.reference"
 
 OF_OUR_CORE = ("saved_commits", "batch_bytes", "election_rule", "commit_rule")
 
-SUITE = o.OptionGroup("The suite")
 SINGLE = o.OptionGroup("One exploration instead (so does any bound below)")
 
 COMMAND = typer.Argument(metavar="COMMAND", help="The command that starts the adapter; see docs/guides/adapter.md.")
 RULES = SUITE.option("MODULE:CLASS", "Instead of COMMAND: judge your subclass of Raft, such as my_rules:MyRaft.")
-FAIL_FAST = SUITE.flag("Stop at the first violation.", "--fail-fast")
 EFFORT = SUITE.option("FACTOR", "Multiply the budget, such as by 0.1 or 10. It counts requests, not seconds.")
 ONLY = SUITE.option("METHOD", f"Use only this method (repeatable): {', '.join(METHODS)}.")
 SERVERS = SUITE.option("N", "Use only clusters that begin with N servers. [default: 1 to 7; with a bound, 3]")
 SEED = SUITE.option("N", "Seed of the random choices.")
-REPLAY = SUITE.option("FILE", "Only repeat this schedule, written by --save.")
 BASELINE = JUDGING.option("FILE", "Accept the deviations in this file. Violations are never accepted.")
 WRITE_BASELINE = JUDGING.option(
     "FILE", "Add all deviations of this run to this file, to review them.", "--write-baseline"
@@ -52,28 +46,26 @@ EXPLORATION = SINGLE.option("NAME", "Run this exploration of the suite to its en
 MAX_STATES = SINGLE.option("N", "Stop after this number of states.")
 CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other, counted from 0.")
 TIMEOUT = o.LIMITS.option("SECONDS", "Timeout for one response of the adapter. Time without a CPU does not count.")
-SAVE = o.OUTPUT.option("DIR", "Save report.html here, with pictures, and the schedule of each finding.")
-JUNIT = o.OUTPUT.option("FILE", "Write the result as JUnit XML.")
 
 
 @with_bounds({"writes": 2, "crashes": 2}, without=("servers", "network", *OF_OUR_CORE), is_last=True)
 def adapter(
     context: typer.Context,
     command: Annotated[str | None, COMMAND] = None,
-    fail_fast: Annotated[bool, FAIL_FAST] = False,
+    fail_fast: f.FailFastOption = False,
     effort: Annotated[float, EFFORT] = 1.0,
     only: Annotated[list[str] | None, ONLY] = None,
     servers: Annotated[int | None, SERVERS] = None,
     seed: Annotated[int, SEED] = 0,
-    replay: Annotated[Path | None, REPLAY] = None,
+    replay: f.ReplayOption = None,
     rules: Annotated[str | None, RULES] = None,
     baseline: Annotated[Path | None, BASELINE] = None,
     new_baseline: Annotated[Path | None, WRITE_BASELINE] = None,
     allow: AllowOption = None,
     network: NetworkOption = None,
-    save: Annotated[Path | None, SAVE] = None,
+    save: f.SaveReportOption = None,
     json: o.JsonOption = None,
-    junit: Annotated[Path | None, JUNIT] = None,
+    junit: f.JunitOption = None,
     max_seconds: o.MaxSecondsOption = None,
     timeout: Annotated[float, TIMEOUT] = RESPONSE_TIMEOUT_S,
     workers: o.WorkersOption = None,
@@ -112,8 +104,8 @@ def adapter(
     """
     program = adapter_command(command, rules)
     has_bounds = require_compatible(context, (*bound_options, "candidates", "cut"))
-    require_outputs(save, json, junit, new_baseline, replay)
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # like Ctrl-C: a cancelled job keeps its findings
+    require_outputs(save, replay, json, junit, new_baseline)
+    f.keep_findings_on_sigterm()
     explore: Bounds | str | None = exploration
     if has_bounds:
         links = {"candidates": o.parse_candidates(candidates), "cut": o.parse_cut(cut)}
@@ -140,17 +132,30 @@ def adapter(
                 ray=ray,
                 progress=lambda progress: (status.announce if progress.is_news else status.show)(progress.text),
             )
-    return print_reports(judgement, save, json, junit, new_baseline)
+    f.print_reports(adapter_report(judgement), save, json, junit)
+    return finish(judgement, new_baseline, json)
 
 
-def is_given(context: typer.Context, name: str) -> bool:
-    source = context.get_parameter_source(name)
-    return source is not None and source.name == "COMMANDLINE"
+def require_outputs(
+    save: Path | None, replay: Path | None, json: str | None, junit: Path | None, baseline: Path | None
+) -> None:
+    f.require_outputs(save, replay, {"--json": json, "--junit": junit, "--write-baseline": baseline})
+    if baseline and baseline.is_file():
+        read_baseline(baseline)
+
+
+def finish(judgement: AdapterJudgement, baseline: Path | None, json: str | None) -> int:
+    """Write the baseline. Return the exit code."""
+    if baseline:
+        added = extend_baseline(baseline, judgement.deviation_counts)
+        print_text(f"\n{baseline} has {counted(added, 'new entry', 'new entries')} to review.", json)
+    is_faulty = judgement.adapter_errors and judgement.verdict != "reject"
+    return USAGE_ERROR if is_faulty else EXIT_CODES[judgement.verdict]
 
 
 def require_compatible(context: typer.Context, all_bounds: tuple[str, ...]) -> bool:
     """Raise UsageError for options that would have no effect. Return whether a bound is given."""
-    given = [each.name for each in context.command.params if each.name and is_given(context, each.name)]
+    given = f.given_options(context)
     bounds = [name for name in given if name in all_bounds]
     of_suite = ["effort", "only"]
     single = [*bounds, *(["exploration"] if "exploration" in given else [])]
@@ -159,27 +164,10 @@ def require_compatible(context: typer.Context, all_bounds: tuple[str, ...]) -> b
         "exploration": [*of_suite, *bounds, "servers", "network"],
         **dict.fromkeys(bounds, of_suite),
     }
-    for name in given:
-        for other in conflicts.get(name, ()):
-            if other in given:
-                raise UsageError(f"--{name} cannot be combined with --{other}".replace("_", "-"))
+    f.require_no_conflicts(given, conflicts)
     if "max_states" in given and not single:
         raise UsageError("--max-states is for one exploration: give a bound, such as --terms 2")
     return bool(bounds)
-
-
-def require_outputs(
-    save: Path | None, json: str | None, junit: Path | None, new_baseline: Path | None, replay: Path | None
-) -> None:
-    """Raise UsageError or FormatError before the long run, if a file cannot be written or would be lost."""
-    files = [Path(each).resolve() for each in (json, junit, new_baseline, save and save / PAGE_NAME) if each]
-    if len(set(files)) < len(files):
-        raise UsageError("--json, --junit, --write-baseline and --save name the same file: expected one for each")
-    if save and replay and replay.resolve().parent == save.resolve():
-        raise UsageError(f"--save {save} would replace the report of the replayed schedule: give another directory")
-    require_writable(json, junit, new_baseline, save and save / PAGE_NAME)
-    if new_baseline and new_baseline.is_file():
-        read_baseline(new_baseline)
 
 
 def adapter_command(command: str | None, rules: str | None) -> str:
@@ -189,20 +177,3 @@ def adapter_command(command: str | None, rules: str | None) -> str:
     if command is not None:
         return command
     return shlex.join([sys.executable, "-m", REFERENCE_ADAPTER, *variant_options(variant_name(None, rules))])
-
-
-def print_reports(
-    judgement: AdapterJudgement, save: Path | None, json: str | None, junit: Path | None, baseline: Path | None
-) -> int:
-    """Print the text first: if a file cannot be written, the findings are not lost. Return the exit code."""
-    print_text(judgement_text(judgement, save), json)
-    write_document("judge", judgement_document(judgement), json)
-    if junit:
-        write_file(junit, junit_xml(judgement))
-    if save:
-        save_report(judgement, save)
-    if baseline:
-        added = extend_baseline(baseline, judgement.deviation_counts)
-        print_text(f"\n{baseline} has {counted(added, 'new entry', 'new entries')} to review.", json)
-    is_faulty = judgement.adapter_errors and judgement.verdict != "reject"
-    return USAGE_ERROR if is_faulty else EXIT_CODES[judgement.verdict]

@@ -13,12 +13,13 @@ from functools import cache
 from importlib.metadata import version
 from pathlib import Path
 
+from raftproof.files import cache_home
+
 
 @cache
 def cache_directory() -> Path | None:
     """Return the cache directory for compiled kernels, None if it is not writable."""
-    home = os.environ.get("RAFTPROOF_CACHE") or Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache", "raftproof")
-    directory = Path(home).expanduser() / f"kernels-{_source_digest()}"
+    directory = cache_home() / f"kernels-{_source_digest()}"
     try:
         directory.mkdir(parents=True, exist_ok=True)
     except OSError:

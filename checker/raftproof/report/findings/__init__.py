@@ -1,4 +1,4 @@
 """The reports of a list of findings: `text` for the terminal, `page` as one HTML file, `documents` for programs.
 
-`facts` has the sentences that they share.
+They show a `content.FindingsReport`. `adapters`, `threads` and `course` make one from the judgements of these judges.
 """

@@ -1,43 +1,42 @@
-"""A judgement about an adapter as one HTML file without scripts, and the schedules beside it."""
+"""A report of findings as one HTML file without scripts, and the schedules beside it."""
 
-import shlex
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
 from html import escape
 from pathlib import Path
 
-from raftproof.adapter.findings.merging import Finding
-from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.findings.saved import write_schedule
-from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.files import write_file
-from raftproof.oracle.errors import MalformedStepError
-from raftproof.report.findings import facts
-from raftproof.report.findings.facts import ReportRow
-from raftproof.report.findings.files import PAGE_NAME, SCHEDULE_NAME, schedule_name, schedule_path
+from raftproof.report.findings.content import (
+    PAGE_NAME,
+    SCHEDULE_NAME,
+    FindingsReport,
+    ReportRow,
+    ShownFinding,
+    ShownReproduction,
+)
 from raftproof.report.labels import printable
-from raftproof.report.narration.recordings import narrate_schedule
 from raftproof.report.svg import svg
 from raftproof.report.web.page import colour_rules, static_file
-from raftproof.wording import counted, sentence
+from raftproof.wording import sentence
 
 
-def save_report(judgement: AdapterJudgement, directory: Path) -> None:
+def save_report(report: FindingsReport, directory: Path) -> None:
     """Write the page and all schedules. Those of an earlier report are deleted. Raises UsageError."""
     for old in directory.glob("finding-*.json"):
         if SCHEDULE_NAME.fullmatch(old.name) and old.is_file():
             old.unlink()
-    for number, finding in enumerate(judgement.findings, 1):
-        for label, found in facts.labelled(number, finding):
-            write_schedule(found.saved, schedule_path(directory, label, found))
-    write_file(directory / PAGE_NAME, judgement_page(judgement))
+    for finding in report.findings:
+        for label, shown in finding.reproductions.items():
+            if shown.saved:
+                write_schedule(shown.saved, directory / shown.file_name(label))
+    write_file(directory / PAGE_NAME, report_page(report))
 
 
-def judgement_page(judgement: AdapterJudgement) -> str:
+def report_page(report: FindingsReport) -> str:
     return static_file("findings.html").format(
-        title=text(f"{judgement.verdict.upper()}: {judgement.subject}"),
+        title=text(f"{report.judgement.verdict.upper()}: {report.judgement.subject}"),
         style=colour_rules() + static_file("findings.css"),
-        body="\n".join(body_of(judgement)),
+        body="\n".join(body_of(report)),
     )
 
 
@@ -45,30 +44,29 @@ def text(words: str) -> str:
     return "<br>".join(escape(printable(line)) for line in words.splitlines())
 
 
-def body_of(judgement: AdapterJudgement) -> Iterator[str]:
-    findings = list(enumerate(judgement.findings, 1))
+def body_of(report: FindingsReport) -> Iterator[str]:
+    judgement = report.judgement
     yield f'<header><p class="verdict {judgement.verdict}">{judgement.verdict}</p><h1>{text(judgement.subject)}</h1>'
     yield f"<p>{text(sentence(judgement.summary))}</p></header>"
-    if findings:
+    if report.findings:
         yield '<ol class="contents">'
-        for number, finding in findings:
-            cause = ", ".join(sorted(finding.main.guards)) if finding.kind == "safety" else ""
-            size = counted(finding.main.length, "request")
-            yield f'<li><a class="{finding.kind}" href="#finding-{number}">{title_of(finding)}</a>'
-            yield f"<span>{text(cause and f'cause: {cause} · ')}{size}</span></li>"
+        for finding in report.findings:
+            cause = ", ".join(sorted(finding.main.found.guards)) if finding.kind == "safety" else ""
+            yield f'<li><a class="{finding.kind}" href="#finding-{finding.number}">{title_of(finding)}</a>'
+            yield f"<span>{text(cause and f'cause: {cause} · ')}{finding.main.size}</span></li>"
         yield "</ol>"
-    if judgement.questions:
-        yield f"<p>{facts.self_check_summary(judgement)}</p>{table(facts.adapter_facts(judgement))}"
-    for number, finding in findings:
-        yield from finding_section(number, finding, judgement)
-    for title, rows, remark in facts.coverage_sections(judgement):
+    if report.preface:
+        yield f"<p>{report.preface[0]}</p>{table(report.preface[1])}"
+    for finding in report.findings:
+        yield from finding_section(finding, report)
+    for title, rows, remark in report.sections:
         yield f'<section><h2>{title}</h2>{table(rows)}<p class="quiet">{text(remark)}</p></section>'
     assumed = "; ".join(judgement.assumptions)
     yield f"<footer>{text(f'Checked against {judgement.against}. Assuming: {assumed}.')}</footer>"
 
 
-def title_of(finding: Finding) -> str:
-    return text(sentence(finding.title).removesuffix("."))
+def title_of(finding: ShownFinding) -> str:
+    return text(sentence(finding.main.title).removesuffix("."))
 
 
 def table(rows: Iterable[ReportRow]) -> str:
@@ -78,28 +76,31 @@ def table(rows: Iterable[ReportRow]) -> str:
     return "<dl>" + "".join(f"<dt>{text(label)}</dt><dd>{text(words)}</dd>" for label, words in listed) + "</dl>"
 
 
-def finding_section(number: int, finding: Finding, judgement: AdapterJudgement) -> Iterator[str]:
-    (label, main), *variants = facts.labelled(number, finding)
+def finding_section(finding: ShownFinding, report: FindingsReport) -> Iterator[str]:
+    number = finding.number
     yield f'<section id="finding-{number}"><h2 class="{finding.kind}">{number}. {title_of(finding)}</h2>'
-    yield from reproduction_section(label, main, judgement)
-    for label, found in variants:
-        yield f'<details class="variant"><summary>Also {label}: {text(facts.variant_text(found))}</summary>'
-        yield from reproduction_section(label, found, judgement)
+    yield from reproduction_section(str(number), finding.main, report)
+    for label, shown in finding.variants:
+        yield f'<details class="variant"><summary>Also {label}: {text(shown.summary)}</summary>'
+        yield from reproduction_section(label, shown, report)
         yield "</details>"
     yield "</section>"
 
 
-def reproduction_section(label: str, found: Reproduction, judgement: AdapterJudgement) -> Iterator[str]:
-    yield f'<p class="reason">{text(sentence(facts.reason_of(found)))}</p>'
-    yield table(facts.reproduction_facts(found, judgement))
-    with suppress(MalformedStepError):  # an invalid response cannot be drawn
-        yield f"<figure>{svg(narrate_schedule(found.saved))}</figure>"
-    headings = facts.schedule_headings(found)
-    yield f"<details><summary>The {counted(len(found.requests), 'request')} to the adapter</summary><ol>"
-    for position, request in enumerate(found.requests):
-        heading = f"<b>{text(headings[position])}</b><br>" if position in headings else ""
-        yield f"<li>{heading}{text(request).replace('-&gt;', '→')}</li>"
-    name = schedule_name(label, found)
-    command = shlex.join(["raftproof", "judge", "adapter", judgement.command, "--replay", name])
-    yield "</ol></details>"
-    yield f'<p class="quiet">To repeat <a href="{name}">this schedule</a>: <code>{text(command)}</code></p>'
+def reproduction_section(label: str, shown: ShownReproduction, report: FindingsReport) -> Iterator[str]:
+    begins_with_name = shown.reason[1:2].isdigit()  # such as s1
+    yield f'<p class="reason">{text(f"{shown.reason}." if begins_with_name else sentence(shown.reason))}</p>'
+    yield table(shown.rows)
+    if narration := shown.narrate():
+        yield f"<figure>{svg(narration)}</figure>"
+    if shown.saved:
+        yield f"<details><summary>The {shown.size}{report.listing}</summary><ol>"
+        for step in shown.steps:
+            heading = step.heading and f"<b>{text(step.heading)}</b><br>"
+            yield f"<li>{heading}{text(step.text).replace('-&gt;', '→')}</li>"
+        yield "</ol></details>"
+        name = shown.file_name(label)
+        command = text(report.replay_command(name))
+        yield f'<p class="quiet">To repeat <a href="{name}">this schedule</a>: <code>{command}</code></p>'
+    elif shown.command:
+        yield f'<p class="quiet">To repeat it: <code>{text(shown.command)}</code></p>'

@@ -1,16 +1,10 @@
-"""A judgement about an adapter as text for the terminal."""
+"""A report of findings as text for the terminal."""
 
 import re
-import shlex
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from raftproof.adapter.findings.merging import Finding
-from raftproof.adapter.findings.reproductions import Reproduction
-from raftproof.adapter.verdict import AdapterJudgement
-from raftproof.report.findings import facts
-from raftproof.report.findings.facts import ReportRow
-from raftproof.report.findings.files import PAGE_NAME, schedule_path
+from raftproof.report.findings.content import PAGE_NAME, FindingsReport, ReportRow, ShownFinding, ShownReproduction
 from raftproof.report.labels import printable
 from raftproof.report.wrapping import wrapped
 
@@ -18,26 +12,26 @@ INDENT = "   "
 
 SHOWN_FIRST = 10
 SHOWN_LAST = 40
-"""The numbers of requests at the two ends of a long schedule."""
+"""The numbers of steps at the two ends of a long schedule."""
 
 MAX_LABEL_WIDTH = 52
 
 
-def judgement_text(judgement: AdapterJudgement, directory: Path | None = None) -> str:
+def report_text(report: FindingsReport, directory: Path | None = None) -> str:
     """Return the verdict, the findings, and what was tested. `directory` is that of --save."""
-    findings = list(enumerate(judgement.findings, 1))
+    judgement, findings = report.judgement, report.findings
     blocks = [[judgement.headline]]
     if len(findings) > 1:
-        blocks[0] += [line for number, each in findings for line in wrapped(each.title, f"{number:3}. ")]
-    if judgement.questions:
-        blocks.append([facts.self_check_summary(judgement), *row_lines(list(facts.adapter_facts(judgement)))])
-    blocks += [list(finding_lines(number, each, judgement)) for number, each in findings]
-    for title, rows, remark in facts.coverage_sections(judgement):
+        blocks[0] += [line for each in findings for line in wrapped(each.main.title, f"{each.number:3}. ")]
+    if report.preface:
+        blocks.append([report.preface[0], *row_lines(report.preface[1])])
+    blocks += [list(finding_lines(each)) for each in findings]
+    for title, rows, remark in report.sections:
         blocks.append([f"{title}:", *row_lines(rows), *wrapped(remark, INDENT)])
     if judgement.assumptions:
         blocks.append(wrapped(f"Checked against {judgement.against}. Assuming: {'; '.join(judgement.assumptions)}."))
-    blocks.append(list(next_steps(judgement, directory)))
-    if len(findings) > 1 or judgement.sampled:  # the first line has left the screen
+    blocks.append(list(next_steps(report, directory)))
+    if len(findings) > 1 or report.details.get("sampled"):  # the first line has left the screen
         blocks.append([judgement.headline])
     return "\n\n".join("\n".join(map(printable, block)) for block in blocks if block)
 
@@ -54,44 +48,38 @@ def row_lines(rows: Sequence[ReportRow]) -> Iterator[str]:
             yield from wrapped(line[start.end() :], INDENT * 2 + start[0])
 
 
-def finding_lines(number: int, finding: Finding, judgement: AdapterJudgement) -> Iterator[str]:
+def finding_lines(finding: ShownFinding) -> Iterator[str]:
     main = finding.main
-    yield from wrapped(finding.title, f"{number}. ")
-    yield from wrapped(facts.reason_of(main), INDENT)
-    also = [ReportRow(f"also {name}", facts.variant_text(each)) for name, each in facts.labelled(number, finding)[1:]]
-    yield from row_lines([*facts.reproduction_facts(main, judgement), *also])
+    yield from wrapped(main.title, f"{finding.number}. ")
+    yield from wrapped(main.reason, INDENT)
+    yield from row_lines([*main.rows, *(ReportRow(f"also {name}", each.summary) for name, each in finding.variants)])
     yield from schedule_lines(main)
-    if finding.kind in ("safety", "standstill"):
+    if main.command:  # on one line, to be copied
+        yield f"{INDENT}To repeat it: {main.command}"
+    if main.end:
         yield f"{INDENT}At the end (an entry is term:data):"
         for server in main.end:
             yield from wrapped(server, INDENT + "  ", INDENT + "     ")
 
 
-def schedule_lines(found: Reproduction) -> Iterator[str]:
-    headings = facts.schedule_headings(found)
-    marks: dict[int, list[str]] = {}
-    for request_number, deviation in found.causes:
-        marks.setdefault(request_number, []).append(deviation.guard)
-    hidden = range(SHOWN_FIRST, found.length - SHOWN_LAST)
-    for position, request in enumerate(found.requests):
-        yield from wrapped(headings.get(position, ""), INDENT)
-        if position not in hidden or position + 1 in marks:
-            yield from wrapped(request, f"{INDENT}{position + 1:3}. ")
+def schedule_lines(shown: ShownReproduction) -> Iterator[str]:
+    hidden = range(SHOWN_FIRST, shown.found.length - SHOWN_LAST)
+    for position, (text, heading, marks) in enumerate(shown.steps):
+        if position not in hidden or marks:
+            yield from wrapped(heading, INDENT)
+            yield from wrapped(text, f"{INDENT}{position + 1:3}. ")
         elif position == hidden.start:
-            yield f"{INDENT}     ... the file of --save has all requests"
-        if position + 1 in marks:
-            yield f"{INDENT}     ✗ deviates: {', '.join(marks[position + 1])}"
-    yield from wrapped(headings.get(len(found.requests), ""), INDENT)
-    if found.saved.failed is not None:
-        yield f"{INDENT}     ✗ it fails in this request"
+            yield f"{INDENT}     ... the report of --save has all {shown.size}"
+        for mark in marks:
+            yield from wrapped(mark, f"{INDENT}     ✗ ")
+    yield from wrapped(shown.ending, INDENT)
 
 
-def next_steps(judgement: AdapterJudgement, directory: Path | None) -> Iterator[str]:
+def next_steps(report: FindingsReport, directory: Path | None) -> Iterator[str]:
+    first = report.findings[0].main if report.findings else None
     if directory is not None:
         yield f"To see the report: open {directory / PAGE_NAME}"
-    if directory is not None and judgement.findings:
-        first = schedule_path(directory, "1", judgement.findings[0].main)
-        command = shlex.join(["raftproof", "judge", "adapter", judgement.command, "--replay", str(first)])
-        yield f"To repeat finding 1: {command}"
-    elif judgement.findings:
+    if first and first.saved and directory is not None:
+        yield f"To repeat finding 1: {report.replay_command(directory / first.file_name('1'))}"
+    elif first and first.saved:
         yield "For pictures, and schedules to replay, give --save DIR."

@@ -15,7 +15,8 @@ from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.kit import Cluster, Host
 from raftproof.model import Network
 from raftproof.raft import Bounds
-from raftproof.report.findings.text import judgement_text
+from raftproof.report.findings.adapters import adapter_report
+from raftproof.report.findings.text import report_text
 from raftproof.report.narration.recordings import narrate_schedule
 from tests.checker.adapter.adapters import Ask, Changed, mutant
 from tests.checker.adapter.explore.support import TINY, adapter_of, explored, judged
@@ -139,7 +140,7 @@ def test_the_step_in_which_a_library_fails_is_shown_and_drawn() -> None:
     judgement = judged(adapter_of(FailsAtAppendEntries))
     (finding,) = judgement.findings
     assert finding.kind == "panic"
-    shown = judgement_text(judgement).partition("✗ it fails in this request")[0]
+    shown = report_text(adapter_report(judgement)).partition("✗ it fails in this request")[0]
     assert f"{finding.main.length}. {finding.main.saved.failed.server} receives AppendEntries" in shown
     narration = narrate_schedule(finding.main.saved)
     last = narration.steps[-1]
@@ -185,9 +186,9 @@ def test_a_counter_in_messages_is_bounded_and_accepted() -> None:
     (summary,) = judgement.explorations
     assert (judgement.verdict, summary.ending) == ("accept", "complete")
     assert "NumbersItsRequests.sent" in summary.growing_fields
-    assert "change only hidden state" in " ".join(judgement_text(judgement).split())
+    assert "change only hidden state" in " ".join(report_text(adapter_report(judgement)).split())
 
 
 def test_an_exploration_names_the_guard_of_a_deviation() -> None:
     judgement = judged(mutant("half-rounded-up"), with_fields(TINY, candidates={1: 0}))
-    assert "deviates: lead-without-a-quorum" in judgement_text(judgement)
+    assert "deviates: lead-without-a-quorum" in report_text(adapter_report(judgement))

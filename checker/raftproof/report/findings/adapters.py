@@ -1,8 +1,9 @@
-"""The facts of a judgement about an adapter, as sentences for all its reports."""
+"""A judgement about an adapter as the content of a report."""
 
 from collections.abc import Iterator
-from string import ascii_lowercase
-from typing import NamedTuple
+from contextlib import suppress
+from dataclasses import asdict
+from functools import partial
 
 from raftproof.adapter.explore.bounds import in_words
 from raftproof.adapter.explore.search import MAX_HIDDEN_STEPS, ExplorationSummary
@@ -10,23 +11,93 @@ from raftproof.adapter.findings.baseline import is_accepted
 from raftproof.adapter.findings.merging import Finding
 from raftproof.adapter.findings.reproductions import REPLAY, Reproduction
 from raftproof.adapter.verdict import AdapterJudgement
+from raftproof.oracle.errors import MalformedStepError
 from raftproof.oracle.trace.guards import GUARDS
+from raftproof.report.findings.content import (
+    CoverageSection,
+    FindingsReport,
+    JunitCase,
+    ListedStep,
+    ReportRow,
+    ShownReproduction,
+    left_out_sections,
+    shown_findings,
+    statistics_remark,
+)
+from raftproof.report.narration.recordings import narrate_schedule
+from raftproof.report.narration.records import Narration
 from raftproof.wording import counted, listed
 
 MAX_SHOWN_KINDS = 4
 
 
-class ReportRow(NamedTuple):
-    """A row of a report."""
+def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
+    details = {
+        "command": judgement.command,
+        "questions": judgement.questions,
+        "explorations": [asdict(each) | {"bounds": each.bounds.to_dict()} for each in judgement.explorations],
+        "sampled": [part._asdict() for part in judgement.sampled],
+        "deviation_kinds": [kind._asdict() | {"count": count} for kind, count in judgement.deviation_counts.items()],
+    }
+    return FindingsReport(
+        judgement,
+        command=["raftproof", "judge", "adapter", judgement.command],
+        findings=shown_findings(judgement.findings, partial(shown_reproduction, judgement=judgement)),
+        sections=list(coverage_sections(judgement)),
+        listing=" to the adapter",
+        preface=(self_check_summary(judgement), list(adapter_facts(judgement))) if judgement.questions else None,
+        checks=list(checks_of(judgement)),
+        details=details,
+    )
 
-    label: str
-    text: str
+
+def shown_reproduction(found: Reproduction, judgement: AdapterJudgement) -> ShownReproduction:
+    def narrate() -> Narration | None:
+        with suppress(MalformedStepError):  # an invalid response cannot be drawn
+            return narrate_schedule(found.saved)
+        return None
+
+    saved = found.saved
+    return ShownReproduction(
+        found,
+        title=Finding(found).title,
+        reason=reason_of(found),
+        summary=variant_text(found),
+        size=counted(found.length, "request"),
+        rows=list(reproduction_facts(found, judgement)),
+        steps=list(listed_requests(found)),
+        ending=schedule_headings(found).get(len(found.requests), ""),
+        end=found.end if found.symptom.kind in ("safety", "standstill") else (),
+        narrate=narrate,
+        saved=saved,
+        details={
+            "found_by": found.found_by,
+            "servers": saved.servers,
+            "down": saved.down,
+            "events": saved.events,
+            "requests": found.requests,
+        },
+    )
 
 
-def labelled(number: int, finding: Finding) -> list[tuple[str, Reproduction]]:
-    """Return the reproductions of a finding with their names: "1", "1b", "1c"."""
-    suffixes = ["", *ascii_lowercase[1:]]
-    return [(f"{number}{suffix}", each) for suffix, each in zip(suffixes, finding.reproductions, strict=False)]
+def listed_requests(found: Reproduction) -> Iterator[ListedStep]:
+    headings = schedule_headings(found)
+    for number, request in enumerate(found.requests, 1):
+        guards = [cause.deviation.guard for cause in found.causes if cause.request == number]
+        marks = [f"deviates: {', '.join(guards)}"] if guards else []
+        if number == len(found.requests) and found.saved.failed is not None:
+            marks.append("it fails in this request")
+        yield ListedStep(request, headings.get(number - 1, ""), tuple(marks))
+
+
+def checks_of(judgement: AdapterJudgement) -> Iterator[JunitCase]:
+    for each in judgement.questions:
+        outcome = {"yes": "", "no": "error"}.get(each.answer, "skipped")
+        yield JunitCase("adapter", each.question, outcome, each.reason, each.advice)
+    for summary in judgement.explorations:
+        yield JunitCase("explored", summary.name, "" if summary.ending == "complete" else "skipped", summary.reason)
+    if not judgement.findings:  # any part may have met a finding
+        yield from (JunitCase("sampled", part.name) for part in judgement.sampled)
 
 
 def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterator[ReportRow]:
@@ -127,14 +198,6 @@ def exploration_fact(summary: ExplorationSummary, judgement: AdapterJudgement) -
     return ReportRow(summary.name, "\n".join(["; ".join(filter(None, remarks)), *summary.explanation]))
 
 
-class CoverageSection(NamedTuple):
-    """A part of the answer to "what was tested?"."""
-
-    title: str
-    facts: list[ReportRow]
-    remark: str = ""
-
-
 def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
     complete = [each for each in judgement.explorations if each.ending == "complete"]
     if complete:
@@ -143,8 +206,8 @@ def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
         if len(judgement.explorations) > 1:
             remark += " A * limits who is elected, or cuts links."
         yield CoverageSection("Explored completely", [exploration_fact(each, judgement) for each in complete], remark)
-    if partial := [each for each in judgement.explorations if each.ending != "complete"]:
-        yield CoverageSection("Explored in part", [exploration_fact(each, judgement) for each in partial])
+    if incomplete := [each for each in judgement.explorations if each.ending != "complete"]:
+        yield CoverageSection("Explored in part", [exploration_fact(each, judgement) for each in incomplete])
     if judgement.sampled:
         facts = [
             ReportRow(
@@ -152,12 +215,10 @@ def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
             )
             for name, runs, recoveries, requests in judgement.sampled
         ]
-        statistics = ", ".join(f"{name} {count:,}" for name, count in judgement.statistics.items())
-        yield CoverageSection("Sampled", facts, statistics and f"In these runs: {statistics}.")
+        yield CoverageSection("Sampled", facts, statistics_remark(judgement))
     if judgement.baseline:
         yield CoverageSection("Accepted deviations", list(baseline_facts(judgement)))
-    if judgement.left_out:
-        yield CoverageSection("Left out", [ReportRow("", text) for text in judgement.left_out])
+    yield from left_out_sections(judgement)
 
 
 def baseline_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:

@@ -1,0 +1,49 @@
+"""A judgement with a list of findings. The judges of adapters, of threads and of the course's tests extend it."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Generic
+
+from raftproof.adapter.findings.merging import Finding, R
+from raftproof.judgement import Judgement
+from raftproof.wording import counted, listed
+
+
+@dataclass(frozen=True)
+class SuiteJudgement(Judgement, Generic[R]):
+    """`violation` is that of the first finding, and `str()` lists all findings.
+
+    Attributes:
+        findings: One for each cause, the most severe first.
+        left_out: The things that were not tested, each with its reason.
+        statistics: How often servers were elected, restarted and so on.
+    """
+
+    findings: tuple[Finding[R], ...] = ()
+    left_out: tuple[str, ...] = ()
+    statistics: Mapping[str, int] = field(default_factory=dict)
+
+    @property
+    def summary(self) -> str:
+        """The reason for the verdict."""
+        kinds = Counter(finding.kind for finding in self.findings)
+        nouns = {"safety": "safety violation", "panic": "failure", "standstill": "standstill", "deviation": "deviation"}
+        found = listed([counted(kinds[kind], noun) for kind, noun in nouns.items() if kinds[kind]])  # type: ignore[index]
+        unsafe = ", ".join(deviation.guard for deviation in self.unsafe)
+        return {
+            "reject": found,
+            "deviates": f"{found}; no property is violated in {counted(self.checked, 'step')}",
+            "inconclusive": self.inconclusive_reason,
+            "vacuous": "a situation that should occur never did",
+        }.get(self.verdict, f"no finding, but unsafe deviations are accepted: {unsafe}" if unsafe else "no finding")
+
+    @property
+    def headline(self) -> str:
+        """The first line of a report."""
+        return f"{self.verdict.upper()}: {self.subject}: {self.summary} ({self.seconds:.1f} s)"
+
+    def _lines(self) -> Iterator[str]:
+        yield self.headline
+        for number, finding in enumerate(self.findings, 1):
+            yield f"  {number}. {finding.title}: {finding.main.violation.reason}"

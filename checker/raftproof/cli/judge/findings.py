@@ -1,0 +1,64 @@
+"""The options and the outputs that the judges with a list of findings share."""
+
+import signal
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from raftproof.cli import options as o
+from raftproof.cli.output import print_text, write_document
+from raftproof.errors import UsageError
+from raftproof.files import require_writable, write_file
+from raftproof.report.findings.content import PAGE_NAME, FindingsReport
+from raftproof.report.findings.documents import junit_xml, report_document
+from raftproof.report.findings.page import save_report
+from raftproof.report.findings.text import report_text
+
+SUITE = o.OptionGroup("The suite")
+
+FailFastOption = Annotated[bool, SUITE.flag("Stop at the first violation.", "--fail-fast")]
+ReplayOption = Annotated[Path | None, SUITE.option("FILE", "Only repeat this schedule, written by --save.")]
+SaveReportOption = Annotated[
+    Path | None, o.OUTPUT.option("DIR", "Save report.html here, with pictures, and the schedule of each finding.")
+]
+JunitOption = Annotated[Path | None, o.OUTPUT.option("FILE", "Write the result as JUnit XML.")]
+
+
+def keep_findings_on_sigterm() -> None:
+    """Treat SIGTERM like Ctrl-C, so that a cancelled job still reports."""
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+
+
+def given_options(context: typer.Context) -> list[str]:
+    names = [each.name for each in context.command.params if each.name]
+    return [name for name in names if (source := context.get_parameter_source(name)) and source.name == "COMMANDLINE"]
+
+
+def require_no_conflicts(given: list[str], conflicts: dict[str, list[str]]) -> None:
+    """Raise UsageError for options that would have no effect beside another."""
+    for name in given:
+        for other in conflicts.get(name, ()):
+            if other in given:
+                raise UsageError(f"--{name} cannot be combined with --{other}".replace("_", "-"))
+
+
+def require_outputs(save: Path | None, replay: Path | None, files: dict[str, Path | str | None]) -> None:
+    """Raise UsageError before the long run, if a file cannot be written or would be lost. `files` is by option."""
+    targets = [*files.values(), save and save / PAGE_NAME]
+    paths = [Path(each).resolve() for each in targets if each]
+    if len(set(paths)) < len(paths):
+        raise UsageError(f"{', '.join(files)} and --save name the same file: expected one for each")
+    if save and replay and replay.resolve().parent == save.resolve():
+        raise UsageError(f"--save {save} would replace the report of the replayed schedule: give another directory")
+    require_writable(*targets)
+
+
+def print_reports(report: FindingsReport, save: Path | None, json: str | None, junit: Path | None) -> None:
+    """Print the text first: if a file cannot be written, the findings are not lost."""
+    print_text(report_text(report, save), json)
+    write_document("judge", report_document(report), json)
+    if junit:
+        write_file(junit, junit_xml(report))
+    if save:
+        save_report(report, save)

@@ -1,0 +1,193 @@
+"""`raftproof judge lab` and `judge threads`: run a Go Raft with goroutines in virtual time, and list its bugs."""
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from raftproof.cli import options as o
+from raftproof.cli.exits import EXIT_CODES
+from raftproof.cli.judge import findings as f
+from raftproof.cli.judge.findings import SUITE
+from raftproof.cli.output import print_text
+from raftproof.cli.progress import status_on_stderr
+from raftproof.errors import UsageError
+from raftproof.lab import build_lab
+from raftproof.lab.course import run_course_tests
+from raftproof.report.findings.content import FindingsReport
+from raftproof.report.findings.course import course_report
+from raftproof.report.findings.threads import threads_report
+from raftproof.report.labels import printable
+from raftproof.report.narration.threads import log_lines
+from raftproof.threads.api import Builder, Progress, judge_threads, replay_threads
+from raftproof.threads.generator import INGREDIENTS
+from raftproof.threads.program import build_simulation
+
+COURSE = o.OptionGroup("The course's own tests instead")
+
+WITHOUT_BY_PART = {"A": ["writes", "crashes", "snapshots"], "B": ["crashes", "snapshots"], "C": ["snapshots"], "D": []}
+
+LAB_FOLDER = typer.Argument(metavar="FOLDER", help="The folder with raft.go, or the root of the course.")
+MAIN_FOLDER = typer.Argument(
+    metavar="FOLDER", help="A main package that calls simulation.Main; see docs/guides/threads.md."
+)
+PART = SUITE.option("A|B|C|D", "Test only up to this part: A elections, B log, C persistence, D snapshots.")
+RUN_COURSE = COURSE.flag("Run them in virtual time, with many seeds.", "--course")
+TEST = COURSE.option("REGEX", "Only the tests with a matching name, such as Figure8 or 3C.")
+
+EffortOption = Annotated[
+    float, SUITE.option("FACTOR", "Multiply the budget, such as by 10. It counts work, not seconds.")
+]
+RunsOption = Annotated[int | None, SUITE.option("N", "Run exactly N seeds, in place of the budget.")]
+SeedOption = Annotated[int, SUITE.option("N", "The first seed.")]
+ServersOption = Annotated[int | None, SUITE.option("N", "Use only clusters of N servers. [default: 3, 4 and 5]")]
+WithoutOption = Annotated[list[str] | None, SUITE.option("KIND", f"Leave out (repeatable): {', '.join(INGREDIENTS)}.")]
+LogOption = Annotated[bool, o.OUTPUT.flag("For a single run: print its events, and your own debug output.", "--log")]
+
+OF_THE_SEARCH = ["effort", "runs", "seed", "servers", "without", "part", "fail_fast", "max_seconds"]
+CONFLICTS = {"replay": [*OF_THE_SEARCH, "course"], "course": ["servers", "without", "part"], "runs": ["effort"]}
+
+
+def lab(
+    context: typer.Context,
+    folder: Annotated[Path, LAB_FOLDER],
+    part: Annotated[str, PART] = "D",
+    fail_fast: f.FailFastOption = False,
+    effort: EffortOption = 1.0,
+    runs: RunsOption = None,
+    seed: SeedOption = 1,
+    servers: ServersOption = None,
+    without: WithoutOption = None,
+    replay: f.ReplayOption = None,
+    course: Annotated[bool, RUN_COURSE] = False,
+    test: Annotated[str | None, TEST] = None,
+    save: f.SaveReportOption = None,
+    log: LogOption = False,
+    json: o.JsonOption = None,
+    junit: f.JunitOption = None,
+    max_seconds: o.MaxSecondsOption = None,
+    workers: o.WorkersOption = None,
+) -> int:
+    """Find the bugs in a solution of the Raft lab of MIT 6.824 / 6.5840, from 2018 to 2026.
+
+    Your code runs unchanged, in virtual time, and a seed repeats each run. raftproof injects partitions, late and lost
+    messages, crashes and snapshots, and pauses goroutines at their locks. It writes nothing into the folder.
+
+    Each finding is repeated, shrunk to a few faults, and told with files and lines. This takes about a minute on two
+    cores, and needs Go 1.26 or 1.27. docs/tutorials/lab.md explains the findings.
+
+    Exit codes:
+      0  accept: no finding in these runs
+      1  reject: a property is violated, a server fails, or a majority does not recover
+      2  invalid options, or a folder that is no lab or does not build
+      3  inconclusive: Ctrl-C, a limit, or a run that does not repeat
+
+    Examples:
+      raftproof judge lab src/raft1 --save found
+      raftproof judge lab src/raft1 --part B --fail-fast
+      raftproof judge lab src/raft1 --replay found/finding-1-election-safety.json --log
+      raftproof judge lab src/raft1 --course --test Figure8 --runs 200
+    """
+    is_single = replay is not None or (course and runs == 1 and test is not None)
+    prepare(context, save, replay, json, junit, is_log_valid=is_single or not log)
+    if test is not None and not course:
+        raise UsageError("--test selects among the course's tests: give --course")
+    omitted = [*WITHOUT_BY_PART[o.one_of("part", part.upper(), WITHOUT_BY_PART)], *(without or ())]
+    search: dict[str, Any] = {"effort": effort, "runs": runs, "seed": seed, "fail_fast": fail_fast}
+    search |= {"max_seconds": max_seconds, "workers": workers}
+    if not course:
+        report = simulate("lab", folder, build_lab, replay, log, json, servers=servers, without=omitted, **search)
+        return finish(report, save, json, junit)
+    with progress_line("lab") as progress:
+        judgement = run_course_tests(folder, tests=test or "", progress=progress, **search)
+    if log:
+        print_log(judgement.log.decode(errors="replace").splitlines(), json)
+    return finish(course_report(judgement, ["raftproof", "judge", "lab", str(folder)]), save, json, junit)
+
+
+def threads(
+    context: typer.Context,
+    folder: Annotated[Path, MAIN_FOLDER],
+    fail_fast: f.FailFastOption = False,
+    effort: EffortOption = 1.0,
+    runs: RunsOption = None,
+    seed: SeedOption = 1,
+    servers: ServersOption = None,
+    without: WithoutOption = None,
+    replay: f.ReplayOption = None,
+    save: f.SaveReportOption = None,
+    log: LogOption = False,
+    json: o.JsonOption = None,
+    junit: f.JunitOption = None,
+    max_seconds: o.MaxSecondsOption = None,
+    workers: o.WorkersOption = None,
+) -> int:
+    """Find the races in any Go Raft with goroutines, locks and sleeps.
+
+    The library runs unchanged, in virtual time, and a seed repeats each run. You write its transport, its disk and its
+    state machine. raftproof injects partitions, late and lost messages, crashes and snapshots, and pauses goroutines
+    at their locks and channels.
+
+    Each finding is repeated, shrunk to a few faults, and told with files and lines. This takes about a minute on two
+    cores, and needs Go 1.26 or 1.27.
+
+    Exit codes:
+      0  accept: no finding in these runs
+      1  reject: a property is violated, a server fails, or a majority does not recover
+      2  invalid options, or a folder that does not build
+      3  inconclusive: Ctrl-C, a limit, or a run that does not repeat
+
+    Examples:
+      raftproof judge threads adapters/templates/go_threads
+      raftproof judge threads adapters/hashicorp_raft --effort 5 --save found
+      raftproof judge threads my_raft --replay found/finding-1-state-machine-safety.json --log
+    """
+    prepare(context, save, replay, json, junit, is_log_valid=replay is not None or not log)
+    search: dict[str, Any] = {"effort": effort, "runs": runs, "seed": seed, "fail_fast": fail_fast}
+    search |= {"max_seconds": max_seconds, "workers": workers, "servers": servers, "without": without or ()}
+    return finish(simulate("threads", folder, build_simulation, replay, log, json, **search), save, json, junit)
+
+
+def prepare(
+    context: typer.Context,
+    save: Path | None,
+    replay: Path | None,
+    json: str | None,
+    junit: Path | None,
+    is_log_valid: bool,
+) -> None:
+    f.require_no_conflicts(f.given_options(context), CONFLICTS)
+    if not is_log_valid:
+        raise UsageError("--log is for a single run: give --replay FILE, or --course --test NAME --runs 1")
+    f.require_outputs(save, replay, {"--json": json, "--junit": junit})
+    f.keep_findings_on_sigterm()
+
+
+@contextmanager
+def progress_line(name: str) -> Iterator[Progress]:
+    with status_on_stderr(f"judge {name}") as status:
+        yield lambda progress: (status.announce if progress.is_news else status.show)(progress.text)
+
+
+def simulate(
+    name: str, folder: Path, build: Builder, replay: Path | None, log: bool, json: str | None, **search: Any
+) -> FindingsReport:
+    with progress_line(name) as progress:
+        if replay is None:
+            judgement = judge_threads(folder, build=build, progress=progress, **search)
+        else:
+            judgement = replay_threads(folder, replay, build=build, progress=progress)
+    if log:
+        print_log(log_lines(judgement.log), json)
+    return threads_report(judgement, ["raftproof", "judge", name, str(folder)], is_lab=name == "lab")
+
+
+def print_log(lines: Iterable[str], json: str | None) -> None:
+    print_text("".join(f"{printable(line.expandtabs())}\n" for line in lines), json)
+
+
+def finish(report: FindingsReport, save: Path | None, json: str | None, junit: Path | None) -> int:
+    f.print_reports(report, save, json, junit)
+    return EXIT_CODES[report.judgement.verdict]

@@ -1,0 +1,149 @@
+"""The content of a report of findings, in words, for any judge."""
+
+import re
+import shlex
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from string import ascii_lowercase
+from typing import Any, NamedTuple
+
+import msgspec
+
+from raftproof.adapter.findings.judgement import SuiteJudgement
+from raftproof.adapter.findings.merging import AnyReproduction, Finding, R
+from raftproof.report.narration.records import Narration
+
+PAGE_NAME = "report.html"
+
+SCHEDULE_NAME = re.compile(r"finding-\d+[a-z]?-[a-z0-9-]+\.json")
+
+
+class ReportRow(NamedTuple):
+    """A row of a report."""
+
+    label: str
+    text: str
+
+
+class CoverageSection(NamedTuple):
+    """A part of the answer to "what was tested?"."""
+
+    title: str
+    facts: list[ReportRow]
+    remark: str = ""
+
+
+class ListedStep(NamedTuple):
+    """A numbered line of a schedule. A `heading` stands before it, and `marks` say what is wrong with it."""
+
+    text: str
+    heading: str = ""
+    marks: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class ShownReproduction:
+    """One way to a finding.
+
+    Attributes:
+        title: Its symptom, in a few words.
+        summary: One line, for a reproduction that is only a variant.
+        size: Such as "12 requests".
+        ending: A remark after the `steps`.
+        end: The state of each server after them.
+        narrate: Returns its picture, if it has one.
+        saved: The content of its file, which `--replay` takes.
+        command: Repeats it, if it has no file.
+        details: Its fields in JSON, besides those that all judges have.
+    """
+
+    found: AnyReproduction
+    title: str
+    reason: str
+    summary: str
+    size: str
+    rows: Sequence[ReportRow]
+    steps: Sequence[ListedStep] = ()
+    ending: str = ""
+    end: Sequence[str] = ()
+    narrate: Callable[[], Narration | None] = lambda: None
+    saved: msgspec.Struct | None = None
+    command: str = ""
+    details: Mapping[str, Any] = field(default_factory=dict)
+
+    def file_name(self, label: str) -> str:
+        rule = re.sub(r"[^a-z0-9]+", "-", self.found.symptom.rule.lower()).strip("-")
+        return f"finding-{label}-{rule[:60]}.json"
+
+
+class ShownFinding(NamedTuple):
+    """A finding. Its reproductions have names: "1" for the main one, then "1b", "1c"."""
+
+    number: int
+    reproductions: dict[str, ShownReproduction]
+
+    @property
+    def main(self) -> ShownReproduction:
+        return self.reproductions[str(self.number)]
+
+    @property
+    def variants(self) -> list[tuple[str, ShownReproduction]]:
+        return list(self.reproductions.items())[1:]
+
+    @property
+    def kind(self) -> str:
+        return self.main.found.symptom.kind
+
+
+def shown_findings(findings: Sequence[Finding[R]], show: Callable[[R], ShownReproduction]) -> list[ShownFinding]:
+    suffixes = ["", *ascii_lowercase[1:]]
+    return [
+        ShownFinding(number, {f"{number}{s}": show(r) for s, r in zip(suffixes, each.reproductions, strict=False)})
+        for number, each in enumerate(findings, 1)
+    ]
+
+
+class JunitCase(NamedTuple):
+    """A test in JUnit XML. `outcome` is "failure", "error", "skipped", or "" if it has passed."""
+
+    group: str
+    name: str
+    outcome: str = ""
+    message: str = ""
+    text: str = ""
+
+
+@dataclass(frozen=True)
+class FindingsReport:
+    """A judgement in words.
+
+    Attributes:
+        command: The command line that has given it, without options.
+        listing: Completes "The 12 requests", above a schedule in the page.
+        preface: A sentence and rows before the findings.
+        checks: The tests for JUnit XML, besides the verdict, the findings and the things left out.
+        details: Its fields in JSON, besides those that all judges have.
+    """
+
+    judgement: SuiteJudgement[Any]
+    command: Sequence[str]
+    findings: Sequence[ShownFinding]
+    sections: Sequence[CoverageSection]
+    listing: str = ""
+    preface: tuple[str, Sequence[ReportRow]] | None = None
+    checks: Sequence[JunitCase] = ()
+    details: Mapping[str, Any] = field(default_factory=dict)
+
+    def replay_command(self, file: Path | str) -> str:
+        return shlex.join([*self.command, "--replay", str(file)])
+
+
+def statistics_remark(judgement: SuiteJudgement[Any]) -> str:
+    statistics = ", ".join(f"{name} {count:,}" for name, count in judgement.statistics.items())
+    return statistics and f"In these runs: {statistics}."
+
+
+def left_out_sections(judgement: SuiteJudgement[Any]) -> list[CoverageSection]:
+    rows = [ReportRow("", text) for text in judgement.left_out]
+    return [CoverageSection("Left out", rows)] if rows else []

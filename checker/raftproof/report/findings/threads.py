@@ -1,0 +1,138 @@
+"""A judgement about a Raft with threads as the content of a report."""
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+
+from raftproof.adapter.findings.merging import Finding
+from raftproof.adapter.findings.reproductions import REPLAY
+from raftproof.report.findings.content import (
+    CoverageSection,
+    FindingsReport,
+    JunitCase,
+    ListedStep,
+    ReportRow,
+    ShownReproduction,
+    left_out_sections,
+    shown_findings,
+    statistics_remark,
+)
+from raftproof.report.narration.threads import TimelineNarrator, shown_state
+from raftproof.threads.events import server_name
+from raftproof.threads.moments import ObservedState
+from raftproof.threads.reproductions import RunReproduction
+from raftproof.threads.verdict import ThreadsJudgement
+from raftproof.wording import counted, listed
+from raftspec.properties import CATALOGUE
+
+
+def threads_report(judgement: ThreadsJudgement, command: Sequence[str], is_lab: bool) -> FindingsReport:
+    """`command` is the command line without options. For a lab, each finding says whether the course could show it."""
+    rows = [ReportRow(part, counted(runs, "run")) for part, runs in judgement.sampled.items()]
+    extent = f"{judgement.simulated_seconds:,.0f} s of virtual time; {judgement.repeated_runs:,} runs were repeated."
+    sampled = [CoverageSection("Sampled", rows, f"{extent} {statistics_remark(judgement)}")] if rows else []
+    return FindingsReport(
+        judgement,
+        command,
+        findings=shown_findings(judgement.findings, partial(shown_reproduction, judgement=judgement, is_lab=is_lab)),
+        sections=[*sampled, *left_out_sections(judgement)],
+        listing=" as text",
+        checks=[JunitCase("sampled", part) for part in judgement.sampled if not judgement.findings],
+        details={
+            "sampled": [{"name": part, "runs": runs} for part, runs in judgement.sampled.items()],
+            "simulated_seconds": round(judgement.simulated_seconds),
+            "repeated_runs": judgement.repeated_runs,
+        },
+    )
+
+
+def shown_reproduction(found: RunReproduction, judgement: ThreadsJudgement, is_lab: bool) -> ShownReproduction:
+    narrator = TimelineNarrator(found)
+    narration = narrator.narration
+    marks = {narrator.numbers[number]: (f"deviates: {each.guard}",) for number, each in found.causes}
+    steps = [
+        ListedStep(f"{server_name(step.lane)} {step.text}", step.heading and f"{step.heading}.", marks.get(number, ()))
+        for number, step in enumerate(narration.steps, 1)
+    ]
+    title = title_of(found)
+    size = counted(len(steps), "event")
+    rows = [*cause_rows(found, narrator), *circumstance_rows(found, is_lab), *origin_rows(found, judgement)]
+    return ShownReproduction(
+        found,
+        title=title,
+        reason=found.found.reason,
+        summary=f"{title}{(found.needs and f', with {listed(found.needs)}') or ''} ({size})",
+        size=size,
+        rows=[*rows, *(advice_rows(found, judgement) if is_lab else ())],
+        steps=steps,
+        end=[server_text(*each, found.is_readable) for each in enumerate(found.end)],
+        narrate=lambda: narration,
+        saved=found.saved,
+        details={
+            "found_by": found.found_by,
+            "events": [step.text for step in steps],
+            "schedule": found.schedule,
+            **({"course_faults_suffice": not found.harsh_needs} if is_lab else {}),
+        },
+    )
+
+
+def title_of(found: RunReproduction) -> str:
+    symptom = found.symptom
+    if symptom.kind == "panic":
+        return f"a server fails at {symptom.detail}" if ".go:" in symptom.detail else "a server fails"
+    return (
+        f"standstill: {symptom.detail}"
+        if symptom.kind == "standstill"
+        else Finding(found).title + (symptom.detail and f": {symptom.detail}")
+    )
+
+
+def cause_rows(found: RunReproduction, narrator: TimelineNarrator) -> Iterator[ReportRow]:
+    is_safety = found.symptom.kind == "safety"
+    if is_safety:
+        yield ReportRow("rule", CATALOGUE[found.symptom.rule].description)
+    for number, deviation in found.causes:
+        place = found.timeline[number - 1].place
+        where = f"in event {narrator.numbers[number]}{place and f', before {place}'}"
+        first = deviation.first
+        yield ReportRow("cause" if is_safety else "after", f"{deviation.guard}, {where}: {first.rule}: {first.reason}")
+    if is_safety and not found.is_readable:
+        yield ReportRow("cause", "not named: the term, the vote, the commit index or the log could not be read")
+
+
+def circumstance_rows(found: RunReproduction, is_lab: bool) -> Iterator[ReportRow]:
+    if found.needs:
+        yield ReportRow("with", listed(found.needs))
+    if is_lab and found.harsh_needs:
+        yield ReportRow("course", f"its faults do not suffice for this schedule: it has {listed(found.harsh_needs)}")
+    elif is_lab:
+        yield ReportRow("course", "its own faults suffice: its tests inject all of these kinds")
+    yield ReportRow("cluster", counted(found.schedule.servers, "server"))
+
+
+def origin_rows(found: RunReproduction, judgement: ThreadsJudgement) -> Iterator[ReportRow]:
+    if found.found_by == REPLAY:
+        return
+    share = f"{judgement.occurrences[found.symptom]:,} of {counted(judgement.checked, 'run')} show it"
+    schedule = found.schedule
+    size = f"{counted(len(schedule.steps), 'step')} and {counted(len(schedule.faults), 'single fault')}"
+    yield ReportRow(
+        "found by", f"{found.found_by}; {share}; {f'shrunk to {size}' if found.original_size else 'not shrunk'}"
+    )
+
+
+def advice_rows(found: RunReproduction, judgement: ThreadsJudgement) -> Iterator[ReportRow]:
+    """Most solutions are judged before they are complete."""
+    seen = judgement.statistics
+    if seen.get("elections") and not seen.get("commits"):
+        yield ReportRow("advice", "no run has applied a command; if you have done only the elections, give --part A")
+    elif seen.get("commits") and not seen.get("commits found on disks") and "a restart" in found.needs:
+        yield ReportRow("advice", "no command was found in the persister; if you do not persist yet, give --part B")
+
+
+def server_text(server: int, view: ObservedState, is_readable: bool) -> str:
+    state = shown_state(view)
+    log = "[" + ", ".join(f"{entry.term}:{entry.command.removeprefix('a ')}" for entry in state.log) + "]"
+    earlier = f" after entry {state.offset}" if state.offset else ""
+    known = f"commit {state.commit}, log" if is_readable else "applied"
+    return f"{server_name(server)}: {state.role}, term {state.term}, {known} {log}{earlier}"

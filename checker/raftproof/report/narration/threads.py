@@ -1,0 +1,229 @@
+"""Narrates the timeline of a Raft with threads: its steps as those of any trace, and its faults with their lines."""
+
+from collections.abc import Iterator
+
+from raftproof.oracle import steps as trace
+from raftproof.report.narration.recordings import MAX_ENTRIES, NEW_SERVER, add_violation
+from raftproof.report.narration.records import NarratedStep, Narration, Note, ShownEntry, ShownMessage, ShownState
+from raftproof.report.narration.sentences import add_sentence, entries_text, message_text
+from raftproof.threads.events import DECODER, NOBODY, RECORD, RunEvent, command_name, server_name
+from raftproof.threads.moments import ObservedState, ServerMoment, request_of
+from raftproof.threads.reproductions import RunReproduction
+from raftproof.threads.schedules import MILLISECOND, SECOND
+from raftproof.threads.timeline import OF_THE_NETWORK
+from raftproof.wording import counted, listed
+
+WAITS = {
+    "call": "in a call",
+    "chan send": "to send on a channel",
+    "chan receive": "to receive from a channel",
+    "select": "in a select",
+    "sleep": "in a sleep",
+    "sync.Cond.Wait": "on a condition variable",
+    "sync.Mutex.Lock": "for a mutex",
+    "sync.RWMutex.Lock": "for a mutex",
+    "sync.RWMutex.RLock": "for a mutex",
+}
+
+
+def duration_text(microseconds: int) -> str:
+    if microseconds >= SECOND:
+        return f"{microseconds / SECOND:.1f} s"
+    return f"{microseconds / MILLISECOND:.{1 if microseconds < 10 * MILLISECOND else 0}f} ms"
+
+
+def shown_state(view: ObservedState) -> ShownState:
+    offset = max(view.offset, len(view.log) - MAX_ENTRIES)
+    log = tuple(ShownEntry(entry.term, command_name(entry.command)) for entry in view.log[offset:])
+    return ShownState(
+        view.role, view.term, "" if view.vote == NOBODY else server_name(view.vote), log, offset, view.commit
+    )
+
+
+def network_text(event: RunEvent) -> str:
+    names = listed([server_name(each) for each in sorted(set(event.servers))])
+    is_one = len(set(event.servers)) == 1
+    if event.kind == "elect":
+        return f"Only the calls of {server_name(event.server)} arrive"
+    if event.kind == "recover":
+        return f"No more faults, but {names} {'stays' if is_one else 'stay'} cut off" if names else "No more faults"
+    return f"{names} {'is' if is_one else 'are'} cut off from the others" if names else "All links work"
+
+
+class TimelineNarrator:
+    """Builds the `narration` of a reproduction. A change of the network becomes the heading of the next step."""
+
+    def __init__(self, found: RunReproduction) -> None:
+        self._found = found
+        self._events = found.events
+        self._calls = {event.call: event for event in found.events if event.kind == "call"}
+        self._replies = {event.call: event for event in found.events if event.kind == "reply"}
+        self._told: list[ServerMoment] = []
+        self.numbers: dict[int, int] = {}
+        """The number of each step, by the number of its moment in the timeline."""
+        servers = found.schedule.servers
+        self.narration = Narration("", list(map(server_name, range(servers))), [NEW_SERVER] * servers)
+        heading = ""
+        for number, moment in enumerate(found.timeline, 1):
+            if moment.event.kind in OF_THE_NETWORK:
+                heading = network_text(moment.event)
+            else:
+                self._add(moment, heading)
+                self.numbers[number] = len(self._told)
+                heading = ""
+        self._add_faults()
+
+    def _add(self, moment: ServerMoment, heading: str) -> None:
+        told = NarratedStep(moment.server, "input", "", "", shown_state(moment.after), heading=heading)
+        if moment.input:
+            self._describe_step(told, moment)
+        else:
+            self._describe_event(told, moment)
+        if moment.repeats:
+            told.repeats = True
+            fields = self._calls if moment.event.kind != "return" else self._replies
+            told.text += f": {compact(fields[moment.call].text)}"
+            if not any(step.repeats for step in self.narration.steps):
+                told.heading = "At the end, calls like these repeat"
+        elif moment.event.kind == "waiter" and not any(each.event.kind == "waiter" for each in self._told):
+            told.heading = "At the end, these goroutines wait"
+        self.narration.steps.append(told)
+        self._told.append(moment)
+
+    def _describe_step(self, told: NarratedStep, moment: ServerMoment) -> None:
+        before, after = moment.before, moment.after
+        told.text = input_text(moment, self._found.is_readable)
+        # A follower's commit index is not its state machine here, so its sentence must not say "applies".
+        learns = after.commit > before.commit and "leader" not in (before.role, after.role)
+        if learns or (moment.input == "propose" and moment.count > 1):
+            before = before._replace(commit=after.commit)
+        add_sentence(told, shown_state(before), moment.as_step())
+        if moment.message:
+            told.kind = "receive"
+            told.message = self._add_message(moment.message, moment.sent_at)
+            if moment.count > 1 and after.role != "leader":
+                told.text = f"stores {entries_text(len(before.log) + 1, len(after.log))} from {moment.message.sender}"
+            elif any(isinstance(each, trace.Other) for each in moment.sends) and told.text.startswith("does not"):
+                told.text = f"gets {message_text(moment.message)} from {moment.message.sender}"  # the answer is unknown
+        if learns and moment.input != "start":
+            told.text += f"; its commit index is {after.commit}"
+        told.text = told.text.removeprefix(" and ") + self._lateness(moment)
+
+    def _lateness(self, moment: ServerMoment) -> str:
+        if not moment.message:
+            return ""
+        leg = "reply" if moment.event.kind == "return" else "request"
+        delays = [e for e in self._events if e.call == moment.call and e.fault and e.fault.at == leg]
+        return f" ({duration_text(moment.event.time - delays[0].time)} late)" if delays else ""
+
+    def _add_message(self, message: trace.Message, sent_at: int) -> int:
+        """Let its arrow begin at the last shown step of the sender before it."""
+        source, to = (self.narration.lanes.index(name) for name in (message.sender, message.to))
+        rows = [row for row, each in enumerate(self._told, 1) if each.server == source and each.position <= sent_at]
+        self.narration.messages.append(
+            ShownMessage(source, to, max(rows, default=0), message.term, message_text(message))
+        )
+        return len(self.narration.messages) - 1
+
+    def _describe_event(self, told: NarratedStep, moment: ServerMoment) -> None:
+        event = moment.event
+        told.is_key = event.kind in ("crash", "fault", "failure")
+        if event.fault and event.fault.kind == "lose":
+            call = self._calls[event.call]
+            request = request_of(call)
+            told.text = f"never gets {message_text(request)} from {request.sender}"
+            if event.fault.at == "reply":
+                told.text = f"never gets the reply of {request.to} to {message_text(request)}"
+        else:
+            told.text = event_text(event) + f", after {counted(moment.count - 1, 'other')}" * (moment.count > 1)
+        if event.kind == "crash":
+            told.kind = "crash"
+
+    def _add_faults(self) -> None:
+        found, narration = self._found, self.narration
+        for number, deviation in found.causes:
+            step = narration.steps[self.numbers[number] - 1]
+            step.notes.append(Note("", f"Raft forbids this: {deviation.guard}", deviation.first.reason))
+        if found.symptom.kind == "standstill":
+            narration.title = f"Standstill: {found.symptom.rule} is violated"
+            narration.explanation = f"{found.found.reason}."
+        else:
+            add_violation(narration, found.symptom.rule, found.found.reason)
+
+
+def input_text(moment: ServerMoment, is_readable: bool) -> str:
+    """Describe a step without a message. `add_sentence` adds elections and commits."""
+    before, after = moment.before, moment.after
+    if moment.input == "start":
+        has = f" in term {after.term}, with {counted(len(after.log), 'entry', 'entries')}"
+        return f"restarts{has if is_readable else ''}"
+    if moment.input == "propose":
+        commands = [command_name(entry.command) for entry in after.log[len(before.log) :]]
+        added = listed(commands) if len(commands) <= 3 else f"{len(commands)} commands"
+        return f"appends {added} as {entries_text(len(before.log) + 1, len(after.log))}"
+    if after.log != before.log:
+        return f"changes its log, which now ends at index {len(after.log)}"
+    if before.role == "leader" and after.role != "leader":
+        return f"steps down, in term {after.term}"
+    if after.term != before.term:
+        return f"enters term {after.term}"
+    sent = [f"sends {message_text(each)} of term {each.term} to {each.to}" for each in moment.sends]
+    return "" if after.commit > before.commit and after.role == "leader" else next(iter(sent), "changes its state")
+
+
+def event_text(event: RunEvent) -> str:
+    at = event.place and f" at {event.place}"
+    locked = ", holding a lock" if event.ok else ""
+    return {
+        "crash": f"crashes{at}",
+        "fault": f"has a goroutine that pauses{at}{locked}",
+        "resume": f"resumes the goroutine{at}",
+        "failure": f"fails{at}",
+        "waiter": f"has a goroutine that waits {WAITS.get(event.text, f'({event.text})')}{at}{locked}",
+        "apply": f"applies {command_name(event.command)} at index {event.index}",
+        "snapshot": f"takes a snapshot up to entry {event.index}",
+        "restore": f"gives its state machine a snapshot up to entry {event.index}",
+        "promise": f"gives {command_name(event.command)} index {event.index} in term {event.term}",
+        "leadership": f"says that it {'leads' if event.ok else 'is in'} term {event.term}",
+        "vote": f"votes for {server_name(event.peer)} in term {event.term}",
+        "transfer": f"is asked to hand over to {server_name(event.peer)}",
+        "propose": f"gets the command {command_name(event.command)}",
+        "start": "starts",
+    }.get(event.kind, "fails")
+
+
+def compact(fields: str) -> str:
+    return fields.replace('"', "").replace(",", ", ")[:200]
+
+
+def log_lines(output: bytes) -> Iterator[str]:
+    """Yield all events of a detailed run, with their virtual times, and the program's own output between them."""
+    for number, part in enumerate(RECORD.split(output)):
+        if number % 2 == 0:
+            yield from part.decode(errors="replace").splitlines()
+        else:
+            (event,) = DECODER.decode(b"[%s]" % part)
+            if text := log_text(event):
+                yield f"[{event.time / SECOND:10.6f}] {text}"
+
+
+def log_text(event: RunEvent) -> str:
+    name, peer = server_name(event.server), server_name(event.peer)
+    if event.kind in OF_THE_NETWORK:
+        return network_text(event)
+    if event.kind in ("library", "step", "end", "recovery_ends", "unreadable"):
+        return ""
+    if event.state:
+        state = event.state
+        entries = " ".join(f"{entry.term}:{command_name(entry.command)}" for entry in state.log)
+        vote = "none" if state.vote == NOBODY else server_name(state.vote)
+        return f"{name} has term {state.term}, vote {vote}, commit {state.commit}, log {state.offset}+[{entries}]"
+    if event.fault and event.fault.kind != "pause":
+        return f"{name} gets the {event.fault.at} #{event.call} late, or never" if event.call else ""
+    texts = {
+        "call": f"calls {peer}: #{event.call} {event.message and event.message.type} {event.text}",
+        "deliver": f"gets #{event.call} from {peer}",
+        "reply": f"replies to #{event.call}: {event.text}",
+        "return": f"gets the reply to #{event.call} from {peer}",
+    }
+    return f"{name} {texts.get(event.kind) or event_text(event)}"

@@ -1,0 +1,150 @@
+"""`judge_threads` and `replay_threads`, and their common part with the judge of the lab."""
+
+import time
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from raftproof.adapter.api import require_valid
+from raftproof.adapter.findings.merging import merged
+from raftproof.adapter.findings.reproductions import REPLAY
+from raftproof.adapter.suite.rounds import SuiteProgress
+from raftproof.errors import UsageError, unknown_name
+from raftproof.tasks import require_valid_workers, tasks_on
+from raftproof.threads.generator import INGREDIENTS, Ingredient
+from raftproof.threads.monitor import violations_in
+from raftproof.threads.program import Program, build_simulation
+from raftproof.threads.reproductions import detailed_run, read_saved_run, reproduction_of
+from raftproof.threads.schedules import MAX_SERVERS, FaultSchedule
+from raftproof.threads.suite import NOT_REPEATED, ThreadsPlan, ThreadsSuite
+from raftproof.threads.verdict import AGAINST, ASSUMPTIONS, ThreadsJudgement, judgement_of
+from raftproof.wording import listed
+
+MAX_RUNS = 10_000_000
+
+OPTIONAL: tuple[Ingredient, ...] = ("snapshots", "transfers")
+"""Not every library has them."""
+
+Progress = Callable[[SuiteProgress], None]
+Builder = Callable[[Path, Path], Program]
+"""Builds the program of a folder into a directory."""
+
+
+def judge_threads(
+    folder: str | Path,
+    *,
+    effort: float = 1.0,
+    runs: int | None = None,
+    seed: int = 1,
+    servers: int | None = None,
+    without: Collection[str] = (),
+    fail_fast: bool = False,
+    max_seconds: float | None = None,
+    workers: int | None = None,
+    progress: Progress = lambda _: None,
+    build: Builder = build_simulation,
+) -> ThreadsJudgement:
+    """Run a Go Raft with goroutines through seeded faults, and return its findings, each repeated and shrunk.
+
+    After KeyboardInterrupt, the judgement has the findings so far.
+
+    Args:
+        folder: A main package that calls simulation.Main; see docs/guides/threads.md.
+        effort: A factor for the budget, which counts the work of the runs and not seconds.
+        runs: The number of runs, in place of the budget.
+        seed: That of the first run. The others follow it.
+        servers: The only size of a cluster. By default, there are 3, 4 or 5 servers.
+        without: Some of "writes", "crashes", "snapshots", "pauses", "late-requests", "held-replies" and "transfers".
+        fail_fast: Stop after the first round of runs with a violation.
+        max_seconds: Stop after this time. Without a finding, the verdict is then inconclusive.
+        workers: The number of processes. By default, one for each core.
+        progress: Called with a line about the suite.
+        build: `raftproof.lab.build_lab` for a solution of the 6.824 / 6.5840 lab, which needs no main package.
+
+    Returns:
+        The judgement. It is inconclusive if there is no finding, but a run has not repeated or has reached a limit.
+
+    Raises:
+        BuildError: The folder does not compile.
+        ToolchainError: Go is missing, or not a supported release.
+        UsageError: An argument is invalid.
+    """
+    require_valid_suite(effort, runs, seed, max_seconds, workers)
+    if servers is not None and not 2 <= servers <= MAX_SERVERS:
+        raise UsageError(f"invalid servers {servers}: expected 2 to {MAX_SERVERS}")
+    for name in without:
+        if name not in INGREDIENTS:
+            raise unknown_name("kind of fault", name, INGREDIENTS)
+    with built(Path(folder), build, progress) as program, tasks_on(workers) as tasks:
+        started = time.monotonic()
+        library = program.run(FaultSchedule(servers=1, seed=0, steps=())).events[0]
+        lacking = [each for each in OPTIONAL if each not in library.features]
+        ingredients = frozenset(each for each in INGREDIENTS if each not in (*without, *lacking))
+        deadline = None if max_seconds is None else time.time() + max_seconds
+        suite = ThreadsSuite(
+            program, ThreadsPlan(ingredients, seed, runs, effort, servers, fail_fast, deadline), progress
+        )
+        suite.run(tasks)
+    left_out = [*program.left_out, *([f"{listed(sorted(without))}: by the options"] if without else [])]
+    if servers is not None:
+        left_out.append(f"clusters that do not have {servers} servers")
+    return judgement_of(suite, library.text or str(folder), left_out, time.monotonic() - started)
+
+
+def require_valid_suite(effort: float, runs: int | None, seed: int, seconds: float | None, workers: int | None) -> None:
+    require_valid(effort, seed, None, (), seconds)
+    require_valid_workers(workers)
+    if runs is not None and not 1 <= runs <= MAX_RUNS:
+        raise UsageError(f"invalid runs {runs}: expected 1 to {MAX_RUNS:,}")
+    if seed >= 2**62:
+        raise UsageError(f"invalid seed {seed}: expected 0 to {2**62 - 1}")
+
+
+@contextmanager
+def built(folder: Path, build: Builder, progress: Progress) -> Iterator[Program]:
+    with TemporaryDirectory(prefix="raftproof-program-") as directory:
+        progress(SuiteProgress("building; the first time, Go also compiles its runtime, in about 30 s"))
+        yield build(folder, Path(directory))
+
+
+def replay_threads(
+    folder: str | Path, schedule: Path, *, progress: Progress = lambda _: None, build: Builder = build_simulation
+) -> ThreadsJudgement:
+    """Repeat a saved schedule. Debug output may be added to the code; other changes may lead to another run.
+
+    Args:
+        folder: As for `judge_threads`.
+        schedule: A file that `--save` has written.
+        progress: Called with a line about the build.
+        build: As for `judge_threads`.
+
+    Returns:
+        The judgement, with the `log` of the run. It is inconclusive if nothing is wrong, but some faults of the
+        schedule had no occasion.
+
+    Raises:
+        FormatError: The file is invalid.
+        BuildError: The folder does not compile.
+        ToolchainError: Go is missing, or not a supported release.
+    """
+    saved = read_saved_run(Path(schedule))
+    with built(Path(folder), build, progress) as program:
+        started = time.monotonic()
+        run = detailed_run(program, saved.schedule)
+    left_out = ("all other schedules: after a change of the code, judge it without --replay",)
+    judgement = ThreadsJudgement(f"{folder}, replayed", 1, "runs", AGAINST, ASSUMPTIONS, left_out=left_out)
+    if run is None:
+        return replace(judgement, inconclusive_reason=NOT_REPEATED)
+    findings = tuple(merged(reproduction_of(run, each, REPLAY) for each in violations_in(run)))
+    missed = len(saved.schedule.faults) - sum(event.kind == "fault" for event in run.events)
+    reason = f"{missed} of its {len(saved.schedule.faults)} faults had no occasion" if missed > 0 else ""
+    return replace(
+        judgement,
+        violation=findings[0].main.violation if findings else None,
+        inconclusive_reason=run.limit or reason,
+        findings=findings,
+        seconds=time.monotonic() - started,
+        log=run.output,
+    )

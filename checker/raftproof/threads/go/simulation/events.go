@@ -1,0 +1,121 @@
+package simulation
+
+import (
+	"encoding/json"
+	"fmt"
+	"path"
+	"regexp"
+	"time"
+
+	"raftproof/deterministic"
+)
+
+// ../../events.py explains this type.
+type event struct {
+	Kind     string   `json:"kind"`
+	Time     int64    `json:"time"`
+	Server   int      `json:"server"`
+	Peer     int      `json:"peer,omitempty"`
+	Servers  []int    `json:"servers,omitempty"`
+	Term     int      `json:"term,omitempty"`
+	Index    int      `json:"index,omitempty"`
+	Command  int      `json:"command,omitempty"`
+	Content  int      `json:"content,omitempty"`
+	OK       bool     `json:"ok,omitempty"`
+	Call     int      `json:"call,omitempty"`
+	Message  *Message `json:"message,omitempty"`
+	State    *State   `json:"state,omitempty"`
+	Fault    *fault   `json:"fault,omitempty"`
+	Place    string   `json:"place,omitempty"`
+	Text     string   `json:"text,omitempty"`
+	Features []string `json:"features,omitempty"`
+	Work     int      `json:"work,omitempty"`
+	Digest   uint64   `json:"digest,omitempty"`
+}
+
+const (
+	recordSeparator = "\x1e" // begins an event (RFC 7464); the library's own output is between them
+	maxFieldsText   = 300
+)
+
+// record prints an event at once: a panic may be next.
+func (c *cluster) record(e event) {
+	previous := deterministic.Enter(nil)
+	e.Time = time.Since(c.began).Microseconds()
+	line, err := json.Marshal(e)
+	if err != nil {
+		panic(err)
+	}
+	deterministic.Print(append(append([]byte(recordSeparator), line...), '\n'))
+	deterministic.Enter(previous)
+}
+
+func (c *cluster) recordDetail(e event) {
+	if c.plan.IsDetailed {
+		c.record(e)
+	}
+}
+
+// recordMessage also adds to the digest, so that two runs can be compared without their details.
+func (c *cluster) recordMessage(kind string, call, server, peer int, message any) {
+	c.digest = mix(c.digest, uint64(time.Since(c.began))<<16^uint64(server<<8|peer))
+	if !c.plan.IsDetailed {
+		return
+	}
+	e := event{Kind: kind, Call: call, Server: server, Peer: peer}
+	if message != nil {
+		described := c.library.Describe(message)
+		if described.Fields == nil {
+			described.Fields = message
+		}
+		fields, _ := json.Marshal(described.Fields)
+		e.Message, e.Text = &described, shortened(fields)
+	}
+	c.record(e)
+}
+
+var bulk = regexp.MustCompile(`\[\{.*\}\]|"[\w+/=]{30,}"`) // entries, and snapshots
+
+func shortened(fields []byte) string {
+	fields = bulk.ReplaceAll(fields, []byte("..."))
+	return string(fields[:min(len(fields), maxFieldsText)])
+}
+
+// recordVote ignores a reply of a later term: it deposes the candidate, whatever else it says.
+func (c *cluster) recordVote(voter, candidate int, request, reply any) {
+	if answer := c.library.Describe(reply); answer.Type == RequestVote && answer.OK {
+		if asked := c.library.Describe(request); asked.Type == RequestVote && answer.Term <= asked.Term {
+			c.record(event{Kind: "vote", Server: voter, Peer: candidate, Term: asked.Term})
+		}
+	}
+}
+
+func (c *cluster) noteUnreadable() {
+	if !c.isUnreadable {
+		c.isUnreadable = true
+		c.record(event{Kind: "unreadable"})
+	}
+}
+
+// recordWaiters records the goroutines that hold a lock, or have not run for a long time; equal ones once.
+func (c *cluster) recordWaiters(longWait time.Duration) {
+	recorded := map[string]bool{}
+	for _, w := range deterministic.Waiters() {
+		h, place := w.Context.Value.(task).host, c.siteOf(w.Stack).place
+		if h.hasCrashed() || place == "" || w.Since < longWait && w.HeldLocks == 0 {
+			continue
+		}
+		e := event{Kind: "waiter", Server: h.ID, Place: place, Text: w.Reason, OK: w.HeldLocks > 0}
+		if w.Context.IsPassive {
+			e.Text = "call"
+		}
+		if key := fmt.Sprint(e); !recorded[key] {
+			recorded[key] = true
+			c.record(e)
+		}
+	}
+}
+
+func placeText(file string, line int, function string) string {
+	return fmt.Sprintf("%s:%d (%s)", path.Base(file), line, function)
+}

@@ -1,0 +1,124 @@
+"""A built simulation, and its runs."""
+
+import re
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+
+from raftproof.errors import UsageError
+from raftproof.goruntime.overlay import Overlay
+from raftproof.goruntime.process import ProcessResult, run_program
+from raftproof.goruntime.toolchain import find_toolchain
+from raftproof.threads.events import DETAILS, RECORD, RunEvent, events_in
+from raftproof.threads.schedules import FaultSchedule
+
+SOURCES = Path(__file__).parent / "go"
+
+MAX_FAILURE_CHARACTERS = 200
+MAX_OUTPUT_BYTES = 20_000_000
+
+WORK_OF_A_PROCESS = 3_000
+"""Starting a process costs about as much as so many points."""
+
+WORK_AT_A_LIMIT = 30_000_000
+"""The work of a run that has ended at its limit of CPU time."""
+
+
+class SimulatedRun(NamedTuple):
+    """A schedule, and what has happened in it.
+
+    Attributes:
+        failure: The message of the panic or the exit that has ended it, or "".
+        limit: The limit that has ended it, or "".
+        output: For a detailed run, all that it has printed.
+    """
+
+    schedule: FaultSchedule
+    events: Sequence[RunEvent]
+    failure: str = ""
+    limit: str = ""
+    output: bytes = b""
+
+    @property
+    def work(self) -> int:
+        """A measure of its cost that does not depend on the machine."""
+        if self.events[-1].kind == "end" or not self.limit:
+            return WORK_OF_A_PROCESS + max(event.work for event in self.events[-2:])
+        return WORK_AT_A_LIMIT
+
+    def repeats(self, other: "SimulatedRun") -> bool:
+        """Return whether two runs have the same events. One of them may be detailed."""
+        own, others = ([each for each in run.events if each.kind not in DETAILS] for run in (self, other))
+        return own == others
+
+
+class Program(NamedTuple):
+    """The command of a program that calls simulation.Main, and the things that it cannot test."""
+
+    command: tuple[str, ...]
+    left_out: tuple[str, ...] = ()
+
+    def run(self, schedule: FaultSchedule) -> SimulatedRun:
+        """Raises UsageError if the program ends before the simulation begins."""
+        result = run_program(self.command, msgspec.json.encode(schedule))
+        events = events_in(result.output)
+        if not events:
+            reason = result.limit or failure_in(result)
+            raise UsageError(f"the program ends before it calls simulation.Main: {reason}")
+        output = result.output[-MAX_OUTPUT_BYTES:] if schedule.is_detailed else b""
+        if events[-1].kind == "end":
+            return SimulatedRun(schedule, events, limit=events[-1].text, output=output)
+        if result.limit:
+            return SimulatedRun(schedule, events, limit=result.limit + busy_place(result.output), output=output)
+        return SimulatedRun(schedule, events, failure=failure_in(result), output=output)
+
+
+def failure_in(result: ProcessResult) -> str:
+    """Return the message of a panic; for an exit, the last line before it, which is that of log.Fatal."""
+    text = RECORD.sub(b"", result.output[-200_000:]).decode(errors="replace")
+    panics = re.findall(r"(?m)(?:^|\s)((?:panic|fatal error): .*)", text)
+    if panics and result.exit_code == 2:
+        return str(panics[-1])[:MAX_FAILURE_CHARACTERS]
+    last_line = re.sub(r"^[\d/]+ [\d:.]+ ", "", text.strip().rpartition("\n")[2])
+    return f"exit code {result.exit_code}{last_line and f', after the line {last_line!r}'}"[:MAX_FAILURE_CHARACTERS]
+
+
+def busy_place(output: bytes) -> str:
+    """Return the innermost line outside the standard library in the traceback of the running goroutine."""
+    running = re.search(rb"(?s)\ngoroutine [1-9]\d* [^\n]*\[running.*?\n\n", output[-2_000_000:])
+    files = re.findall(rb"\n\t(\S.*\.go:\d+)", running[0]) if running else []
+    own = [file for file in files if not re.search(rb"/src/(runtime|sync|time|internal|math|raftproof)/", file)]
+    return f", at {Path(own[0].decode(errors='replace')).name}" if own else ""
+
+
+def simulation_overlay() -> Overlay:
+    """Return the deterministic runtime, with the package raftproof/simulation. Raises ToolchainError."""
+    overlay = Overlay(find_toolchain())
+    overlay.add_package(SOURCES / "simulation")
+    return overlay
+
+
+def require_folder(folder: Path) -> Path:
+    """Return the real path of a folder, as Go names its files. Raises UsageError."""
+    try:
+        if folder.is_dir():
+            return folder.resolve()
+    except OSError as error:
+        raise UsageError(f"invalid FOLDER {folder}: {error.strerror}") from error
+    raise UsageError(f"invalid FOLDER {folder}: expected a directory with Go files")
+
+
+def build_simulation(folder: Path, directory: Path) -> Program:
+    """Build the main package in a folder, into a directory. Raises UsageError, ToolchainError and BuildError."""
+    folder = require_folder(folder)
+    if not any(b'"raftproof/simulation"' in file.read_bytes() for file in folder.glob("*.go") if file.is_file()):
+        raise UsageError(
+            f'no file in {folder} imports "raftproof/simulation": see docs/guides/threads.md, or use `judge lab`'
+        )
+    program = directory / "simulation"
+    simulation_overlay().go(folder, "build", "-buildmode=exe", "-ldflags=-w", "-o", str(program))
+    if not program.stat().st_mode & 0o100:
+        raise UsageError(f"{folder} is no program: expected the package main")
+    return Program((str(program),))

@@ -1,0 +1,209 @@
+"""From a violation to a reproduction: a short schedule that is repeated, with its timeline and its cause."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import islice
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+
+from raftproof.adapter.findings.causes import LAYER_OF_PROPERTY, DeviatingStep, ProofLayer, layer_of
+from raftproof.adapter.findings.reproductions import Symptom
+from raftproof.errors import FormatError
+from raftproof.files import read_file
+from raftproof.judgement import Violation
+from raftproof.threads.events import RunEvent
+from raftproof.threads.moments import DeviatingMoment, MomentBuilder, ObservedState, ServerMoment, unsafe_deviations
+from raftproof.threads.monitor import RunViolation, violations_in
+from raftproof.threads.program import Program, SimulatedRun
+from raftproof.threads.schedules import MILLISECOND, FaultSchedule
+from raftproof.threads.shrinking import FaultShrinker
+from raftproof.threads.timeline import shown_moments
+from raftspec import properties
+
+FORMAT = "raftproof/threads/1"
+
+USUAL_DELAYS = {"request": 27 * MILLISECOND, "reply": 2_200 * MILLISECOND}
+"""The longest delays in the network of the 6.824 / 6.5840 lab."""
+
+PAUSE = "a pause"
+LATE_REQUEST = "a late request"
+VERY_LATE_REPLY = "a reply that is more than 2.2 s late"
+EVEN_CLUSTER = "an even number of servers"
+HARSH_NEEDS = (PAUSE, LATE_REQUEST, VERY_LATE_REPLY, EVEN_CLUSTER)
+"""The circumstances that the tests of that lab do not inject."""
+
+OF_THE_STATE_MACHINE = frozenset(
+    each.name
+    for each in (
+        properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER,
+        properties.SNAPSHOTS_ONLY_ADVANCE,
+        properties.SNAPSHOTS_MATCH_THEIR_ENTRIES,
+    )
+)
+"""The specification has no state machine, so none of its guards is the cause of these."""
+
+FEATURES = {"crash": "a restart", "snapshot": "a snapshot", "transfer": "a transfer"}
+"""By the kind of event. Runs with the same symptom, but without a feature that one of them needs, show another bug."""
+
+SEEDS_FOR_A_SHORT_TIMELINE = 30
+MAX_TIMELINES = 6
+
+
+class SavedRun(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The file of a reproduction."""
+
+    format: str
+    rule: str
+    reason: str
+    schedule: FaultSchedule
+
+
+def read_saved_run(path: Path) -> SavedRun:
+    """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
+    try:
+        saved = msgspec.json.decode(read_file(path), type=SavedRun)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise FormatError(str(path), 0, f"invalid schedule in the format {FORMAT}: {error}") from error
+    if saved.format != FORMAT:
+        raise FormatError(str(path), 0, f"the format is {saved.format!r}, expected {FORMAT!r}")
+    for step in saved.schedule.steps:
+        if max(step.servers, default=0) >= saved.schedule.servers:
+            raise FormatError(str(path), 0, f"step {step.id} names a server beyond the {saved.schedule.servers} ones")
+        if step.do in ("elect", "transfer") and len(step.servers) != 1:
+            raise FormatError(str(path), 0, f"step {step.id} is {step.do!r}: expected one server")
+    return saved
+
+
+@dataclass(frozen=True)
+class RunReproduction:
+    """A schedule that shows a violation each time it runs.
+
+    Attributes:
+        causes: The first step that the specification forbids, with its number in `timeline`.
+        needs: The unusual circumstances of the schedule, such as "a restart".
+        events: All events up to the violation.
+        timeline: The moments that a reader needs.
+        end: The state of each server after them.
+        is_readable: Whether the servers' states could be read. If not, no cause is named.
+        found_by: The part of the suite, and the seed.
+        original_size: The number of steps and faults before shrinking.
+    """
+
+    found: RunViolation
+    schedule: FaultSchedule
+    causes: tuple[DeviatingStep, ...]
+    needs: tuple[str, ...]
+    events: Sequence[RunEvent]
+    timeline: Sequence[ServerMoment]
+    end: Sequence[ObservedState]
+    is_readable: bool
+    found_by: str
+    original_size: int | None = None
+
+    is_repeated = True
+    repeating = frozenset[str]()
+
+    @property
+    def symptom(self) -> Symptom:
+        return self.found.symptom
+
+    @property
+    def violation(self) -> Violation:
+        return Violation(f"event {self.length}", self.found_by, self.symptom.rule, self.found.reason)
+
+    @property
+    def guards(self) -> frozenset[str]:
+        return frozenset(cause.deviation.guard for cause in self.causes)
+
+    @property
+    def length(self) -> int:
+        return len(self.timeline)
+
+    @property
+    def features(self) -> frozenset[str]:
+        return frozenset(self.needs).intersection(FEATURES.values())
+
+    @property
+    def harsh_needs(self) -> list[str]:
+        return [each for each in self.needs if each in HARSH_NEEDS]
+
+    @property
+    def saved(self) -> SavedRun:
+        return SavedRun(FORMAT, self.symptom.rule, self.found.reason, self.schedule)
+
+
+def detailed_run(program: Program, schedule: FaultSchedule) -> SimulatedRun | None:
+    """Run a schedule twice, the second time with details. Return None if the runs differ."""
+    detailed = program.run(msgspec.structs.replace(schedule, is_detailed=True))
+    return detailed if program.run(schedule).repeats(detailed) else None
+
+
+def reproduction_of(run: SimulatedRun, violation: RunViolation, found_by: str) -> RunReproduction:
+    """Explain a violation in a detailed run."""
+    events = run.events[: violation.position + 1]
+    built = MomentBuilder(events, run.schedule.servers)
+    cause = cause_of(violation.symptom, built.moments, run.schedule.servers) if built.is_readable else None
+    timeline = shown_moments(built.moments, violation, [cause.moment] if cause else [], built.is_readable)
+    causes = (DeviatingStep(timeline.index(cause.moment) + 1, cause.deviation),) if cause else ()
+    needs = {*circumstances_in(events), *([EVEN_CLUSTER] if run.schedule.servers % 2 == 0 else [])}
+    schedule = msgspec.structs.replace(run.schedule, is_detailed=False)
+    return RunReproduction(
+        violation, schedule, causes, tuple(sorted(needs)), events, timeline, built.views, built.is_readable, found_by
+    )
+
+
+def cause_of(symptom: Symptom, moments: Sequence[ServerMoment], servers: int) -> DeviatingMoment | None:
+    """Return the first unsafe deviation on which the violated property can depend."""
+    if symptom.rule in OF_THE_STATE_MACHINE:
+        return None
+    layer = LAYER_OF_PROPERTY.get(symptom.rule, ProofLayer.COMMITS)
+    return next((each for each in unsafe_deviations(moments, servers) if layer_of(each.deviation) <= layer), None)
+
+
+def circumstances_in(events: Sequence[RunEvent]) -> Iterator[str]:
+    delayed: dict[tuple[int, str], int] = {}
+    for event in events:
+        if event.kind in FEATURES:
+            yield FEATURES[event.kind]
+        elif event.fault and event.fault.kind == "delay":
+            delayed[event.call, event.fault.at] = event.time
+        elif event.fault and event.fault.kind in ("lose", "pause"):
+            yield PAUSE if event.fault.kind == "pause" else "a lost message"
+        leg = {"deliver": "request", "return": "reply"}.get(event.kind, "")
+        if (event.call, leg) in delayed:
+            is_usual = event.time - delayed[event.call, leg] <= USUAL_DELAYS[leg]
+            yield f"a delayed {leg}" if is_usual else LATE_REQUEST if leg == "request" else VERY_LATE_REPLY
+
+
+class Candidate(NamedTuple):
+    """A run with a symptom, before shrinking. A smaller `rank` promises a better reproduction."""
+
+    rank: tuple[int, ...]
+    symptom: Symptom
+    schedule: FaultSchedule
+    found_by: str
+    features: frozenset[str]
+
+
+def repeated(program: Program, schedule: FaultSchedule, candidate: Candidate) -> RunReproduction | None:
+    """Return the reproduction in a schedule; None if two runs of it differ, or do not show the symptom."""
+    run = detailed_run(program, schedule)
+    violation = next((each for each in violations_in(run) if each.symptom == candidate.symptom), None) if run else None
+    return reproduction_of(run, violation, candidate.found_by) if run and violation else None
+
+
+def shrunk_reproduction(program: Program, candidate: Candidate, max_work: int) -> RunReproduction | None:
+    """Return the reproduction with the mildest faults and the shortest timeline; None if none repeats."""
+    shrinker = FaultShrinker(program, candidate.schedule, candidate.symptom, max_work)
+    shrinker.shrink()
+    # The smallest may be a recovery that is only slow. Then go back, in ever larger steps.
+    smaller = list(shrinker.found)
+    earlier = [smaller[-(2**power)] for power in range(len(smaller).bit_length())] + smaller[:1]
+    best = next(filter(None, (repeated(program, each, candidate) for each in earlier)), None)
+    if best and best.schedule == smaller[-1]:
+        others = shrinker.with_other_seeds(SEEDS_FOR_A_SHORT_TIMELINE, max_work // 8)
+        found = filter(None, (repeated(program, each, candidate) for each in islice(others, MAX_TIMELINES)))
+        best = min([best, *found], key=lambda each: (len(each.harsh_needs), each.length))
+    return best and replace(best, original_size=candidate.schedule.size)

@@ -1,0 +1,105 @@
+"""The verdict about a Raft with threads: its findings, and what was sampled and left out."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from raftproof.adapter.findings.judgement import SuiteJudgement
+from raftproof.adapter.findings.merging import merged
+from raftproof.adapter.findings.reproductions import Symptom
+from raftproof.threads.monitor import BEHIND, NO_COMMIT
+from raftproof.threads.reproductions import RunReproduction
+from raftproof.threads.schedules import RECOVERY_TIME, SECOND
+from raftproof.threads.suite import NOT_REPEATED, ThreadsSuite
+from raftproof.wording import counted
+from raftspec import properties
+
+AGAINST = "the properties of Raft that show at its interface"
+
+ASSUMPTIONS = (
+    "messages may be lost, delayed and reordered, but never arrive twice",
+    f"a majority recovers within {RECOVERY_TIME // SECOND} s of virtual time",
+)
+
+ALWAYS_LEFT_OUT = (
+    "races between plain reads and writes, with no lock, channel or sleep between them: use `go test -race`"
+)
+
+
+@dataclass(frozen=True)
+class ThreadsJudgement(SuiteJudgement[RunReproduction]):
+    """The answer of `judge_threads` and `judge_lab`. `checked` counts runs.
+
+    Attributes:
+        sampled: The number of runs of each part of the suite.
+        occurrences: The number of runs with each symptom.
+        simulated_seconds: The virtual time of all runs.
+        repeated_runs: How many runs were made twice, and compared.
+        log: For a replay, all events and the program's own output.
+    """
+
+    sampled: Mapping[str, int] = field(default_factory=dict)
+    occurrences: Mapping[Symptom, int] = field(default_factory=dict)
+    simulated_seconds: float = 0.0
+    repeated_runs: int = 0
+    log: bytes = b""
+
+
+def judgement_of(suite: ThreadsSuite, subject: str, left_out: list[str], seconds: float) -> ThreadsJudgement:
+    totals = suite.totals
+    findings = tuple(merged(distinct([each for found in suite.reproductions.values() for each in found])))
+    return ThreadsJudgement(
+        subject=subject,
+        checked=totals.runs.total(),
+        unit="runs",
+        against=AGAINST,
+        assumptions=ASSUMPTIONS,
+        violation=findings[0].main.violation if findings else None,
+        inconclusive_reason=next(doubts(suite), ""),
+        seconds=seconds,
+        findings=findings,
+        left_out=(*left_out, *doubts(suite), *not_observed(suite), ALWAYS_LEFT_OUT),
+        statistics=dict(sorted(totals.statistics.items())),
+        sampled=dict(sorted(totals.runs.items(), key=lambda part: (-part[1], part[0]))),
+        occurrences={symptom: len(candidates) for symptom, candidates in suite.candidates().items()},
+        simulated_seconds=totals.microseconds / SECOND,
+        repeated_runs=totals.repeated_runs,
+    )
+
+
+def distinct(reproductions: Sequence[RunReproduction]) -> Iterator[RunReproduction]:
+    """Leave out a standstill of a majority if all servers have the same one: that says more."""
+
+    def is_implied(found: RunReproduction, other: RunReproduction) -> bool:
+        rules = (found.symptom.rule, other.symptom.rule)
+        goals = (found.symptom.detail, other.symptom.detail)
+        is_alike = goals[0] == goals[1] or goals == (NO_COMMIT, BEHIND)
+        is_weaker = rules == (properties.AVAILABILITY.name, properties.LIVENESS.name)
+        return is_weaker and is_alike and other.features <= found.features
+
+    return (found for found in reproductions if not any(is_implied(found, other) for other in reproductions))
+
+
+def doubts(suite: ThreadsSuite) -> Iterator[str]:
+    """Yield the reasons for which the lack of a violation says too little."""
+    if suite.early_end:
+        yield f"the rest of the suite: {suite.early_end}"
+    for symptom, found in suite.reproductions.items():
+        if not found:
+            yield f"{symptom.rule} was violated, but {NOT_REPEATED}"
+    seeds: dict[str, list[int]] = {}
+    for seed, reason in sorted(suite.totals.doubts.items()):
+        seeds.setdefault(reason, []).append(seed)
+    for reason, (first, *others) in seeds.items():
+        more = f" and {counted(len(others), 'other')}" if others else ""
+        yield f"seed {first}{more}: {reason}"
+
+
+def not_observed(suite: ThreadsSuite) -> Iterator[str]:
+    """Yield the properties that could not be checked in this library."""
+    seen = suite.totals.statistics
+    if seen["elections"] and not seen["votes"]:
+        yield "One Vote per Term: no reply was recognized as a vote"
+    if seen["commits"] and not seen["commits found on disks"]:
+        yield "Acknowledged Writes Are Never Lost: no command was recognized on a disk"
+    if "snapshots" in suite.plan.ingredients and not seen["restored snapshots"]:
+        yield "the transfer of snapshots: no server has restored one from another"

@@ -1,0 +1,207 @@
+"""`judge lab` on our own small Raft, and on changed copies. They build Go programs, so all are thorough."""
+
+import json
+import re
+import shlex
+import shutil
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from raftproof.cli.main import main
+from raftproof.lab import build_lab
+from raftproof.lab.course import run_course_tests
+from raftproof.threads.api import judge_threads
+from raftproof.threads.generator import INGREDIENTS, schedule_for
+from raftproof.threads.reproductions import detailed_run
+from raftproof.threads.suite import SHORT_TIMELINE
+from raftproof.threads.verdict import ThreadsJudgement
+from tests.checker.lab.bugs import BUGS, LAB, lab_with
+from tests.support.toolchains import supported_go
+
+pytestmark = pytest.mark.thorough
+
+Capture = pytest.CaptureFixture[str]
+
+
+@pytest.fixture(autouse=True)
+def go() -> None:
+    supported_go()
+
+
+def judge_lab(folder: Path, **options: Any) -> ThreadsJudgement:
+    return judge_threads(folder, build=build_lab, **options)
+
+
+def files_in(folder: Path) -> dict[Path, bytes]:
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+def test_our_raft_has_no_finding_in_500_seeds() -> None:
+    judgement = judge_lab(LAB, runs=500)
+    assert judgement.is_accepted, str(judgement)
+    assert judgement.checked == 500
+    activities = ("commits", "crashes", "late messages", "lost messages", "pauses", "restored snapshots", "votes")
+    assert min(judgement.statistics[name] for name in activities) > 100
+
+
+def test_100_seeds_give_identical_events_twice(tmp_path: Path) -> None:
+    program = build_lab(LAB, tmp_path)
+    digests = set()
+    for seed in range(100):
+        schedule = schedule_for(seed, INGREDIENTS).schedule
+        first, second = (detailed_run(program, schedule) for _ in range(2))  # each also equals a run without details
+        assert first is not None
+        assert first == second
+        digests.add(first.events[-1].digest)
+    assert len(digests) == 100
+
+
+@pytest.mark.parametrize("name", BUGS)
+def test_a_planted_bug_is_found_with_the_defaults(name: str, tmp_path: Path) -> None:
+    bug = BUGS[name]
+    judgement = judge_lab(lab_with(tmp_path, bug.changes))
+    reproductions = [each for finding in judgement.findings for each in finding.reproductions]
+    found = min((each for each in reproductions if each.symptom.rule == bug.rule), key=lambda each: each.length)
+    assert sum(each.event.kind not in ("partition", "elect", "recover") for each in found.timeline) < SHORT_TIMELINE
+    assert bug.cause is None or found.guards == {bug.cause}
+
+
+def test_the_result_does_not_depend_on_the_workers(tmp_path: Path) -> None:
+    folder = lab_with(tmp_path, BUGS["vote-is-not-saved"].changes)
+    one, three = (judge_lab(folder, runs=80, workers=workers) for workers in (1, 3))
+    assert [each.main.schedule for each in one.findings] == [each.main.schedule for each in three.findings] != []
+    assert one.statistics == three.statistics
+
+
+def test_the_command_line_reports_saves_and_replays(tmp_path: Path, capsys: Capture) -> None:
+    folder = lab_with(tmp_path, BUGS["figure-8"].changes)
+    before = files_in(folder.parent)
+    found, document = tmp_path / "found", tmp_path / "result.json"
+    assert main(["judge", "lab", str(folder), "--runs", "100", "--save", str(found), "--json", str(document)]) == 1
+    text = capsys.readouterr().out
+    assert re.search(r"cause +commit-of-old-terms, in event \d+, before raft\.go:\d+ \(sendEntries\)", text)
+    assert "its own faults suffice" in text
+    assert "Raft forbids this: commit-of-old-terms" in (found / "report.html").read_text()
+    reproduction = json.loads(document.read_text())["details"]["findings"][0]["reproductions"][0]
+    assert (reproduction["rule"], reproduction["course_faults_suffice"]) == ("State Machine Safety", True)
+    assert files_in(folder.parent) == before
+
+    replay = shlex.split(text.partition("To repeat finding 1: ")[2].partition("\n")[0])[1:]
+    assert main(replay) == 1
+    assert main([*replay[:2], str(LAB), *replay[3:]]) == 0
+
+
+def test_debug_output_does_not_change_a_replay(tmp_path: Path, capsys: Capture) -> None:
+    changes = BUGS["unlock-between-check-and-append"].changes
+    found = tmp_path / "found"
+    assert main(["judge", "lab", str(lab_with(tmp_path / "a", changes)), "--fail-fast", "--save", str(found)]) == 1
+    assert re.search(r"pauses at raft\.go:\d+ \(Start\)", capsys.readouterr().out)
+    prints = {
+        '"bytes"': '"bytes"\n"log"',
+        "command any) (int, int, bool) {": 'command any) (int, int, bool) {\nlog.Print("mine")',
+    }
+    (schedule,) = found.glob("finding-1-*.json")
+    assert (
+        main(["judge", "lab", str(lab_with(tmp_path / "b", changes | prints)), "--replay", str(schedule), "--log"]) == 1
+    )
+    assert re.search(r"gets the command x\d+\n(.*\n)*.* mine\n", capsys.readouterr().out)
+
+
+def test_a_deadlock_names_both_goroutines(tmp_path: Path, capsys: Capture) -> None:
+    assert main(["judge", "lab", str(lab_with(tmp_path, BUGS["send-under-the-lock"].changes)), "--fail-fast"]) == 1
+    text = " ".join(capsys.readouterr().out.split())
+    assert re.search(r"waits to send on a channel at raft\.go:\d+ \(applyCommitted\), holding a lock", text)
+    assert re.search(r"waits for a mutex at raft\.go:\d+ \(Snapshot\)", text)
+
+
+@pytest.mark.parametrize(
+    ("statement", "message"),
+    [
+        ("r.mu.Unlock()", "fatal error: sync: unlock of unlocked mutex"),
+        ('log.Fatal("giving up")', "exit code 1, after the line 'giving up'"),
+        ("os.Exit(0)", "exit code 0"),
+    ],
+)
+def test_an_exit_is_a_finding_with_its_line(tmp_path: Path, statement: str, message: str) -> None:
+    changes = {
+        '"bytes"': '"bytes"; "log"; "os"',
+        "r.broadcast()\n\treturn": f"_, _ = log.Ldate, os.Args; {statement}\n\treturn",
+    }
+    (finding,) = judge_lab(lab_with(tmp_path, changes), runs=5).findings
+    assert re.fullmatch(r"s\d fails at raft\.go:\d+ \(Start\): .*", finding.main.found.reason)
+    assert finding.main.found.reason.endswith(message)
+
+
+def test_a_run_that_does_not_repeat_is_inconclusive(tmp_path: Path) -> None:
+    """Also if it violates a property: the process id changes the sleeps here."""
+    changes = {
+        '"bytes"': '"bytes"; "os"',
+        "Sleep(25 * time.Millisecond)": "Sleep(25*time.Millisecond + time.Duration(os.Getpid()))",
+    }
+    judgement = judge_lab(lab_with(tmp_path, changes | BUGS["vote-is-not-saved"].changes), runs=40)
+    assert judgement.verdict == "inconclusive"
+    assert "does not repeat" in judgement.inconclusive_reason
+
+
+def test_a_loop_that_never_waits_is_inconclusive_with_its_line(tmp_path: Path) -> None:
+    judgement = judge_lab(lab_with(tmp_path, {"r.broadcast()\n\treturn": "for {}\n\treturn"}), runs=1)
+    assert judgement.verdict == "inconclusive"
+    assert re.search(r"exceeds its CPU time.* at raft\.go:\d+", judgement.inconclusive_reason)
+
+
+@pytest.mark.parametrize(
+    ("part", "changes", "advice"),
+    [
+        ("A", {'\tif r.role != "leader" {\n\t\treturn -1': "\tif true {\n\t\treturn -1"}, "give --part A"),
+        ("B", {"r.persister.Save(state.Bytes(), r.snapshot)": ""}, "give --part B"),
+    ],
+)
+def test_an_unfinished_solution_passes_its_part(
+    tmp_path: Path, part: str, changes: dict[str, str], advice: str, capsys: Capture
+) -> None:
+    command = ["judge", "lab", str(lab_with(tmp_path, changes)), "--runs", "40"]
+    assert main(command) == 1
+    assert advice in " ".join(capsys.readouterr().out.split())
+    assert main([*command, "--part", part]) == 0
+
+
+def test_a_solution_that_does_nothing_is_rejected(tmp_path: Path) -> None:
+    judgement = judge_lab(lab_with(tmp_path, {"\tgo r.watchTimer()\n": ""}), runs=3, without=["writes"])
+    assert judgement.findings[0].main.symptom.detail == "no leader"
+
+
+def test_unknown_names_of_fields_lose_only_the_cause(tmp_path: Path) -> None:
+    source = lab_with(tmp_path, BUGS["figure-8"].changes) / "raft.go"
+    source.write_text(re.sub(r"Term\b|Success|VoteGranted", lambda name: f"X{len(name[0])}", source.read_text()))
+    found = judge_lab(source.parent, runs=100).findings[0].main
+    assert (found.symptom.rule, found.is_readable, found.causes) == ("State Machine Safety", False, ())
+
+
+@pytest.mark.parametrize("labrpc", ["labrpc", "../labrpc", "6.824/src/labrpc"], ids=["2018", "2020", "no go.mod"])
+def test_the_layouts_without_a_module_build(tmp_path: Path, labrpc: str) -> None:
+    source = Path(shutil.copytree(LAB, tmp_path / "a course/src"))
+    (source / "go.mod").unlink()
+    for file in (source / "raft").glob("*.go"):
+        file.write_text(file.read_text().replace('"lab/labrpc"', f'"{labrpc}"'))
+    judgement = judge_lab(source.parent, runs=20)
+    assert judgement.is_accepted, str(judgement)
+    assert judgement.statistics["pauses"] > 0
+
+
+def test_a_folder_that_does_not_build_gets_the_compilers_error(tmp_path: Path, capsys: Capture) -> None:
+    assert main(["judge", "lab", str(lab_with(tmp_path, {"\tr.persist()\n\tr.broadcast()": "\tr.save()"}))]) == 2
+    assert re.search(r"does not build: \./raft\.go:\d+:\d+: r\.save undefined", capsys.readouterr().err)
+
+
+def test_a_flaky_test_of_the_course_becomes_a_command(capsys: Capture) -> None:
+    judgement = run_course_tests(LAB, runs=30)
+    (finding,) = judgement.findings
+    assert finding.main.test == "TestFlaky"
+    assert 3 < len(finding.main.seeds) < 20
+    passing = min(set(range(1, 31)) - set(finding.main.seeds))
+    command = ["judge", "lab", str(LAB), "--course", "--test", "TestFlaky", "--runs", "1", "--log", "--seed"]
+    assert main([*command, str(passing)]) == 0
+    assert main([*command, str(finding.main.seeds[0])]) == 1
+    assert re.search(r"debug output of the test\n(.*\n)*.*raft_test\.go:\d+: server 0 leads", capsys.readouterr().out)
