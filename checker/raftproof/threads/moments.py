@@ -94,14 +94,14 @@ def request_of(event: RunEvent) -> trace.Message:
     assert event.message
     m = event.message
     sender, to = server_name(event.server), server_name(event.peer)
+    place = (m.index, m.index_term) if m.index > 0 else (0, 0)  # a dummy entry may have any term
     match m.type:
         case "RequestVote" | "PreVote":
             kind = trace.RequestVote if m.type == "RequestVote" else trace.PreVote
-            return kind(m.index, m.index_term, sender=sender, to=to, term=m.term)
+            return kind(*place, sender=sender, to=to, term=m.term)
         case "AppendEntries":
-            previous = (m.index, m.index_term) if m.index > 0 else (0, 0)  # a dummy entry may have any term
             return trace.AppendEntries(
-                *previous, traced(m.entries), max(0, m.commit), sender=sender, to=to, term=m.term
+                *place, traced(m.entries), max(0, m.commit), sender=sender, to=to, term=m.term
             )
         case "InstallSnapshot":
             return trace.InstallSnapshot(m.index, m.index_term, sender=sender, to=to, term=m.term)

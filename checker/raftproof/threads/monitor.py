@@ -230,7 +230,7 @@ class RunMonitor:
         was_led = any(each.kind == "propose" and each.server in live for each in during)
         names = listed(list(map(server_name, locked or behind)))
         if locked:
-            goal, text = DEADLOCK, f"goroutines of {names} wait for a mutex that is never unlocked"
+            goal, text = DEADLOCK, f"goroutines of {names} do not get a mutex"
         elif len(behind) < len(live):
             goal, text = BEHIND, f"{names} {'does' if len(behind) == 1 else 'do'} not catch up"
         elif has_leader or was_led:

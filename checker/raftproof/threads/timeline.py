@@ -42,7 +42,7 @@ def shown_moments(
 def notable(moments: Sequence[ServerMoment], is_readable: bool) -> Iterator[ServerMoment]:
     late_calls = delayed_calls(moments)
     votes = counted_votes(moments)
-    stored: set[tuple[int, trace.TracedEntry]] = set()
+    known: set[object] = set()
     for moment in moments:
         event, before, after = moment.event, moment.before, moment.after
         if not moment.input:
@@ -53,12 +53,12 @@ def notable(moments: Sequence[ServerMoment], is_readable: bool) -> Iterator[Serv
             is_notable = event.time > 0
         else:
             is_notable = (
-                moment.call in late_calls
+                brings_news(moment, known, is_readable)
+                or moment.call in late_calls
                 or (moment.call in votes and event.kind != "return")
                 or (before.role == "leader") != (after.role == "leader")
                 or before.log != after.log
                 or (after.role == "leader" and before.commit != after.commit)
-                or (not is_readable and stores_new_entry(moment, stored))
             )
         if is_notable:
             yield moment
@@ -95,27 +95,27 @@ def summarized(
 
 
 def joined(stretch: Sequence[ServerMoment]) -> list[ServerMoment]:
-    """Return the last step of each kind with the changes of all. Appends come first: the others depend on them."""
+    """Return one step of each kind with the changes of all: first the appends and stores, then the commits."""
     kinds: dict[tuple[int, bool], list[ServerMoment]] = {}
     for moment in stretch:
-        kinds.setdefault((moment.server, moment.message is None and moment.input != "other"), []).append(moment)
+        is_commit = moment.input is not None and moment.before.log == moment.after.log
+        kinds.setdefault((moment.server, is_commit), []).append(moment)
     steps = [
-        replace(
-            own[-1], position=own[0].position if is_append else own[-1].position, before=own[0].before, count=len(own)
-        )
-        for (_, is_append), own in kinds.items()
+        replace(own[-1], position=own[-1 if is_commit else 0].position, before=own[0].before, count=len(own))
+        for (_, is_commit), own in kinds.items()
     ]
     return sorted(steps, key=lambda step: step.position)
 
 
-def stores_new_entry(moment: ServerMoment, stored: set[tuple[int, trace.TracedEntry]]) -> bool:
-    """Tell from the messages, for a server whose log cannot be read. `stored` has the earlier last entries."""
+def brings_news(moment: ServerMoment, known: set[object], is_readable: bool) -> bool:
+    """Return whether a server gets a snapshot for the first time; or entries, if its log cannot be read."""
+    message, count = moment.message, len(known)
     is_accepted = any(isinstance(each, trace.AppendEntriesResponse) and each.success for each in moment.sends)
-    if not (is_accepted and isinstance(moment.message, trace.AppendEntries) and moment.message.entries):
-        return False
-    count = len(stored)
-    stored.add((moment.server, moment.message.entries[-1]))
-    return len(stored) > count
+    if isinstance(message, trace.InstallSnapshot):
+        known.add((moment.server, message.index))
+    elif isinstance(message, trace.AppendEntries) and message.entries and is_accepted and not is_readable:
+        known.add((moment.server, message.entries[-1]))
+    return len(known) > count
 
 
 def earlier_steps(moments: Sequence[ServerMoment], moment: ServerMoment) -> Iterator[ServerMoment]:
@@ -202,8 +202,8 @@ def of_standstill(
     if violation.symptom.detail != DEADLOCK:
         waiters = [each for each in waiters if each.event.text != "call"]
     blocked = [each for each in waiters if each.event.ok or "Lock" in each.event.text or "send" in each.event.text]
-    # Any server has idle goroutines. They are suspects only if nothing else explains the standstill.
-    suspects = blocked or ([] if any(map(is_setback, calls)) else waiters)
+    # Any server has idle goroutines, and many leak some. They are suspects only if the calls explain nothing.
+    suspects = [] if any(map(is_setback, calls)) else blocked or waiters
     yield from sorted(suspects, key=lambda each: not each.event.ok)[:MAX_WAITERS]
 
 

@@ -94,18 +94,19 @@ class TimelineNarrator:
         before, after = moment.before, moment.after
         told.text = input_text(moment, self._found.is_readable)
         # A follower's commit index is not its state machine here, so its sentence must not say "applies".
-        learns = after.commit > before.commit and "leader" not in (before.role, after.role)
+        has_led = after.role == "leader" or (before.role, before.term) == ("leader", after.term)
+        learns = after.commit > before.commit and not has_led
         if learns or (moment.input == "propose" and moment.count > 1):
             before = before._replace(commit=after.commit)
         add_sentence(told, shown_state(before), moment.as_step())
         if moment.message:
             told.kind = "receive"
             told.message = self._add_message(moment.message, moment.sent_at)
-            if moment.count > 1 and after.role != "leader":
+            if moment.count > 1 and len(after.log) > len(before.log):
                 told.text = f"stores {entries_text(len(before.log) + 1, len(after.log))} from {moment.message.sender}"
             elif any(isinstance(each, trace.Other) for each in moment.sends) and told.text.startswith("does not"):
                 told.text = f"gets {message_text(moment.message)} from {moment.message.sender}"  # the answer is unknown
-        if learns and moment.input != "start":
+        if learns and moment.input != "start" and moment.count == 1:
             told.text += f"; its commit index is {after.commit}"
         told.text = told.text.removeprefix(" and ") + self._lateness(moment)
 
