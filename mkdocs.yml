@@ -98,6 +98,7 @@ nav:
       - Dependencies: design/dependencies.md
   - Findings:
       - Results: findings/README.md
+      - Solutions of the MIT lab: findings/lab.md
       - dragonboat: findings/dragonboat.md
       - openraft: findings/openraft.md
       - noraft: findings/noraft.md

@@ -64,6 +64,7 @@ VIRTUAL_TIME = (
     at_start("runtime/debug.go", "GOMAXPROCS", "if true { return 1 }"),
     at_start("runtime/sema.go", "internal_sync_nanotime", "if b := getg().bubble; b != nil { return b.now }"),
     after("runtime/synctest.go", "\tfor {\n\t\tunlock(&bubble.mu)", "; deterministicIdle(bubble)"),
+    at_start("runtime/proc.go", "gopark", "getg().deterministic.spins = 0"),
     at_start("runtime/time.go", "time_runtimeNow", "if true { return deterministicNow() }"),
 )
 

@@ -274,7 +274,7 @@ def judgement_of(subject: str, results: Sequence[CourseRun], early_end: str, sec
         checked=len(results),
         unit="runs",
         against="the course's own tests",
-        assumptions=("computation takes no time",),
+        assumptions=("computation takes almost no time",),
         violation=findings[0].main.violation if findings else None,
         inconclusive_reason=doubts[0] if doubts else "",
         seconds=seconds,

@@ -100,9 +100,7 @@ def request_of(event: RunEvent) -> trace.Message:
             kind = trace.RequestVote if m.type == "RequestVote" else trace.PreVote
             return kind(*place, sender=sender, to=to, term=m.term)
         case "AppendEntries":
-            return trace.AppendEntries(
-                *place, traced(m.entries), max(0, m.commit), sender=sender, to=to, term=m.term
-            )
+            return trace.AppendEntries(*place, traced(m.entries), max(0, m.commit), sender=sender, to=to, term=m.term)
         case "InstallSnapshot":
             return trace.InstallSnapshot(m.index, m.index_term, sender=sender, to=to, term=m.term)
     return trace.Other(m.type, sender=sender, to=to, term=m.term)
@@ -184,6 +182,7 @@ class MomentBuilder:
         self._terms: dict[int, int] = {}  # by command
         requests = [(e.server, e.message) for e in events if e.kind == "call" and e.message]
         self._campaigns = {(server, m.term) for server, m in requests if m.type.startswith("RequestVote")}
+        self._led = {(e.server, e.term) for e in events if e.kind == "leadership" and e.ok}
         self._own_votes = {(e.server, e.state.term) for e in events if e.state and e.state.vote == e.server}
         """By server and term: those that the run has yet to show."""
         self._position = 0
@@ -273,7 +272,9 @@ class MomentBuilder:
             return next((call for call in recent if call.request.sender == server_name(after.vote)), None)
         if after.role != "leader" and (after.log, after.commit) != (before.log, before.commit):
             kinds = trace.InstallSnapshot if after.offset > before.commit else FROM_LEADER
-            return next((call for call in recent if isinstance(call.request, kinds)), None)
+            added = set(traced([entry for entry in after.log[after.offset :] if entry not in before.log]))
+            fitting = (call for call in recent if added <= set(getattr(call.request, "entries", ())))
+            return next((call for call in fitting if isinstance(call.request, kinds)), None)
         return None
 
     def _handle(self, call: ObservedCall, event: RunEvent, after: ObservedState) -> ServerMoment:
@@ -291,7 +292,7 @@ class MomentBuilder:
     def _lead(self, event: RunEvent, term: int) -> None:
         view = self.views[event.server]
         has_led = any(step.after.role == "leader" and step.after.term == term for step in self._steps[event.server])
-        if view.term == term and not has_led and (view.role == "candidate" or event.kind != "state"):
+        if view.term == term and not has_led and (view.role == "candidate" or (event.server, term) in self._led):
             self._change(event, view._replace(role="leader"))
 
     def _on_leadership(self, event: RunEvent) -> None:

@@ -65,8 +65,11 @@ class Program(NamedTuple):
         result = run_program(self.command, msgspec.json.encode(schedule))
         events = events_in(result.output)
         if not events:
-            reason = result.limit or failure_in(result)
-            raise UsageError(f"the program ends before it calls simulation.Main: {reason}")
+            lines = result.output[-1_000:].decode(errors="replace").strip().splitlines()
+            reason = result.limit or (
+                lines[-1] if lines and b"\ngoroutine " not in result.output else failure_in(result)
+            )
+            raise UsageError(f"the simulation does not begin: {reason}")
         output = result.output[-MAX_OUTPUT_BYTES:] if schedule.is_detailed else b""
         if events[-1].kind == "end":
             return SimulatedRun(schedule, events, limit=events[-1].text, output=output)

@@ -8,7 +8,7 @@ from raftproof.oracle import steps as trace
 from raftproof.oracle.inference import is_refusal
 from raftproof.threads.events import server_name
 from raftproof.threads.moments import ServerMoment
-from raftproof.threads.monitor import DEADLOCK, RunViolation
+from raftproof.threads.monitor import DEADLOCK, NO_LEADER, RunViolation
 from raftspec import properties
 
 OF_THE_NETWORK = frozenset(["partition", "elect", "recover"])
@@ -19,7 +19,7 @@ ALWAYS_SHOWN = frozenset(["crash", "resume", "snapshot", "restore", "transfer", 
 MAX_ROUTINE_STEPS = 5
 MAX_IN_RECOVERY = 6
 MAX_REPEATING_CALLS = 2
-MAX_WAITERS = 6
+MAX_WAITERS = 4
 
 
 def shown_moments(
@@ -108,11 +108,13 @@ def joined(stretch: Sequence[ServerMoment]) -> list[ServerMoment]:
 
 
 def brings_news(moment: ServerMoment, known: set[object], is_readable: bool) -> bool:
-    """Return whether a server gets a snapshot for the first time; or entries, if its log cannot be read."""
+    """Return whether a message is the first of its kind that matters, although no log shows its effect."""
     message, count = moment.message, len(known)
     is_accepted = any(isinstance(each, trace.AppendEntriesResponse) and each.success for each in moment.sends)
     if isinstance(message, trace.InstallSnapshot):
         known.add((moment.server, message.index))
+    elif moment.after.role != "leader" and any(isinstance(each, trace.AppendEntries) for each in moment.sends):
+        known.add((moment.server, "sends as a follower", moment.after.term))
     elif isinstance(message, trace.AppendEntries) and message.entries and is_accepted and not is_readable:
         known.add((moment.server, message.entries[-1]))
     return len(known) > count
@@ -203,7 +205,8 @@ def of_standstill(
         waiters = [each for each in waiters if each.event.text != "call"]
     blocked = [each for each in waiters if each.event.ok or "Lock" in each.event.text or "send" in each.event.text]
     # Any server has idle goroutines, and many leak some. They are suspects only if the calls explain nothing.
-    suspects = [] if any(map(is_setback, calls)) else blocked or waiters
+    is_explained = any(map(is_setback, calls)) and violation.symptom.detail != NO_LEADER
+    suspects = [] if is_explained else blocked or waiters
     yield from sorted(suspects, key=lambda each: not each.event.ok)[:MAX_WAITERS]
 
 

@@ -195,6 +195,11 @@ def test_a_folder_that_does_not_build_gets_the_compilers_error(tmp_path: Path, c
     assert re.search(r"does not build: \./raft\.go:\d+:\d+: r\.save undefined", capsys.readouterr().err)
 
 
+def test_another_interface_is_refused(tmp_path: Path, capsys: Capture) -> None:
+    assert main(["judge", "lab", str(lab_with(tmp_path, {"Raft) GetState()": "Raft) State()"}))]) == 2
+    assert "the lab's interface: expected GetState() (int, bool)" in capsys.readouterr().err
+
+
 def test_a_flaky_test_of_the_course_becomes_a_command(capsys: Capture) -> None:
     judgement = run_course_tests(LAB, runs=30)
     (finding,) = judgement.findings

@@ -95,7 +95,8 @@ def cause_rows(found: RunReproduction, narrator: TimelineNarrator) -> Iterator[R
         place = found.timeline[number - 1].place
         where = f"in event {narrator.numbers[number]}{place and f', before {place}'}"
         first = deviation.first
-        yield ReportRow("cause" if is_safety else "after", f"{deviation.guard}, {where}: {first.rule}: {first.reason}")
+        reason = first.reason if first.rule == deviation.guard else f"{first.rule}: {first.reason}"
+        yield ReportRow("cause" if is_safety else "after", f"{deviation.guard}, {where}: {reason}")
     if is_safety and not found.is_readable:
         yield ReportRow("cause", "not named: the term, the vote, the commit index or the log could not be read")
 

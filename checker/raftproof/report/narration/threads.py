@@ -98,6 +98,8 @@ class TimelineNarrator:
         learns = after.commit > before.commit and not has_led
         if learns or (moment.input == "propose" and moment.count > 1):
             before = before._replace(commit=after.commit)
+        if before.role == "candidate" and after.role == "follower":  # its lost election is not shown
+            before = before._replace(role="follower")
         add_sentence(told, shown_state(before), moment.as_step())
         if moment.message:
             told.kind = "receive"
@@ -128,7 +130,7 @@ class TimelineNarrator:
 
     def _describe_event(self, told: NarratedStep, moment: ServerMoment) -> None:
         event = moment.event
-        told.is_key = event.kind in ("crash", "fault", "failure")
+        told.is_key = event.kind in ("crash", "fault", "failure") or (event.kind == "waiter" and event.ok)
         if event.fault and event.fault.kind == "lose":
             call = self._calls[event.call]
             request = request_of(call)
@@ -161,7 +163,8 @@ def input_text(moment: ServerMoment, is_readable: bool) -> str:
     if moment.input == "propose":
         commands = [command_name(entry.command) for entry in after.log[len(before.log) :]]
         added = listed(commands) if len(commands) <= 3 else f"{len(commands)} commands"
-        return f"appends {added} as {entries_text(len(before.log) + 1, len(after.log))}"
+        although = "" if after.role == "leader" else ", although it does not lead"
+        return f"appends {added} as {entries_text(len(before.log) + 1, len(after.log))}{although}"
     if after.log != before.log:
         return f"changes its log, which now ends at index {len(after.log)}"
     if before.role == "leader" and after.role != "leader":

@@ -18,10 +18,12 @@ import (
 
 // The limits of a run. They end programs that would never end, so they are far above those of any useful run.
 const (
-	maxCPUSeconds  = 30
 	maxMemoryBytes = 4 << 30
 	maxOutputBytes = 256 << 20
 )
+
+// MaxCPUSeconds is another such limit. It may be changed before Run.
+var MaxCPUSeconds uint64 = 30
 
 // A Context belongs to a goroutine, and to those that it starts.
 //
@@ -32,7 +34,7 @@ type Context = runtime.DeterministicContext
 
 // Run calls main without a context, in virtual time. Then it ends the process, with all other goroutines.
 func Run(seed uint64, main func()) {
-	limit(syscall.RLIMIT_CPU, maxCPUSeconds)
+	limit(syscall.RLIMIT_CPU, MaxCPUSeconds)
 	limit(syscall.RLIMIT_DATA, maxMemoryBytes)
 	limit(syscall.RLIMIT_FSIZE, maxOutputBytes)
 	runtime.DeterministicStart()

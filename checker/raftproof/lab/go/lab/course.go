@@ -19,6 +19,7 @@ const (
 // the test and the seed, and reads the last line.
 func RunCourseTest(t *testing.T, tests map[string]func(*testing.T)) {
 	seed, _ := strconv.ParseUint(os.Getenv("RAFTPROOF_SEED"), 10, 64)
+	deterministic.MaxCPUSeconds = 150 // the churn tests keep a real core busy, too
 	deterministic.Run(seed, func() {
 		began, ended := time.Now(), make(chan struct{})
 		finish := func(outcome string) {

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"encoding/gob"
 	"fmt"
+	"os"
 	"path"
 	"reflect"
 	"strings"
@@ -31,6 +32,10 @@ type Solution struct {
 // Simulate is simulation.Main for a solution.
 func Simulate(solution Solution) {
 	l := &lab{Solution: solution, make: reflect.ValueOf(solution.Make), links: map[any]link{}, indexOf: map[int]int{}}
+	if lacking := lackOf(l.make.Type()); lacking != "" {
+		fmt.Println("it does not have the lab's interface: expected", lacking)
+		os.Exit(2)
+	}
 	*solution.Intercept = l.call
 	simulation.Main(simulation.Library{
 		Start:        l.start,
@@ -39,6 +44,36 @@ func Simulate(solution Solution) {
 		Describe:     func(message any) simulation.Message { return l.describe(message.(rpc)) },
 		HasSnapshots: solution.UsesSnapshot,
 	})
+}
+
+// lackOf returns the first part of the course's interface that a solution has changed, or "".
+func lackOf(make reflect.Type) string {
+	if make.NumIn() != 4 || make.NumOut() != 1 || make.In(2).Kind() != reflect.Pointer || make.In(3).Kind() != reflect.Chan {
+		return "Make(peers, me, persister, applyCh)"
+	}
+	has := func(t reflect.Type, name string, kind reflect.Kind) bool {
+		if t.Kind() == reflect.Pointer {
+			t = t.Elem()
+		}
+		if t.Kind() != reflect.Struct {
+			return false
+		}
+		field, exists := t.FieldByName(name)
+		return exists && (field.Type.Kind() == kind || kind == reflect.Int && isInt(field.Type))
+	}
+	if !has(make.In(2), "raftstate", reflect.Slice) || !has(make.In(2), "snapshot", reflect.Slice) {
+		return "the course's Persister, with the fields raftstate and snapshot"
+	}
+	message := make.In(3).Elem()
+	if !has(message, "CommandValid", reflect.Bool) || !has(message, "CommandIndex", reflect.Int) || !has(message, "Command", reflect.Interface) {
+		return "an ApplyMsg with CommandValid, Command and CommandIndex, as since 2018"
+	}
+	for i, name := range []string{"GetState", "Start"} {
+		if method, exists := make.Out(0).MethodByName(name); !exists || method.Type.NumOut() != 2+i {
+			return []string{"GetState() (int, bool)", "Start(command) (int, int, bool)"}[i]
+		}
+	}
+	return ""
 }
 
 type lab struct {

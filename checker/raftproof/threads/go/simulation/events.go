@@ -1,10 +1,12 @@
 package simulation
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"path"
 	"regexp"
+	"slices"
 	"time"
 
 	"raftproof/deterministic"
@@ -97,10 +99,13 @@ func (c *cluster) noteUnreadable() {
 	}
 }
 
-// recordWaiters records the goroutines that hold a lock, or have not run for a long time; equal ones once.
+// recordWaiters records the goroutines that hold a lock, or have not run for a long time; the longest first,
+// and equal ones once.
 func (c *cluster) recordWaiters(longWait time.Duration) {
 	recorded := map[string]bool{}
-	for _, w := range deterministic.Waiters() {
+	waiters := deterministic.Waiters()
+	slices.SortStableFunc(waiters, func(a, b deterministic.Waiter) int { return cmp.Compare(b.Since, a.Since) })
+	for _, w := range waiters {
 		h, place := w.Context.Value.(task).host, c.siteOf(w.Stack).place
 		if h.hasCrashed() || place == "" || w.Since < longWait && w.HeldLocks == 0 {
 			continue
