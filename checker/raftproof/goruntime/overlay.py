@@ -56,7 +56,7 @@ class Overlay:
             done = subprocess.run(
                 [self._root / "bin/go", command, "-overlay", self._write(Path(directory)), *arguments],
                 cwd=folder,
-                env={**os.environ, **settings, "PWD": str(folder), **(environment or {})},
+                env={**os.environ, **settings, "PWD": str(folder), "GOTMPDIR": directory, **(environment or {})},
                 capture_output=True,
                 text=True,
                 errors="replace",

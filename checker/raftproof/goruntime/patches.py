@@ -69,10 +69,10 @@ VIRTUAL_TIME = (
 )
 
 POINTS = (
-    at_start("sync/mutex.go", "(m *Mutex) Lock", "beforeLock(m); defer afterLock()"),
+    at_start("sync/mutex.go", "(m *Mutex) Lock", "beforeLock(m); defer afterLock(m)"),
     at_start("sync/mutex.go", "(m *Mutex) Unlock", "defer afterUnlock(m)"),
-    instead("sync/mutex.go", "return m.mu.TryLock()", "return afterTryLock(m.mu.TryLock())"),
-    at_start("sync/rwmutex.go", "(rw *RWMutex) RLock", "beforeLock(nil); defer afterLock()"),
+    instead("sync/mutex.go", "return m.mu.TryLock()", "return afterTryLock(m, m.mu.TryLock())"),
+    at_start("sync/rwmutex.go", "(rw *RWMutex) RLock", "beforeLock(nil); defer afterLock(nil)"),
     at_start("sync/rwmutex.go", "(rw *RWMutex) RUnlock", "defer afterUnlock(nil)"),
     at_start("runtime/chan.go", "chansend1", "DeterministicPoint()"),
     at_start("runtime/chan.go", "selectnbsend", "DeterministicPoint()"),
@@ -81,6 +81,9 @@ POINTS = (
     at_start("runtime/chan.go", "chanrecv2", "defer DeterministicPoint()"),
     at_start("runtime/select.go", "selectgo", "defer DeterministicPoint()"),
     at_start("runtime/time.go", "timeSleep", "deterministicSleep(ns) }; func exactSleep(ns int64) {"),
+    at_start("runtime/proc.go", "Gosched", "DeterministicPoint()"),
+    # The end of a system call may not have a point.
+    Patch("runtime/proc.go", r"(!schedEnabled\(gp\) \{\n.*\n\s*)Gosched\(\)", r"\1mcall(gosched_m)"),
 )
 
 FAILURES = (

@@ -1,12 +1,15 @@
 """Run a program that has the deterministic runtime. Each run is a process: its globals and goroutines end with it."""
 
 import os
+import shutil
 import subprocess
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
+
+from raftproof.tasks import BEFORE_WORKER_EXITS
 
 SETTINGS = {
     "GOMAXPROCS": "1",
@@ -37,26 +40,23 @@ class ProcessResult(NamedTuple):
 
 
 def run_program(
-    command: Sequence[str], input: bytes = b"", variables: Mapping[str, str] | None = None
+    command: Sequence[str], input: bytes = b"", variables: Mapping[str, str] | None = None, folders: Iterable[str] = ()
 ) -> ProcessResult:
-    """Run a program in a new, empty directory, which gets the files that it writes."""
+    """Run a program in a new directory, which gets the files that it writes. That has only the empty `folders`."""
     with tempfile.TemporaryDirectory(prefix="raftproof-run-") as directory, tempfile.TemporaryFile() as output:
         working_directory = Path(directory, "src")  # some programs find their files from this name
-        working_directory.mkdir()
-        environment = {**os.environ, **SETTINGS, "TMPDIR": directory, **(variables or {})}
-        exit_code = None
-        with suppress(subprocess.TimeoutExpired):
-            exit_code = subprocess.run(
-                command,
-                input=input,
-                stdout=output,
-                stderr=output,
-                cwd=working_directory,
-                env=environment,
-                timeout=MAX_WAIT_S,
-                start_new_session=True,  # Ctrl-C must not look like a failure of the program
-                check=False,
-            ).returncode
+        for folder in ("", *folders):
+            (working_directory / folder).mkdir()
+        process = subprocess.Popen(
+            command,
+            stdin=subprocess.PIPE,
+            stdout=output,
+            stderr=output,
+            cwd=working_directory,
+            env={**os.environ, **SETTINGS, "TMPDIR": directory, **(variables or {})},
+            start_new_session=True,  # Ctrl-C must not look like a failure of the program
+        )
+        exit_code = exit_code_of(process, input, directory)
         output.seek(0)
         text = output.read()
     if exit_code is None:
@@ -65,3 +65,21 @@ def run_program(
         return ProcessResult(text, exit_code, f"the run was ended by signal {-exit_code}")
     limit = next((reason for sign, reason in SIGNS_OF_A_LIMIT.items() if exit_code and sign in text), "")
     return ProcessResult(text, exit_code, limit)
+
+
+def exit_code_of(process: subprocess.Popen[bytes], input: bytes, directory: str) -> int | None:
+    """Wait for a process; return None if that takes too long. It ends with its caller, also with a cancelled worker."""
+
+    def abandon() -> None:
+        process.kill()
+        shutil.rmtree(directory, ignore_errors=True)
+
+    BEFORE_WORKER_EXITS.append(abandon)
+    try:
+        with suppress(subprocess.TimeoutExpired):
+            process.communicate(input, MAX_WAIT_S)
+        return process.returncode
+    finally:
+        BEFORE_WORKER_EXITS.remove(abandon)
+        process.kill()
+        process.wait()

@@ -23,7 +23,7 @@ from raftproof.judgement import Violation
 from raftproof.lab.folder import SOURCES, LabFolder, find_lab, lab_overlay, source_of
 from raftproof.tasks import Tasks, tasks_on
 from raftproof.threads.api import Progress, built, require_valid_suite
-from raftproof.threads.program import MAX_OUTPUT_BYTES, WORK_AT_A_LIMIT, Program, busy_place, failure_in
+from raftproof.threads.program import MAX_OUTPUT_BYTES, WORK_AT_A_LIMIT, Program, busy_place, failure_in, folders_in
 from raftproof.threads.schedules import SECOND
 from raftproof.threads.suite import NOT_REPEATED
 from raftproof.wording import counted
@@ -32,7 +32,7 @@ BUDGET = 100_000_000
 """In points of the deterministic runtime."""
 
 MIN_ROUND = 24
-"""A round has as many seeds as give at least so many runs."""
+"""The least number of runs in a round."""
 
 COURSE_FILES = ("test_test.go", "raft_test.go")
 
@@ -169,7 +169,7 @@ def build_tests(lab: LabFolder, names: Sequence[str], directory: Path) -> Progra
         imports, setup = PROCESS_IMPORTS.format(tester=tester[1]), PROCESS_SETUP
     table = ", ".join(f'"{name}": {name}' for name in names)
     entry = ENTRY.format(package=lab.package, imports=imports, setup=setup, tests=table)
-    return Program((*lab.build(overlay, entry, directory), "-test.v"))
+    return Program((*lab.build(overlay, entry, directory), "-test.v"), folders=folders_in(lab.path))
 
 
 def replace_processes(overlay: Overlay, tester: Path) -> None:
@@ -182,7 +182,8 @@ def replace_processes(overlay: Overlay, tester: Path) -> None:
 
 
 def run_once(program: Program, test: str, seed: int) -> CourseRun:
-    result = run_program(program.command, variables={"RAFTPROOF_TEST": test, "RAFTPROOF_SEED": str(seed)})
+    variables = {"RAFTPROOF_TEST": test, "RAFTPROOF_SEED": str(seed)}
+    result = run_program(program.command, variables=variables, folders=program.folders)
     run = CourseRun(test, seed, output=LAST_LINE.sub(b"", result.output[-MAX_OUTPUT_BYTES:]))
     line = LAST_LINE.search(result.output[-1_000:])
     if result.limit:

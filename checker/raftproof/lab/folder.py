@@ -9,7 +9,7 @@ from pathlib import Path
 from raftproof.errors import UsageError
 from raftproof.files import read_file
 from raftproof.goruntime.overlay import Overlay
-from raftproof.threads.program import Program, require_folder, simulation_overlay
+from raftproof.threads.program import Program, folders_in, require_folder, simulation_overlay
 
 SOURCES = Path(__file__).parent / "go"
 
@@ -146,7 +146,7 @@ def build_lab(folder: Path, directory: Path) -> Program:
         uses_snapshot=json.dumps(not lack),
         uses_conditional=json.dumps(bool(conditional)),
     )
-    return Program(lab.build(overlay, entry, directory), (f"snapshots: {lack}",) if lack else ())
+    return Program(lab.build(overlay, entry, directory), (f"snapshots: {lack}",) if lack else (), folders_in(lab.path))
 
 
 def intercept_calls(overlay: Overlay, network: Path) -> None:

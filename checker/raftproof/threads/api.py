@@ -83,9 +83,8 @@ def judge_threads(
         lacking = [each for each in OPTIONAL if each not in library.features]
         ingredients = frozenset(each for each in INGREDIENTS if each not in (*without, *lacking))
         deadline = None if max_seconds is None else time.time() + max_seconds
-        suite = ThreadsSuite(
-            program, ThreadsPlan(ingredients, seed, runs, effort, servers, fail_fast, deadline), progress
-        )
+        plan = ThreadsPlan(ingredients, seed, runs, effort, servers, fail_fast, deadline, "indexes" in library.features)
+        suite = ThreadsSuite(program, plan, progress)
         suite.run(tasks)
     left_out = [*program.left_out, *([f"{listed(sorted(without))}: by the options"] if without else [])]
     if servers is not None:
@@ -121,8 +120,7 @@ def replay_threads(
         build: As for `judge_threads`.
 
     Returns:
-        The judgement, with the `log` of the run. It is inconclusive if nothing is wrong, but some faults of the
-        schedule had no occasion.
+        The judgement, with the `log` of the run. Without a violation it is inconclusive: one run shows no repair.
 
     Raises:
         FormatError: The file is invalid.
@@ -138,12 +136,11 @@ def replay_threads(
     if run is None:
         return replace(judgement, inconclusive_reason=NOT_REPEATED)
     findings = tuple(merged(reproduction_of(run, each, REPLAY) for each in violations_in(run)))
-    missed = len(saved.schedule.faults) - sum(event.kind == "fault" for event in run.events)
-    reason = f"{missed} of its {len(saved.schedule.faults)} faults had no occasion" if missed > 0 else ""
+    reason = f"this run does not violate {saved.rule}; the bug is gone, or a change of the code has led to another run"
     return replace(
         judgement,
         violation=findings[0].main.violation if findings else None,
-        inconclusive_reason=run.limit or reason,
+        inconclusive_reason="" if findings else run.limit or reason,
         findings=findings,
         seconds=time.monotonic() - started,
         log=run.output,

@@ -51,7 +51,7 @@ class RunEvent(Struct, frozen=True, gc=False):
     | library, end | the first event, with the name and `features`; the last one, with a reached limit in `text` |
     | step | the step with the id `index` begins |
     | start, crash, failure | `failure`: a panic or an exit is next |
-    | partition, elect, transfer | the steps of these names |
+    | partition, elect, transfer, watch | the steps of these names |
     | recover, recovery_ends | `servers` are down. If `ok`, the others must apply `command` or a later one |
     | waiter | after a failed recovery, a goroutine waits at `place` for `text`; `ok`: it holds a lock |
     | fault, resume | a fault, of the message of `call` or at `place`; `ok`: under a lock. A pause ends |
@@ -68,7 +68,7 @@ class RunEvent(Struct, frozen=True, gc=False):
     """
 
     kind: Literal[
-        "library", "end", "step", "start", "crash", "failure", "partition", "elect", "transfer", "recover",
+        "library", "end", "step", "start", "crash", "failure", "partition", "elect", "transfer", "watch", "recover",
         "recovery_ends", "waiter", "fault", "resume", "leadership", "propose", "promise", "vote", "apply", "snapshot",
         "restore", "call", "deliver", "reply", "return", "state", "unreadable",
     ]  # fmt: skip

@@ -46,7 +46,7 @@ def schedule_for(seed: int, ingredients: Collection[Ingredient], servers: int | 
     random = Random(seed)
     allowed = set(ingredients) - (HARSH if random.random() < 0.3 else set())
     scripts = [each for each in SCRIPTS if each.needs <= allowed and servers in (None, each.servers)]
-    if scripts and random.random() < 0.2:
+    if scripts and random.random() < 0.05 * len(scripts):
         script = random.choice(scripts)
         writer = ScheduleWriter(random, script.servers, allowed)
         writer.rates = writer.rates if random.random() < 0.3 else replace(NO_RATES, snapshot=writer.rates.snapshot)
@@ -150,7 +150,7 @@ class ScheduleWriter:
         if self._crash_rate and self.random.random() < 0.5:
             self.add("crash", *range(self.servers), duration=MILLISECOND, rates=NO_RATES)
             self._recover()
-        return FaultSchedule(self.servers, seed, tuple(self._steps))
+        return FaultSchedule(self.servers, seed, tuple(self._steps), ignores_disks="crashes" not in self._allowed)
 
     def _recover(self, *down: int) -> None:
         step = recovery(len(self._steps) + 1, "writes" in self._allowed)
@@ -207,6 +207,12 @@ def follower_behind_a_snapshot(writer: ScheduleWriter) -> None:
     writer.add_round()
 
 
+def quiet_network(writer: ScheduleWriter) -> None:
+    """Without faults, heartbeats keep the first leader."""
+    writer.add("await_leader", duration=10 * SECOND, rates=NO_RATES)
+    writer.add("watch", duration=10 * SECOND, rates=NO_RATES)
+
+
 class ClassicSchedule(NamedTuple):
     """A classic schedule."""
 
@@ -217,6 +223,7 @@ class ClassicSchedule(NamedTuple):
 
 
 SCRIPTS = (
+    ClassicSchedule("a quiet network", quiet_network, 3, set()),
     ClassicSchedule("Figure 8", figure_8, 3, {"writes"}),
     ClassicSchedule(
         "an acknowledgement of an earlier term", acknowledgement_of_an_earlier_term, 5, {"writes", "held-replies"}

@@ -25,6 +25,9 @@ SNAPSHOT_LOOP = "a snapshot is restored again and again"
 
 MAX_RESTORES = 20
 
+MAX_QUIET_ELECTIONS = 2
+"""A timer that was about to expire may still depose the first leader, and by bad luck the second one."""
+
 
 class RunViolation(NamedTuple):
     """A violated property. `witnesses` has the positions of the events that show it; the last one completes it."""
@@ -47,7 +50,7 @@ class RunViolation(NamedTuple):
 
 @dataclass
 class ServerFacts:
-    """What a server has shown since its last start."""
+    """The facts that a server has shown since its last start."""
 
     applied: int = 0
     applied_at: int = 0
@@ -86,12 +89,15 @@ class RunMonitor:
         self._promise_of: dict[int, int] = {}  # by command
         self._applies: dict[int, int] = {}  # by index
         self._recovery = 0
+        self._watched: list[int] | None = None  # the elections since a watch has begun
 
     def violations(self) -> Iterator[RunViolation]:
         checks = {
             "start": self._restart,
             "crash": self._restart,
             "leadership": self._check_leadership,
+            "step": self._end_watch,
+            "watch": self._begin_watch,
             "promise": self._check_promise,
             "vote": self._check_vote,
             "apply": self._check_apply,
@@ -121,11 +127,27 @@ class RunMonitor:
         self._servers[event.server].leads = event.ok
         if event.ok:
             yield from self._check_leader(position, event)
+        if event.ok and self._watched is not None:
+            self._watched.append(position)
+            if len(self._watched) > MAX_QUIET_ELECTIONS:
+                reason = f"{len(self._watched)} further leaders are elected in a network without any fault"
+                yield unsafe(properties.NO_DISRUPTIVE_ELECTION, reason, *self._watched)
+
+    def _begin_watch(self, position: int, event: RunEvent) -> None:
+        self._watched = []
+
+    def _end_watch(self, position: int, event: RunEvent) -> None:
+        self._watched = None
 
     def _check_leader(self, position: int, event: RunEvent) -> Iterator[RunViolation]:
         first = self._leaders.setdefault(event.term, position)
         if (other := self._events[first].server) != event.server:
             reason = f"{server_name(other)} and {server_name(event.server)} both lead term {event.term}"
+            if event.kind == "promise":
+                reason = (
+                    f"{server_name(other)} leads term {event.term}, "
+                    f"but {server_name(event.server)} accepts a command as its leader"
+                )
             yield unsafe(properties.ELECTION_SAFETY, reason, first, position)
 
     def _check_vote(self, position: int, event: RunEvent) -> Iterator[RunViolation]:
@@ -138,8 +160,10 @@ class RunMonitor:
     # Commands
 
     def _check_promise(self, position: int, event: RunEvent) -> Iterator[RunViolation]:
-        yield from self._check_leader(position, event)
         self._promise_of[event.command] = position
+        if event.index < 1:  # that is wrong only if the command is ever applied
+            return
+        yield from self._check_leader(position, event)
         first = self._promises.setdefault((event.index, event.term), position)
         if first != position:
             commands = f"{command_name(self._events[first].command)} and {command_name(event.command)}"
@@ -155,7 +179,8 @@ class RunMonitor:
         for index in range(max(server.applied + 1, event.index - 10_000), event.index + 1):
             yield from self._check_agreement(position, index)
         yield from self._check_index(position, event)
-        if 0 < len(event.servers) <= self._size // 2:  # on no disk: this library's format is unknown
+        # If it is on no disk at all, this library's format is unknown.
+        if 0 < len(event.servers) <= self._size // 2 and not self._run.schedule.ignores_disks:
             disks = f"the disk{'s' * (len(event.servers) > 1)} of {listed(list(map(server_name, event.servers)))}"
             reason = f"{self._applying(position, event.index)}, but only {disks} of {self._size} servers had it"
             yield unsafe(properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST, reason, position)
@@ -185,7 +210,8 @@ class RunMonitor:
     def _check_index(self, position: int, event: RunEvent) -> Iterator[RunViolation]:
         promise = self._promise_of.get(event.command)
         if promise is not None and (promised := self._events[promise]).index != event.index:
-            told = f"{server_name(promised.server)} has given it index {promised.index}"
+            index = f"index {promised.index}" if promised.index > 0 else "no valid index"
+            told = f"{server_name(promised.server)} has given it {index}"
             yield unsafe(
                 properties.DOES_AS_REQUESTED, f"{self._applying(position, event.index)}, but {told}", promise, position
             )

@@ -16,18 +16,19 @@ from raftproof.threads.schedules import FaultSchedule
 
 SOURCES = Path(__file__).parent / "go"
 
+MAX_FOLDERS = 10
 MAX_FAILURE_CHARACTERS = 200
 MAX_OUTPUT_BYTES = 20_000_000
 
 WORK_OF_A_PROCESS = 3_000
-"""Starting a process costs about as much as so many points."""
+"""Starting a process costs about this number of points."""
 
 WORK_AT_A_LIMIT = 30_000_000
 """The work of a run that has ended at its limit of CPU time."""
 
 
 class SimulatedRun(NamedTuple):
-    """A schedule, and what has happened in it.
+    """A schedule, and its events.
 
     Attributes:
         failure: The message of the panic or the exit that has ended it, or "".
@@ -55,14 +56,20 @@ class SimulatedRun(NamedTuple):
 
 
 class Program(NamedTuple):
-    """The command of a program that calls simulation.Main, and the things that it cannot test."""
+    """The command of a program that calls simulation.Main.
+
+    Attributes:
+        left_out: The things that it cannot test, each with its reason.
+        folders: Those that it may expect in its working directory, such as "logs".
+    """
 
     command: tuple[str, ...]
     left_out: tuple[str, ...] = ()
+    folders: tuple[str, ...] = ()
 
     def run(self, schedule: FaultSchedule) -> SimulatedRun:
         """Raises UsageError if the program ends before the simulation begins."""
-        result = run_program(self.command, msgspec.json.encode(schedule))
+        result = run_program(self.command, msgspec.json.encode(schedule), folders=self.folders)
         events = events_in(result.output)
         if not events:
             lines = result.output[-1_000:].decode(errors="replace").strip().splitlines()
@@ -89,11 +96,15 @@ def failure_in(result: ProcessResult) -> str:
 
 
 def busy_place(output: bytes) -> str:
-    """Return the innermost line outside the standard library in the traceback of the running goroutine."""
-    running = re.search(rb"(?s)\ngoroutine [1-9]\d* [^\n]*\[running.*?\n\n", output[-2_000_000:])
-    files = re.findall(rb"\n\t(\S.*\.go:\d+)", running[0]) if running else []
-    own = [file for file in files if not re.search(rb"/src/(runtime|sync|time|internal|math|raftproof)/", file)]
-    return f", at {Path(own[0].decode(errors='replace')).name}" if own else ""
+    """Return the innermost function outside the standard library in the traceback of the running goroutine."""
+    running = re.search(
+        r"(?s)\ngoroutine [1-9]\d* [^\n]*\[running.*?\n\n", output[-2_000_000:].decode(errors="replace")
+    )
+    calls = running[0].partition("\ncreated by")[0] if running else ""
+    for function, file in re.findall(r"(\w+)\([^()\n]*\)\n\t(\S.*\.go:\d+)", calls):
+        if not re.search(r"/src/(runtime|sync|time|internal|math|raftproof)/", file):
+            return f", in {function} ({Path(file).name.removesuffix(':1')})"  # Go may give a loop's jump the line 1
+    return ""
 
 
 def simulation_overlay() -> Overlay:
@@ -113,6 +124,10 @@ def require_folder(folder: Path) -> Path:
     raise UsageError(f"invalid FOLDER {folder}: expected a directory with Go files")
 
 
+def folders_in(folder: Path) -> tuple[str, ...]:
+    return tuple(sorted(each.name for each in folder.glob("[!.]*") if each.is_dir())[:MAX_FOLDERS])
+
+
 def build_simulation(folder: Path, directory: Path) -> Program:
     """Build the main package in a folder, into a directory. Raises UsageError, ToolchainError and BuildError."""
     folder = require_folder(folder)
@@ -124,4 +139,4 @@ def build_simulation(folder: Path, directory: Path) -> Program:
     simulation_overlay().go(folder, "build", "-buildmode=exe", "-ldflags=-w", "-o", str(program))
     if not program.stat().st_mode & 0o100:
         raise UsageError(f"{folder} is no program: expected the package main")
-    return Program((str(program),))
+    return Program((str(program),), folders=folders_in(folder))

@@ -17,7 +17,7 @@ from raftproof.threads.events import RunEvent
 from raftproof.threads.moments import DeviatingMoment, MomentBuilder, ObservedState, ServerMoment, unsafe_deviations
 from raftproof.threads.monitor import RunViolation, violations_in
 from raftproof.threads.program import Program, SimulatedRun
-from raftproof.threads.schedules import MILLISECOND, FaultSchedule
+from raftproof.threads.schedules import MILLISECOND, RECOVERY_TIME, FaultSchedule
 from raftproof.threads.shrinking import FaultShrinker
 from raftproof.threads.timeline import shown_moments
 from raftspec import properties
@@ -34,15 +34,17 @@ EVEN_CLUSTER = "an even number of servers"
 HARSH_NEEDS = (PAUSE, LATE_REQUEST, VERY_LATE_REPLY, EVEN_CLUSTER)
 """The circumstances that the tests of that lab do not inject."""
 
-OF_THE_STATE_MACHINE = frozenset(
+BEYOND_THE_SPECIFICATION = frozenset(
     each.name
     for each in (
         properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER,
         properties.SNAPSHOTS_ONLY_ADVANCE,
         properties.SNAPSHOTS_MATCH_THEIR_ENTRIES,
+        properties.DOES_AS_REQUESTED,
+        properties.NO_DISRUPTIVE_ELECTION,
     )
 )
-"""The specification has no state machine, so none of its guards is the cause of these."""
+"""The specification has no state machine, no answers and no timers, so none of its guards is the cause of these."""
 
 FEATURES = {"crash": "a restart", "snapshot": "a snapshot", "transfer": "a transfer"}
 """By the kind of event. Runs with the same symptom, but without a feature that one of them needs, show another bug."""
@@ -73,6 +75,9 @@ def read_saved_run(path: Path) -> SavedRun:
             raise FormatError(str(path), 0, f"step {step.id} names a server beyond the {saved.schedule.servers} ones")
         if step.do in ("elect", "transfer") and len(step.servers) != 1:
             raise FormatError(str(path), 0, f"step {step.id} is {step.do!r}: expected one server")
+        is_fair = step.duration >= RECOVERY_TIME and 2 * len(step.servers) < saved.schedule.servers
+        if step.do == "recover" and not is_fair:
+            raise FormatError(str(path), 0, f"step {step.id} is 'recover': expected a live majority, and at least 30 s")
     return saved
 
 
@@ -156,7 +161,7 @@ def reproduction_of(run: SimulatedRun, violation: RunViolation, found_by: str) -
 
 def cause_of(symptom: Symptom, moments: Sequence[ServerMoment], servers: int) -> DeviatingMoment | None:
     """Return the first unsafe deviation on which the violated property can depend."""
-    if symptom.rule in OF_THE_STATE_MACHINE:
+    if symptom.rule in BEYOND_THE_SPECIFICATION:
         return None
     layer = LAYER_OF_PROPERTY.get(symptom.rule, ProofLayer.COMMITS)
     return next((each for each in unsafe_deviations(moments, servers) if layer_of(each.deviation) <= layer), None)

@@ -11,7 +11,7 @@ MILLISECOND = 1_000
 SECOND = 1_000_000
 
 RECOVERY_TIME = 30 * SECOND
-"""Three times what the course's tests allow."""
+"""Three times the limit in the tests of the MIT lab."""
 
 MAX_SERVERS = 9
 
@@ -62,7 +62,17 @@ class Rates(Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True)
 NO_RATES = Rates()
 
 Verb = Literal[
-    "partition", "elect", "write", "sleep", "await_leader", "await_commit", "crash", "release", "transfer", "recover"
+    "partition",
+    "elect",
+    "write",
+    "sleep",
+    "watch",
+    "await_leader",
+    "await_commit",
+    "crash",
+    "release",
+    "transfer",
+    "recover",
 ]
 
 
@@ -75,6 +85,7 @@ class ScheduleStep(Struct, frozen=True, omit_defaults=True, forbid_unknown_field
     | elect | lose all calls except those of `servers[0]`, until it leads; then heal all links |
     | write | give `count` commands to every server that thinks it leads, `duration` apart |
     | sleep, await_leader, await_commit | wait for `duration`, or only until a new leader or commit |
+    | watch | wait for `duration`; in a schedule without any fault, the leader must stay |
     | crash | crash `servers`, and restart them after `duration` |
     | release | end the delays and pauses without a duration |
     | transfer | ask the leader to hand over to `servers[0]` |
@@ -96,11 +107,17 @@ class ScheduleStep(Struct, frozen=True, omit_defaults=True, forbid_unknown_field
 
 
 class FaultSchedule(Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """All that decides a run. With `is_detailed`, the same run also records its messages and states."""
+    """All that decides a run.
+
+    Attributes:
+        ignores_disks: Whether the library need not persist anything yet, because no run has crashes.
+        is_detailed: Whether the same run also records its messages and states.
+    """
 
     servers: Annotated[int, Meta(ge=1, le=MAX_SERVERS)]
     seed: Seed
     steps: tuple[ScheduleStep, ...]
+    ignores_disks: bool = False
     is_detailed: bool = False
 
     @property

@@ -42,13 +42,19 @@ MAX_ATTEMPTS = 3
 SHORT_TIMELINE = 40
 """For a longer one, another run with the same symptom is shrunk, too."""
 
-ACTIVITIES = {"crash": "crashes", "snapshot": "snapshots", "transfer": "transfers"}
+ACTIVITIES = {
+    "crash": "crashes",
+    "snapshot": "snapshots",
+    "transfer": "transfers",
+    "promise": "told indexes",
+    "vote": "votes",
+}
 FAULT_NAMES = {"lose": "lost messages", "delay": "late messages", "pause": "pauses"}
 
 
 @dataclass(frozen=True)
 class ThreadsPlan:
-    """What a suite does. With `runs`, it has so many, and no budget."""
+    """The options of a suite. `runs` replaces the budget."""
 
     ingredients: frozenset[Ingredient]
     first_seed: int = 1
@@ -58,6 +64,7 @@ class ThreadsPlan:
     fail_fast: bool = False
     deadline: float | None = None
     """In the seconds of time.time()."""
+    tells_indexes: bool = False
 
     @property
     def is_late(self) -> bool:
@@ -135,8 +142,6 @@ def activities_in(run: SimulatedRun) -> Iterator[str]:
             yield "restored snapshots"
         elif event.kind == "start":
             restarted.add((event.server, event.time))
-        elif event.kind == "vote":
-            yield "votes"
 
 
 def candidate_of(run: SimulatedRun, violation: RunViolation, schedule: FaultSchedule, found_by: str) -> Candidate:

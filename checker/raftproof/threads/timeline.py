@@ -113,6 +113,8 @@ def brings_news(moment: ServerMoment, known: set[object], is_readable: bool) -> 
     is_accepted = any(isinstance(each, trace.AppendEntriesResponse) and each.success for each in moment.sends)
     if isinstance(message, trace.InstallSnapshot):
         known.add((moment.server, message.index))
+    elif isinstance(message, trace.Other) and "snapshot" in message.what.lower():
+        known.add((moment.server, message.what, message.term))
     elif moment.after.role != "leader" and any(isinstance(each, trace.AppendEntries) for each in moment.sends):
         known.add((moment.server, "sends as a follower", moment.after.term))
     elif isinstance(message, trace.AppendEntries) and message.entries and is_accepted and not is_readable:

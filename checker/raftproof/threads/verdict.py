@@ -1,4 +1,4 @@
-"""The verdict about a Raft with threads: its findings, and what was sampled and left out."""
+"""The verdict about a Raft with threads: its findings, and the extent of the test."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -86,6 +86,9 @@ def doubts(suite: ThreadsSuite) -> Iterator[str]:
     for symptom, found in suite.reproductions.items():
         if not found:
             yield f"{symptom.rule} was violated, but {NOT_REPEATED}"
+    seen = suite.totals.statistics
+    if suite.plan.tells_indexes and seen["commits"] and not seen["told indexes"]:
+        yield "commands were applied, but no server has ever said that it accepts one"
     seeds: dict[str, list[int]] = {}
     for seed, reason in sorted(suite.totals.doubts.items()):
         seeds.setdefault(reason, []).append(seed)
@@ -99,7 +102,9 @@ def not_observed(suite: ThreadsSuite) -> Iterator[str]:
     seen = suite.totals.statistics
     if seen["elections"] and not seen["votes"]:
         yield "One Vote per Term: no reply was recognized as a vote"
-    if seen["commits"] and not seen["commits found on disks"]:
+    if seen["commits"] and "crashes" not in suite.plan.ingredients:
+        yield "Acknowledged Writes Are Never Lost: without crashes, the disks do not count"
+    elif seen["commits"] and not seen["commits found on disks"]:
         yield "Acknowledged Writes Are Never Lost: no command was recognized on a disk"
     if "snapshots" in suite.plan.ingredients and not seen["restored snapshots"]:
         yield "the transfer of snapshots: no server has restored one from another"

@@ -90,7 +90,7 @@ def test_the_command_line_reports_saves_and_replays(tmp_path: Path, capsys: Capt
 
     replay = shlex.split(text.partition("To repeat finding 1: ")[2].partition("\n")[0])[1:]
     assert main(replay) == 1
-    assert main([*replay[:2], str(LAB), *replay[3:]]) == 0
+    assert main([*replay[:2], str(LAB), *replay[3:]]) == 3
 
 
 def test_debug_output_does_not_change_a_replay(tmp_path: Path, capsys: Capture) -> None:
@@ -145,10 +145,10 @@ def test_a_run_that_does_not_repeat_is_inconclusive(tmp_path: Path) -> None:
     assert "does not repeat" in judgement.inconclusive_reason
 
 
-def test_a_loop_that_never_waits_is_inconclusive_with_its_line(tmp_path: Path) -> None:
+def test_a_loop_that_never_waits_is_inconclusive_with_its_function(tmp_path: Path) -> None:
     judgement = judge_lab(lab_with(tmp_path, {"r.broadcast()\n\treturn": "for {}\n\treturn"}), runs=1)
     assert judgement.verdict == "inconclusive"
-    assert re.search(r"exceeds its CPU time.* at raft\.go:\d+", judgement.inconclusive_reason)
+    assert re.search(r"exceeds its CPU time.* in Start \(raft\.go", judgement.inconclusive_reason)
 
 
 @pytest.mark.parametrize(
@@ -165,6 +165,62 @@ def test_an_unfinished_solution_passes_its_part(
     assert main(command) == 1
     assert advice in " ".join(capsys.readouterr().out.split())
     assert main([*command, "--part", part]) == 0
+
+
+CORRECT_STYLES = {
+    "a logger that the first server starts": {
+        "func Make(": "var once sync.Once\nvar lines = make(chan int)\n\nfunc Make(",
+        "\tvar state bytes.Buffer": (
+            "once.Do(func() { go func() { for range lines {} }() }); lines <- 1; var state bytes.Buffer"
+        ),
+    },
+    "a watchdog for the lock": {
+        "\tr.persister.Save(": (
+            'defer time.AfterFunc(2*time.Second, func() { panic("stuck") }).Stop(); r.persister.Save('
+        ),
+    },
+    "a loop that polls with Gosched": {
+        '"bytes"': '"bytes"; "runtime"',
+        "r.committed.Wait()": "r.mu.Unlock(); for r.lastApplied >= r.commitIndex { runtime.Gosched() }; r.mu.Lock()",
+    },
+    "a file in a subdirectory": {
+        '"bytes"': '"bytes"; "os"',
+        "func Make(": 'func init() { if os.WriteFile("logs/a", nil, 0o600) != nil { panic("no logs") } }\n\nfunc Make(',
+    },
+}
+
+
+@pytest.mark.parametrize("style", CORRECT_STYLES)
+def test_a_correct_style_is_accepted(tmp_path: Path, style: str) -> None:
+    folder = lab_with(tmp_path, CORRECT_STYLES[style])
+    (folder / "logs").mkdir()
+    judgement = judge_lab(folder, runs=60)
+    assert judgement.is_accepted, str(judgement)
+    assert not any((folder / "logs").iterdir())
+
+
+def test_only_the_method_requestvote_counts_as_a_vote(tmp_path: Path) -> None:
+    """A method with another name may be a pre-vote."""
+    source = lab_with(tmp_path, {}) / "raft.go"
+    for file in (source, source.with_name("config.go")):
+        file.write_text(re.sub(r"RequestVote\b", "ProbeVote", file.read_text()))
+    assert "One Vote per Term: no reply was recognized as a vote" in judge_lab(source.parent, runs=5).left_out
+
+
+def test_part_b_needs_no_disks(tmp_path: Path) -> None:
+    folder = lab_with(tmp_path, {"r.persist()\n\t\t\tbreak": "break"})
+    assert main(["judge", "lab", str(folder), "--runs", "30", "--part", "B"]) == 0
+
+
+@pytest.mark.parametrize(("result", "verdict"), [("r.lastIndex(), 1, false", "inconclusive"), ("0, 1, true", "reject")])
+def test_wrong_results_of_start_are_not_accepted(tmp_path: Path, result: str, verdict: str) -> None:
+    assert judge_lab(lab_with(tmp_path, {"r.lastIndex(), r.CurrentTerm, true": result}), runs=5).verdict == verdict
+
+
+def test_a_leader_without_heartbeats_fails_part_a(tmp_path: Path) -> None:
+    folder = lab_with(tmp_path, {"Add(heartbeatInterval)": "Add(time.Hour)"})
+    judgement = judge_lab(folder, runs=100, without=["writes", "crashes", "snapshots"])
+    assert [each.rule for each in judgement.findings] == ["No Disruptive Election"]
 
 
 def test_a_solution_that_does_nothing_is_rejected(tmp_path: Path) -> None:

@@ -56,6 +56,7 @@ VIOLATED = {
     "an old snapshot": ([*all_apply(0), restores(0, 1), applies(0, 2, X2)], "Snapshots Only Advance", ""),
     "the data of another snapshot": ([restores(0, 2, 1)], "Snapshots Match Their Entries", ""),
     "a minority of disks": ([applies(0, 1, X1, servers=(0,))], "Acknowledged Writes Are Never Lost", ""),
+    "restless leaders": ([RunEvent("watch"), leads(0, 1), leads(1, 2), leads(0, 3)], "No Disruptive Election", ""),
     "a cluster that does nothing": (recovery(), LIVENESS, "no leader"),
     "a leader that is down": (recovery(leads(2, 1), down=(2,), needs_commit=False), "Availability", "no leader"),
     "only old commands": (recovery(leads(0, 1), *(applies(s, 1, X1) for s in range(3))), LIVENESS, "no commit"),

@@ -26,8 +26,10 @@ JunitOption = Annotated[Path | None, o.OUTPUT.option("FILE", "Write the result a
 
 
 def keep_findings_on_sigterm() -> None:
-    """Treat SIGTERM like Ctrl-C, so that a cancelled job still reports."""
+    """Treat SIGTERM and SIGHUP like Ctrl-C, so that a cancelled job still reports, and leaves no files."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    if hasattr(signal, "SIGHUP") and signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # as under nohup
+        signal.signal(signal.SIGHUP, signal.default_int_handler)
 
 
 def given_options(context: typer.Context) -> list[str]:

@@ -53,6 +53,7 @@ def shown_reproduction(found: RunReproduction, judgement: ThreadsJudgement, is_l
         ListedStep(f"{server_name(step.lane)} {step.text}", step.heading and f"{step.heading}.", marks.get(number, ()))
         for number, step in enumerate(narration.steps, 1)
     ]
+    guards = [{"guard": each.guard, "event": narrator.numbers[number]} for number, each in found.causes]
     title = title_of(found)
     size = counted(len(steps), "event")
     rows = [*cause_rows(found, narrator), *circumstance_rows(found, is_lab), *origin_rows(found, judgement)]
@@ -68,6 +69,8 @@ def shown_reproduction(found: RunReproduction, judgement: ThreadsJudgement, is_l
         narrate=lambda: narration,
         saved=found.saved,
         details={
+            "causes": guards if found.symptom.kind == "safety" else [],
+            "deviations": guards,
             "found_by": found.found_by,
             "events": [step.text for step in steps],
             "schedule": found.schedule,
@@ -133,7 +136,8 @@ def advice_rows(found: RunReproduction, judgement: ThreadsJudgement) -> Iterator
 
 def server_text(server: int, view: ObservedState, is_readable: bool) -> str:
     state = shown_state(view)
-    log = "[" + ", ".join(f"{entry.term}:{entry.command.removeprefix('a ')}" for entry in state.log) + "]"
-    earlier = f" after entry {state.offset}" if state.offset else ""
+    cut = ["..."] if state.offset > view.offset else []
+    log = "[" + ", ".join([*cut, *(f"{entry.term}:{entry.command.removeprefix('a ')}" for entry in state.log)]) + "]"
+    earlier = f" after a snapshot up to entry {view.offset}" if view.offset else ""
     known = f"commit {state.commit}, log" if is_readable else "applied"
     return f"{server_name(server)}: {state.role}, term {state.term}, {known} {log}{earlier}"

@@ -104,7 +104,7 @@ class TimelineNarrator:
         if moment.message:
             told.kind = "receive"
             told.message = self._add_message(moment.message, moment.sent_at)
-            if moment.count > 1 and len(after.log) > len(before.log):
+            if moment.count > 1 and isinstance(moment.message, trace.AppendEntries):
                 told.text = f"stores {entries_text(len(before.log) + 1, len(after.log))} from {moment.message.sender}"
             elif any(isinstance(each, trace.Other) for each in moment.sends) and told.text.startswith("does not"):
                 told.text = f"gets {message_text(moment.message)} from {moment.message.sender}"  # the answer is unknown
@@ -139,6 +139,13 @@ class TimelineNarrator:
                 told.text = f"never gets the reply of {request.to} to {message_text(request)}"
         else:
             told.text = event_text(event) + f", after {counted(moment.count - 1, 'other')}" * (moment.count > 1)
+        if event.kind == "resume":
+            pauses = [
+                e
+                for e in self._events[: moment.position]
+                if e.fault and (e.server, e.place) == (event.server, event.place)
+            ]
+            told.text += f", after {duration_text(event.time - pauses[-1].time)}"
         if event.kind == "crash":
             told.kind = "crash"
 
@@ -215,7 +222,7 @@ def log_text(event: RunEvent) -> str:
     name, peer = server_name(event.server), server_name(event.peer)
     if event.kind in OF_THE_NETWORK:
         return network_text(event)
-    if event.kind in ("library", "step", "end", "recovery_ends", "unreadable"):
+    if event.kind in ("library", "step", "watch", "end", "recovery_ends", "unreadable"):
         return ""
     if event.state:
         state = event.state

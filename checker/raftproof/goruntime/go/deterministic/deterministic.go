@@ -4,7 +4,7 @@
 // The seed decides the order of goroutines, selects, timers and maps, and the numbers of math/rand and crypto/rand.
 // Time is virtual: it moves when all goroutines wait, also for a mutex. Files, sockets and cgo are not simulated.
 //
-// A goroutine runs until it waits. To explore races, a program delays goroutines at points: before Lock and a send,
+// A goroutine runs until it waits. To explore races, a program delays goroutines at points: before Lock, a send and Gosched,
 // and after Unlock, a receive, a select and Sleep.
 package deterministic
 
@@ -25,7 +25,7 @@ const (
 // MaxCPUSeconds is another such limit. It may be changed before Run.
 var MaxCPUSeconds uint64 = 30
 
-// A Context belongs to a goroutine, and to those that it starts.
+// A Context belongs to a goroutine, and to those that it starts; unless it holds a global mutex then.
 //
 //	Stream     selects its sequence of random numbers, so that one part of a program does not shift those of another
 //	IsPassive  says that it has no points, and exact sleeps; so has a goroutine without a context

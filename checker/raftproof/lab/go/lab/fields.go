@@ -172,8 +172,10 @@ func (l *lab) describe(r rpc) simulation.Message {
 	}
 	name := strings.ToLower(r.method)
 	switch {
-	case strings.Contains(name, "vote") && !strings.Contains(name, "pre"):
-		describeVote(&m, value, r.isReply)
+	case strings.Contains(name, "vote"):
+		if realVote.MatchString(name) { // any other name may be that of a pre-vote
+			describeVote(&m, value, r.isReply)
+		}
 	case strings.Contains(name, "snapshot"):
 		describeSnapshot(&m, value, r.isReply)
 	case r.isReply:
@@ -185,6 +187,8 @@ func (l *lab) describe(r rpc) simulation.Message {
 	}
 	return m
 }
+
+var realVote = regexp.MustCompile(`^(handle|on|rpc)?requestvote(handler|rpc)?$`)
 
 func describeVote(m *simulation.Message, value reflect.Value, isReply bool) {
 	if granted := grantedField.in(value); isReply && granted.IsValid() {

@@ -43,6 +43,7 @@ func Simulate(solution Solution) {
 		IsTested:     l.isTested,
 		Describe:     func(message any) simulation.Message { return l.describe(message.(rpc)) },
 		HasSnapshots: solution.UsesSnapshot,
+		TellsIndexes: true,
 	})
 }
 
@@ -184,6 +185,9 @@ func (s *server) Propose(command int) (index, term int) {
 	results := s.invoke("Start", command)
 	if !results[2].Bool() {
 		return 0, 0
+	}
+	if number(results[0]) < 1 {
+		return -1, 0 // wrong for any command, whereas 0 would mean that it has not told
 	}
 	s.indexOf[command] = number(results[0])
 	return number(results[0]), number(results[1])

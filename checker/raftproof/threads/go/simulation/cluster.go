@@ -100,9 +100,9 @@ func (c *cluster) run() {
 }
 
 func (c *cluster) features() (features []string) {
-	for i, has := range []bool{c.library.HasSnapshots, c.library.HasTransfers, c.library.SkipsIndexes} {
+	for i, has := range []bool{c.library.HasSnapshots, c.library.HasTransfers, c.library.TellsIndexes, c.library.SkipsIndexes} {
 		if has {
-			features = append(features, []string{"snapshots", "transfers", "skips"}[i])
+			features = append(features, []string{"snapshots", "transfers", "indexes", "skips"}[i])
 		}
 	}
 	return features
@@ -133,6 +133,9 @@ func (c *cluster) take(s step) {
 			c.write()
 		}
 	case "sleep":
+		time.Sleep(s.Duration.duration())
+	case "watch":
+		c.record(event{Kind: "watch"})
 		time.Sleep(s.Duration.duration())
 	case "await_leader":
 		term := c.leaderTerm

@@ -34,6 +34,9 @@ const (
 	replyLeg   leg = "reply"
 )
 
+// Some libraries have a watchdog, which takes a lock that is held for long for a deadlock.
+const longestPauseInLock = 300 * time.Millisecond
+
 // A throw is a kind of occasion for a fault. Its dice depend on the step, and on how often it has occurred in the step.
 // So they are the same after an unrelated fault is left out.
 type throw struct {
@@ -164,6 +167,9 @@ func (c *cluster) interfere(h *Host, holdsLock bool) {
 			f = d.fault("crash", d.between(time.Millisecond, 500*time.Millisecond))
 		} else if d.float() < weight*r.Pause {
 			f = c.delay(d, "pause", 100*time.Microsecond, time.Second)
+			if holdsLock && (f.Duration == 0 || f.Duration.duration() > longestPauseInLock) {
+				f = d.fault("pause", d.between(time.Millisecond, longestPauseInLock))
+			}
 		}
 	}
 	if f == nil {

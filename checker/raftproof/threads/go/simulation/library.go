@@ -35,6 +35,9 @@ type Library struct {
 	// HasTransfers: its servers are Transferers.
 	HasTransfers bool
 
+	// TellsIndexes: Server.Propose returns the index and the term of each command that it accepts.
+	TellsIndexes bool
+
 	// SkipsIndexes: its log has entries that the state machine does not get, such as no-ops.
 	SkipsIndexes bool
 }

@@ -1,0 +1,84 @@
+"""From a recorded run to its reports, without Go. `pytest --rewrite` records it again."""
+
+import gzip
+import json
+from pathlib import Path
+from xml.etree import ElementTree
+
+import msgspec
+import pytest
+
+from raftproof.adapter.findings.merging import merged
+from raftproof.adapter.findings.reproductions import REPLAY
+from raftproof.lab import build_lab
+from raftproof.report.findings.content import FindingsReport
+from raftproof.report.findings.documents import junit_xml, report_document
+from raftproof.report.findings.page import save_report
+from raftproof.report.findings.text import report_text
+from raftproof.report.findings.threads import threads_report
+from raftproof.report.narration.threads import log_lines
+from raftproof.threads.events import RunEvent, events_in
+from raftproof.threads.monitor import violations_in
+from raftproof.threads.program import SimulatedRun
+from raftproof.threads.reproductions import detailed_run, read_saved_run, reproduction_of
+from raftproof.threads.verdict import ThreadsJudgement
+from tests.checker.lab.bugs import BUGS, lab_with
+from tests.conftest import ROOT
+from tests.support.toolchains import supported_go
+
+SCHEDULE = ROOT / "tests/data/go/figure-8.json"
+OUTPUT = SCHEDULE.with_suffix(".log.gz")
+
+
+def recorded_events() -> list[RunEvent]:
+    return events_in(gzip.decompress(OUTPUT.read_bytes()))
+
+
+def report_of(events: list[RunEvent]) -> FindingsReport:
+    run = SimulatedRun(read_saved_run(SCHEDULE).schedule, events)
+    findings = tuple(merged(reproduction_of(run, each, REPLAY) for each in violations_in(run)))
+    judgement = ThreadsJudgement("raft", 1, "runs", "", violation=findings[0].main.violation, findings=findings)
+    return threads_report(judgement, ["raftproof", "judge", "lab", "raft"], is_lab=True)
+
+
+def test_the_tutorial_shows_this_finding() -> None:
+    text = report_text(report_of(recorded_events()))
+    tutorial = (ROOT / "docs/tutorials/lab.md").read_text()
+    assert text[text.index("   Only the calls") : text.index("   At the end")] in tutorial
+    assert " ".join(text[text.index("   rule") : text.index("   Only the calls")].split()) in " ".join(tutorial.split())
+
+
+def test_the_files_have_the_cause_and_the_schedule(tmp_path: Path) -> None:
+    report = report_of(recorded_events())
+    save_report(report, tmp_path)
+    assert "Raft forbids this: commit-of-old-terms" in (tmp_path / "report.html").read_text()
+    assert read_saved_run(tmp_path / "finding-1-state-machine-safety.json") == read_saved_run(SCHEDULE)
+    (found,) = json.loads(msgspec.json.encode(report_document(report)["details"]))["findings"][0]["reproductions"]
+    (cause,) = found["causes"]
+    assert "s0 commits entry 1" in found["events"][cause["event"] - 1]
+    assert ElementTree.fromstring(junit_xml(report))[0].get("failures") == "2"
+
+
+def test_unreadable_fields_lose_the_cause_but_not_the_story() -> None:
+    events = [each for each in recorded_events() if each.kind != "state"]
+    text = report_text(report_of([events[0], RunEvent("unreadable"), *events[1:]]))
+    assert "not named" in text
+    assert "deviates" not in text
+    for event in ("s1 becomes leader of term 2", "s0 gives x1 index 1 in term 1", "s1 applies x2 at index 1"):
+        assert event in text
+
+
+def test_the_log_has_the_programs_own_output_in_its_place() -> None:
+    lines = list(log_lines(b'\x1e{"kind":"start","server":2}\nmine\n\x1e{"kind":"crash","time":1500000}\n'))
+    assert lines == ["[  0.000000] s2 starts", "mine", "[  1.500000] s0 crashes"]
+
+
+@pytest.mark.thorough
+def test_the_recording_is_that_of_the_simulation(tmp_path: Path, request: pytest.FixtureRequest) -> None:
+    supported_go()
+    program = build_lab(lab_with(tmp_path / "copy", BUGS["figure-8"].changes), tmp_path)
+    run = detailed_run(program, read_saved_run(SCHEDULE).schedule)
+    assert run is not None
+    if request.config.getoption("--rewrite"):
+        OUTPUT.write_bytes(gzip.compress(run.output, mtime=0))
+    assert report_text(report_of(list(run.events))) == report_text(report_of(recorded_events()))
