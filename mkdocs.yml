@@ -91,6 +91,7 @@ nav:
       - Architecture: design/architecture.md
       - How exploration works: design/exploration.md
       - How the server works: design/server.md
+      - Disks: design/disks.md
       - The runtime for Go: design/go-runtime.md
       - The proof: design/proof.md
       - The proof of liveness: design/liveness.md

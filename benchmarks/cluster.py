@@ -5,6 +5,7 @@ one program in Go, with etcd's own client library (benchmarks/etcd_load), whose 
 Needs Go, which also builds etcd 3.5.
 
     python -m benchmarks.cluster [--rounds N] [--clients N ...] [--puts N]
+    python -m benchmarks.cluster --fsync-ms 50 --clients 1 --puts 100       a slow disk; needs strace
     python -m benchmarks.cluster --soak 60            write the same keys for 60 minutes: does anything grow?
     python -m benchmarks.cluster --failover 20        the leader is killed: how soon is a put elsewhere done?
 """
@@ -51,10 +52,20 @@ class LoadStatistics(NamedTuple):
 
 
 @contextmanager
-def running(name: str, *options: str) -> Iterator[tuple[Sequence[Member], Path]]:
+def running(name: str, *options: str, fsync_ms: float = 0) -> Iterator[tuple[Sequence[Member], Path]]:
     """Run a cluster; yield its members, the leader first, and the parent of their data directories."""
-    with tempfile.TemporaryDirectory() as directory, cluster(name, 3, Path(directory), *options) as system:
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        cluster(name, 3, Path(directory), *options, wrapper=slow_disk(fsync_ms)) as system,
+    ):
         yield system.members, Path(directory)
+
+
+def slow_disk(fsync_ms: float) -> list[str]:
+    """Return a command that delays each fsync of a program. Go makes its system calls itself, so no library can."""
+    calls = "fsync,fdatasync"
+    strace = ["strace", "--daemonize", "--follow-forks", "--seccomp-bpf", "--output=/dev/null", f"--trace={calls}"]
+    return [*strace, f"--inject={calls}:delay_enter={fsync_ms}ms"] if fsync_ms else []
 
 
 def load(members: Sequence[Member], clients: int, puts: int, value_bytes: int = 128) -> LoadStatistics:
@@ -74,12 +85,12 @@ def load(members: Sequence[Member], clients: int, puts: int, value_bytes: int = 
     return LoadStatistics(*(reported[field] for field in LoadStatistics._fields))
 
 
-def compare(rounds: int, clients: Sequence[int], puts: int) -> None:
+def compare(rounds: int, clients: Sequence[int], puts: int, fsync_ms: float) -> None:
     """Measure both systems in turn, and print medians and their ratios."""
     measured: dict[tuple[str, int], list[LoadStatistics]] = {}
     for number in range(1, rounds + 1):
         for name in SYSTEMS:
-            with running(name) as (members, _):
+            with running(name, fsync_ms=fsync_ms) as (members, _):
                 load(members, min(clients), puts // 10)
                 for count in clients:
                     stats = load(members, count, puts)
@@ -89,7 +100,7 @@ def compare(rounds: int, clients: Sequence[int], puts: int) -> None:
         etcd, ours = (middle(measured[name, count]) for name in SYSTEMS)
         print(
             f"{count} clients: raftproof has {ours.puts_per_second / etcd.puts_per_second:.2f} of etcd's throughput, "
-            f"{ours.p50_ms / etcd.p50_ms:.1f} times its median latency, {ours.p99_ms / etcd.p99_ms:.1f} times its p99"
+            f"{ours.p50_ms / etcd.p50_ms:.2f} times its median latency, {ours.p99_ms / etcd.p99_ms:.1f} times its p99"
         )
 
 
@@ -165,17 +176,20 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3, help="how often each system is started and measured")
     parser.add_argument("--clients", type=int, nargs="+", default=[64, 500])
     parser.add_argument("--puts", type=int, default=20_000, help="puts of each measurement")
+    parser.add_argument("--fsync-ms", type=float, default=0, help="delay each fsync of both systems by this time")
     parser.add_argument("--soak", type=int, metavar="MINUTES", help="write that long, and report memory and disk")
     parser.add_argument("--failover", type=int, metavar="TIMES", help="kill the leader as often")
     options = parser.parse_args()
     if shutil.which("go") is None:
         sys.exit("this benchmark needs Go, which is not installed")
+    if options.fsync_ms and shutil.which("strace") is None:
+        sys.exit("--fsync-ms needs strace, which is not installed")
     if options.failover:
         failover(options.failover)
     elif options.soak:
         soak(options.soak)
     else:
-        compare(options.rounds, options.clients, options.puts)
+        compare(options.rounds, options.clients, options.puts, options.fsync_ms)
 
 
 if __name__ == "__main__":

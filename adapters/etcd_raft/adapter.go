@@ -25,6 +25,9 @@ func library(chosen settings, injected fault, moreLeftOut []string) kit.Library[
 	if chosen.checkQuorum {
 		can = append(can, "check_quorum", "hears_leader")
 	}
+	if chosen.asyncWrites {
+		can = append(can, "pending_writes")
+	}
 	return kit.Library[pb.Message]{
 		Name: nameOf(chosen), Can: can, LeftOut: slices.Concat(leftOut, moreLeftOut),
 		Essence: map[string]func(reflect.Value) any{"Inflights": usedInflights},
@@ -68,6 +71,15 @@ func nameOf(chosen settings) string {
 	if chosen.stepDownOnRemoval {
 		name += ", StepDownOnRemoval"
 	}
+	if chosen.asyncWrites {
+		name += ", AsyncStorageWrites"
+	}
+	if chosen.holdsVoteRequests {
+		name += ", vote requests held"
+	}
+	if chosen.refusesEarlyReads {
+		name += ", early reads refused"
+	}
 	return name
 }
 
@@ -77,6 +89,9 @@ type adapter struct {
 	host    *kit.Host[pb.Message]
 	machine []kit.Entry
 	reads   map[string]uint64 // confirmed, and waiting until this index is applied
+	log     []kit.Entry       // in memory: with the entries of all pending writes
+
+	pendingSnapshots int
 }
 
 func newAdapter(host *kit.Host[pb.Message], chosen settings, injected fault) *adapter {
@@ -94,18 +109,24 @@ func (a *adapter) Start() {
 	snapshot, _ := a.disk.Snapshot()
 	a.machine, a.reads = entriesIn(snapshot), map[string]uint64{}
 	a.restart()
+	a.log, a.pendingSnapshots = a.Disk().Log, 0
 	a.work()
 }
 
 func (a *adapter) Crash() {
 	a.crash()
-	a.machine, a.reads = nil, nil
+	a.machine, a.reads, a.log = nil, nil, nil
 }
 
 // work lets the library do all its work. In the inputs below, an error of the library is a refusal, which is allowed.
 func (a *adapter) work() {
-	for _, message := range a.settle() {
-		a.host.Send(message.To, a.fault.onTheWay(copied(message)))
+	if a.settings.asyncWrites {
+		a.workAsynchronously()
+	} else {
+		for _, message := range a.settle() {
+			a.send(message)
+		}
+		a.log = a.Disk().Log
 	}
 	// A server refuses a snapshot whose members do not include it. So the application must renew its snapshot after a
 	// membership change, or a new member never catches up. etcd's server makes a new one for each transfer.
@@ -114,6 +135,10 @@ func (a *adapter) work() {
 			a.Compact()
 		}
 	}
+}
+
+func (a *adapter) send(message pb.Message) {
+	a.host.Send(message.To, a.fault.onTheWay(copied(message)))
 }
 
 func (a *adapter) observeReady(ready raft.Ready) {
@@ -180,7 +205,9 @@ func (a *adapter) Receive(m pb.Message) {
 	if a.host.HearsLeader {
 		a.setElapsed(0)
 	}
-	_ = a.node.Step(copied(m))
+	if m.Type != pb.MsgReadIndex || !a.refusesReads() {
+		_ = a.node.Step(copied(m))
+	}
 	a.work()
 }
 
@@ -190,8 +217,19 @@ func (a *adapter) Propose(value string) {
 }
 
 func (a *adapter) Read(name string) {
-	a.node.ReadIndex([]byte(name))
+	if !a.refusesReads() {
+		a.node.ReadIndex([]byte(name))
+	}
 	a.work()
+}
+
+// refusesReads makes the check that the library skips for a sole voter (thesis 6.4, step 1).
+func (a *adapter) refusesReads() bool {
+	if !a.settings.refusesEarlyReads || !a.isLeader() {
+		return false
+	}
+	status := a.node.BasicStatus()
+	return status.Commit == 0 || a.log[status.Commit-1].Term != status.Term
 }
 
 func (a *adapter) Transfer(to kit.ID) {
@@ -200,7 +238,7 @@ func (a *adapter) Transfer(to kit.ID) {
 }
 
 func (a *adapter) Compact() {
-	if a.canCompact() {
+	if a.canCompact() && a.pendingSnapshots == 0 {
 		_, err := a.disk.CreateSnapshot(a.applied, &a.configuration, encoded(a.machine))
 		must(err)
 		must(a.disk.Compact(a.applied))
@@ -229,14 +267,17 @@ func (a *adapter) Change(member kit.ID, to string) {
 
 func (a *adapter) Applied() []kit.Entry { return a.machine }
 
-func (a *adapter) Log() []kit.Entry {
+func (a *adapter) Log() []kit.Entry { return a.log }
+
+func (a *adapter) Disk() kit.Disk {
+	hard, _, _ := a.disk.InitialState()
 	snapshot, _ := a.disk.Snapshot()
-	return append(entriesIn(snapshot), entriesOf(a.disk.entries())...) // All is on disk when the work is done.
+	return kit.Disk{Term: hard.Term, Vote: hard.Vote, Log: append(entriesIn(snapshot), entriesOf(a.disk.entries())...)}
 }
 
 func (a *adapter) State() kit.State {
 	status := a.node.BasicStatus()
-	last, _ := a.disk.LastIndex()
+	last := uint64(len(a.log))
 	a.fault.lieAboutState(a.server, &status.Vote, &status.Commit, last)
 	state := kit.State{
 		Term: status.Term, Vote: status.Vote, Role: roles[status.RaftState], Commit: status.Commit, Last: last,

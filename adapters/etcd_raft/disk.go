@@ -17,9 +17,11 @@ func newDisk(initial pb.ConfState) *disk { return &disk{raft.NewMemoryStorage(),
 // InitialState implements raft.Storage.
 func (d *disk) InitialState() (pb.HardState, pb.ConfState, error) {
 	hard, configuration, err := d.MemoryStorage.InitialState()
-	if snapshot, _ := d.Snapshot(); raft.IsEmptySnap(snapshot) {
+	snapshot, _ := d.Snapshot()
+	if raft.IsEmptySnap(snapshot) {
 		configuration = d.initial
 	}
+	hard.Commit = max(hard.Commit, snapshot.Metadata.Index) // the write of a commit index may come after its snapshot
 	return hard, configuration, err
 }
 

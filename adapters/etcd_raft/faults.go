@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -25,6 +26,12 @@ const (
 	doubleVote    fault = "double-vote"
 	loseEntry     fault = "lose-entry-on-restart"
 	unsyncedWrite fault = "unsynced-write"
+
+	// These need -async-writes.
+	earlyAcknowledgement fault = "acknowledge-before-the-write"
+	earlyCount           fault = "count-pending-entries"
+	oldCompletion        fault = "trust-old-completions"
+	ignoredFailure       fault = "ignore-failed-writes"
 )
 
 var faults = map[fault]string{
@@ -37,13 +44,18 @@ var faults = map[fault]string{
 	doubleVote:    "misdeed: a follower forgets its vote when another candidate asks for one in the same term",
 	loseEntry:     "misdeed: a server that restarts has lost the last entry of its log",
 	unsyncedWrite: "misdeed: a crash loses what was written last, although the messages that rest on it have left",
+
+	earlyAcknowledgement: "misdeed: a follower's acknowledgement leaves when its write begins",
+	earlyCount:           "misdeed: a leader gets its own acknowledgement when its write begins",
+	oldCompletion:        "misdeed: the end of a write is taken for that of all writes up to the same index",
+	ignoredFailure:       "misdeed: a write that has failed is taken for done",
 }
 
 func faultNamed(name string) fault {
 	if _, ok := faults[fault(name)]; name != "" && !ok {
 		var known []string
 		for fault, what := range faults {
-			known = append(known, fmt.Sprintf("  %-22s %s", fault, what))
+			known = append(known, fmt.Sprintf("  %-28s %s", fault, what))
 		}
 		sort.Strings(known)
 		fail("unknown fault " + name + ": there are\n" + strings.Join(known, "\n"))
@@ -124,4 +136,35 @@ func (s *server) heldByMajority() uint64 {
 	}
 	sort.Slice(matches, func(i, j int) bool { return matches[i] < matches[j] })
 	return matches[(len(matches)-1)/2]
+}
+
+// takeEarlyResponses removes the responses from a write that do not wait for it.
+func (f fault) takeEarlyResponses(self uint64, write *pb.Message) []pb.Message {
+	return takeAcknowledgements(write, func(response pb.Message) bool {
+		return (f == earlyAcknowledgement && response.To != self) || (f == earlyCount && response.To == self)
+	})
+}
+
+// takeLaterResponses removes the responses from pending writes that a finished one is taken to stand for.
+func (f fault) takeLaterResponses(finished *pb.Message, pending []any) (taken []pb.Message) {
+	if f != oldCompletion || len(finished.Entries) == 0 {
+		return nil
+	}
+	last := finished.Entries[len(finished.Entries)-1].Index
+	for _, write := range pending {
+		isCovered := func(response pb.Message) bool { return response.Index <= last }
+		taken = append(taken, takeAcknowledgements(write.(*pb.Message), isCovered)...)
+	}
+	return taken
+}
+
+func takeAcknowledgements(write *pb.Message, isTaken func(pb.Message) bool) (taken []pb.Message) {
+	write.Responses = slices.DeleteFunc(write.Responses, func(response pb.Message) bool {
+		if response.Type != pb.MsgAppResp || response.Reject || !isTaken(response) {
+			return false
+		}
+		taken = append(taken, response)
+		return true
+	})
+	return taken
 }

@@ -60,6 +60,9 @@ func serve(arguments []string) {
 	preVote := flags.Bool("pre-vote", false, "ask for votes before an election")
 	checkQuorum := flags.Bool("check-quorum", false, "leaders step down without a quorum, and followers keep to their leader")
 	stepDown := flags.Bool("step-down-on-removal", false, "a leader that is removed becomes a follower")
+	asyncWrites := flags.Bool("async-writes", false, "writes complete later (AsyncStorageWrites)")
+	holdsVotes := flags.Bool("hold-vote-requests", false, "with -async-writes, a request for votes waits for the pending writes")
+	refusesReads := flags.Bool("refuse-early-reads", false, "a leader refuses reads until it has committed in its term")
 	size := flags.Uint64("message-size", 1<<40, "bytes of entries in a message")
 	lie := flags.String("fault", "", "something wrong that is to be found")
 	leaveOut := flags.String("leave-out", "", "more fields that the hash leaves out, as Type.field, separated by commas")
@@ -67,7 +70,7 @@ func serve(arguments []string) {
 	raft.SetLogger(silent())
 	chosen := settings{
 		preVote: *preVote, checkQuorum: *checkQuorum, stepDownOnRemoval: *stepDown, forwarding: true,
-		maxSizePerMessage: *size,
+		maxSizePerMessage: *size, asyncWrites: *asyncWrites, holdsVoteRequests: *holdsVotes, refusesEarlyReads: *refusesReads,
 	}
 	kit.Serve(library(chosen, faultNamed(*lie), strings.Split(*leaveOut, ",")))
 }

@@ -16,8 +16,11 @@ const electionTicks = 10
 // settings are those options of the library that change what a server may do.
 type settings struct {
 	preVote, checkQuorum, stepDownOnRemoval bool
-	forwarding                              bool
+	forwarding, asyncWrites                 bool
 	maxSizePerMessage                       uint64
+
+	// These are no options of the library, but ways in which its application can avoid a bug of asynchronous writes.
+	holdsVoteRequests, refusesEarlyReads bool
 }
 
 // A server is one member of a cluster: a RawNode and its disk.
@@ -57,6 +60,7 @@ func (s *server) start() {
 		PreVote:                   s.settings.preVote,
 		StepDownOnRemoval:         s.settings.stepDownOnRemoval,
 		DisableProposalForwarding: !s.settings.forwarding,
+		AsyncStorageWrites:        s.settings.asyncWrites,
 		Logger:                    silent(),
 		TraceLogger:               s.tracer,
 	})

@@ -268,6 +268,13 @@ COMMITMENT = (
         [acknowledgement[n, t, i]],
     ),
     proposition(
+        "Leaders Send No Acknowledgement",
+        "An acknowledgement is of a term that has a leader, and does not come from a server that still leads it.",
+        [n, t, i],
+        implies(acknowledgement[n, t, i], all_of(elected[t], ~all_of(leader[n], t == current_term[n]))),
+        [acknowledgement[n, t, i]],
+    ),
+    proposition(
         "Match Index Was Acknowledged",
         "The follower has acknowledged all entries up to the match index.",
         [n, p],

@@ -13,6 +13,9 @@ log. InstallSnapshot is an AppendEntries with all entries up to a committed inde
 snapshot knows that its entries are committed. Leadership transfer is a Timeout at a chosen time. A learner is a server
 that is not a voter of the configuration. A server that joins the cluster has an empty log.
 
+Each action is durable at once, with one exception: a leader may write its new entries while it replicates them, as long
+as it has not committed them (LoseEntries). A server that loses its disk is outside Raft's assumptions.
+
 To read the basic protocol first, think of `configuration(n)` as all servers, and skip the last section. In that
 section, log entries change the configuration. Implementations differ in when such a change takes effect on a server:
 when the entry is in its log (thesis), or when the server has applied it (etcd). `when_appended` selects one of the two,
@@ -681,6 +684,20 @@ RESTART = Action(
         votes_granted[n, p].becomes(FALSE),
         match_index[n, p].becomes(0),
     ),
+)
+LOSE_ENTRIES = Action(
+    "LoseEntries",
+    "A leader may send its new entries while it writes them. If it crashes meanwhile, it loses those after some index. "
+    "Restart follows.",
+    "thesis, section 10.2.1",
+    (n, last),
+    guard={
+        "it leads": leader[n],
+        "it loses the entries after this index": all_of(last >= 0, last < last_index[n]),
+        "they are of its term": term_of[log[n, last + 1]] == current_term[n],
+        "it has committed none of them": commit_index[n] <= last,
+    },
+    update=(leader[n].becomes(FALSE), last_index[n].becomes(last), acknowledged[n, current_term[n]].becomes(last)),
 )
 
 # Membership changes (thesis, chapter 4)

@@ -89,6 +89,9 @@ COUNTEREXAMPLES = {
         19,
         ("HandleRequestVote", "the candidate's log is at least as up to date as the server's"),
     ),
+    "lose-committed-entries": (19, ("LoseEntries", "it has committed none of them")),
+    "lose-entries-of-earlier-terms": (24, ("LoseEntries", "they are of its term")),
+    "lose-entries-as-follower": (19, ("LoseEntries", "it leads")),
     "keep-only-the-snapshot-on-restart": (
         26,
         ("HandleRequestVote", "the candidate's log is at least as up to date as the server's"),

@@ -7,6 +7,7 @@ enum { STEP_BYTES = 64 << 20, TABLE_BYTES = 1 << 30, BUCKETS = 1 << 16 };
 static const char *const EVENTS[] = {
     "",        "",        "start",   "",        "receive", "timeout",  "heartbeat",
     "propose", "propose", "propose", "compact", "read",    "transfer", "check_quorum",
+    "sync",    "complete", "fail",
 };
 
 typedef struct {
@@ -94,7 +95,7 @@ static void crash(TestedServer *server) {
     if (library->crash) library->crash(&server->host);
     server->is_running = false;
     server->host.server = NULL;
-    server->host.applied.count = 0;
+    server->host.applied.count = server->write_count = server->stored_count = 0;
 }
 
 static void start(TestedServer *server) {
@@ -112,6 +113,8 @@ static void reset_server(TestedServer *server, int id) {
     free(server->host.applied.at);
     free(server->log.at);
     free(server->applied.at);
+    free(server->disk.log.at);
+    free(server->writes);
     memset(server, 0, sizeof *server);
     server->host.id = id;
     server->host.first_voters = begun->servers;
@@ -129,6 +132,9 @@ static bool is_supported(RequestKind kind) {
     case DO_READ: return library->read;
     case DO_TRANSFER: return library->transfer;
     case DO_CHECK_QUORUM: return library->check_quorum;
+    case DO_SYNC:
+    case DO_COMPLETE:
+    case DO_FAIL: return library->store;
     default: return kind != DO_UNKNOWN;
     }
 }
@@ -145,6 +151,7 @@ static bool has_joined(const TestedServer *server) {
 static bool ignores(const TestedServer *server, RequestKind kind) {
     if (kind == DO_RESTART) return false;
     if (!server->is_running) kit_fail("kit: invalid request: server %d has crashed", server->host.id);
+    if (kind >= DO_SYNC) return false;
     return server->has_shut_down || ((kind == DO_TIMEOUT || kind == DO_HEARTBEAT) && !has_joined(server));
 }
 
@@ -152,6 +159,27 @@ static void deliver(KitHost *host, const Packet *packet) {
     // The library gets a copy: it may change the message, which can be delivered again.
     KitMessage message = kit_unpack((Packet *)memcpy(kit_scratch(packet->size), packet, packet->size));
     library->receive(host, &message);
+}
+
+static void sync_write(TestedServer *server) {
+    if (server->stored_count == server->write_count) kit_fail("kit: invalid request: no write is pending");
+    library->store(&server->host, server->writes[server->stored_count++]);
+}
+
+static void complete_write(TestedServer *server) {
+    if (!server->stored_count) sync_write(server);
+    if (kit_effects.has_lost_write) return;
+    void *oldest = server->writes[0];
+    memmove(server->writes, server->writes + 1, --server->write_count * sizeof oldest);
+    server->stored_count--;
+    library->written(&server->host, oldest);
+}
+
+static void fail_writes(TestedServer *server) {
+    if (!library->failed) kit_fail("a write has failed, and the server stops");
+    size_t count = server->write_count, size = count * sizeof *server->writes;
+    server->write_count = 0;
+    library->failed(&server->host, (void **)memcpy(kit_scratch(size), server->writes, size), count);
 }
 
 static void give_input(TestedServer *server, const Request *request, const MessageTable *messages) {
@@ -168,8 +196,13 @@ static void give_input(TestedServer *server, const Request *request, const Messa
     case DO_READ: library->read(host, request->read); break;
     case DO_TRANSFER: library->transfer(host, request->member); break;
     case DO_CHECK_QUORUM: library->check_quorum(host); break;
+    case DO_SYNC: sync_write(server); break;
+    case DO_COMPLETE: complete_write(server); break;
+    case DO_FAIL: fail_writes(server); break;
     default: kit_fail("kit: invalid request: expected an input of a server");
     }
+    // In a run without pending writes, each is part of the step that has begun it.
+    while (server->write_count && !begun->pending_writes && !kit_effects.has_lost_write) complete_write(server);
 }
 
 // Steps
@@ -257,8 +290,25 @@ static void put_sends(const TestedServer *server, KitEntries log, const MessageT
     kit_put("]");
 }
 
+static bool has_new_disk(const TestedServer *server) {
+    const KitDisk *before = &server->disk, *now = &server->host.disk;
+    if (!begun->pending_writes) return false;
+    return before->term != now->term || before->vote != now->vote || !are_equal(before->log, now->log);
+}
+
+static void put_writes(const TestedServer *server) {
+    const KitDisk *disk = &server->host.disk;
+    kit_put_number(",\"pending\":", server->write_count);
+    if (!has_new_disk(server)) return;
+    kit_put_number(",\"disk\":{\"term\":", disk->term);
+    if (disk->vote) kit_put_name(",\"vote\":", disk->vote);
+    else kit_put(",\"vote\":null");
+    put_change(server, ",\"log\":", server->disk.log, disk->log);
+    kit_put("}");
+}
+
 static bool has_effect(const TestedServer *server, const Observation *seen) {
-    return kit_effects.packets->size || kit_effects.answers->size ||
+    return kit_effects.packets->size || kit_effects.answers->size || server->write_count || has_new_disk(server) ||
            memcmp(&server->state, &seen->state, sizeof(KitState)) != 0 || !are_equal(server->log, seen->log) ||
            !are_equal(server->applied, server->host.applied);
 }
@@ -278,6 +328,7 @@ static void put_step(const TestedServer *server, const Request *request, const O
     }
     if (library->reports_applied) put_change(server, ",\"applied\":", server->applied, server->host.applied);
     if (kit_effects.answers->size) put_answers();
+    if (begun->pending_writes) put_writes(server);
     put_sends(server, seen->log, messages);
     kit_put("}");
 }
@@ -327,6 +378,9 @@ static void take_step(TestedServer *server, const Request *request, const Messag
     server->state = seen->state;
     kit_copy(&server->log, seen->log);
     kit_copy(&server->applied, server->host.applied);
+    server->disk.term = server->host.disk.term;
+    server->disk.vote = server->host.disk.vote;
+    if (begun->pending_writes) kit_copy(&server->disk.log, server->host.disk.log);
 }
 
 // Execute a request for one server. If `reports`, append its steps to the open list in the response.
@@ -461,6 +515,7 @@ static void put_capabilities(void) {
     put_capability("batch", library->can_batch);
     put_capability("hears_leader", library->can_hear_leader);
     put_capability("crash_after", library->can_crash_after);
+    put_capability("pending_writes", library->store);
     kit_put("]");
 }
 
@@ -471,6 +526,7 @@ static void put_header(const Request *request) {
     kit_put_bytes(kit_response, request->server_list, strcspn(request->server_list, "]") + 1);
     kit_put_string(",\"network\":", network, strlen(network));
     kit_put_string(",\"configuration_from\":", moment, strlen(moment));
+    if (request->pending_writes) kit_put(",\"pending_writes\":true");
     kit_put("}");
 }
 
@@ -478,6 +534,10 @@ static void begin(const Request *request) {
     if (!request->servers) kit_fail("kit: invalid begin: expected servers");
     if (request->spares && !library->change && !library->change_voters) {
         kit_put("{\"unsupported\":\"no membership changes\"}");
+        return;
+    }
+    if (request->pending_writes && !library->store) {
+        kit_put("{\"unsupported\":\"no pending writes\"}");
         return;
     }
     *begun = *request;

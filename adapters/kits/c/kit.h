@@ -136,6 +136,11 @@ typedef struct {
     void (*check_quorum)(KitHost *host);
     void (*change)(KitHost *host, int member, KitChange to);
     void (*change_voters)(KitHost *host, KitSet add, KitSet remove);
+
+    // For writes that complete later; see kit_write. `store` declares "pending_writes", and needs `written`.
+    void (*store)(KitHost *host, void *write);   // call the kit_save_ functions, and do not tell the library
+    void (*written)(KitHost *host, void *write); // tell the library that the write is on the disk
+    void (*failed)(KitHost *host, void **writes, size_t count); // without this, the server stops
 } KitLibrary;
 
 // Respond to the requests on stdin until it ends; return the exit code. Start no thread before: the kit forks.
@@ -170,6 +175,9 @@ void kit_save_snapshot(KitHost *host, KitEntries snapshot, bool keeps_suffix);
 
 // Count a write to host->storage. Make it only if this returns true.
 bool kit_may_write(KitHost *host);
+
+// Begin a write that completes later: the kit passes it to `store`, and then to `written`. A crash forgets the pointer.
+void kit_write(KitHost *host, void *write);
 
 // The state machine. It is empty before each start.
 

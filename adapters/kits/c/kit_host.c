@@ -142,6 +142,13 @@ void kit_save_snapshot(KitHost *host, KitEntries snapshot, bool keeps_suffix) {
     disk->snapshot.count = snapshot.count;
 }
 
+void kit_write(KitHost *host, void *write) {
+    TestedServer *server = (TestedServer *)host;
+    server->writes = (void **)realloc(server->writes, (server->write_count + 1) * sizeof write);
+    if (!server->writes) kit_fail("kit: out of memory for %zu writes", server->write_count + 1);
+    server->writes[server->write_count++] = write;
+}
+
 // The state machine
 
 void kit_apply(KitHost *host, KitEntry entry) { overwrite(&host->applied, host->applied.count, &entry, 1); }

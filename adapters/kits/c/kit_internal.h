@@ -56,6 +56,9 @@ typedef enum {
     DO_READ,
     DO_TRANSFER,
     DO_CHECK_QUORUM,
+    DO_SYNC,
+    DO_COMPLETE,
+    DO_FAIL,
     DO_UNKNOWN,
 } RequestKind;
 
@@ -65,7 +68,7 @@ typedef struct {
     KitChange to;
     KitSet servers, spares, add, remove;
     uint64_t message, read, seed, batch, crash_after;
-    bool crashes, hears_leader, pre_vote, dump;
+    bool crashes, hears_leader, pre_vote, pending_writes, dump;
     char value[KIT_MAX_DATA_BYTES];
     const char *server_list, *history, *inputs; // JSON arrays in the text of the request
 } Request;
@@ -111,8 +114,11 @@ extern Effects kit_effects;
 typedef struct {
     KitHost host; // first, so that a pointer to it is a pointer to the whole
     bool is_running, has_shut_down;
-    KitState state; // these three as of the last step
+    KitState state; // these four as of the last step
     KitEntries log, applied;
+    KitDisk disk;
+    void **writes;                  // pending, the oldest first
+    size_t write_count, stored_count; // the first `stored_count` are on the disk
 } TestedServer;
 
 KitMessage kit_unpack(Packet *packet);

@@ -5,6 +5,7 @@
 static const char *const REQUEST_KINDS[] = {
     "begin",   "run",    "restart",       "crash",   "deliver", "timeout",  "heartbeat",
     "propose", "change", "change_voters", "compact", "read",    "transfer", "check_quorum",
+    "sync",    "complete", "fail",
 };
 static const char *const CHANGES[] = {"", "voter", "learner", "removed"};
 static const char *const ROLES[] = {"follower", "pre-candidate", "candidate", "leader"};
@@ -107,6 +108,7 @@ static void parse_field(Request *request, const char *key, const char *json) {
     else if (is_string(key, "spares")) request->spares = servers_of(json);
     else if (is_string(key, "seed")) request->seed = number_of(json);
     else if (is_string(key, "pre_vote")) request->pre_vote = *json == 't';
+    else if (is_string(key, "pending_writes")) request->pending_writes = *json == 't';
     else if (is_string(key, "batch")) request->batch = number_of(json);
     else if (is_string(key, "servers")) {
         request->server_list = json;

@@ -67,6 +67,9 @@ func (c *cluster[M]) begin(r request) response {
 	if len(r.Spares) > 0 && !slices.Contains(c.library.Can, "change") {
 		return response{Unsupported: "no membership changes"}
 	}
+	if r.PendingWrites && !slices.Contains(c.library.Can, "pending_writes") {
+		return response{Unsupported: "no pending writes"}
+	}
 	for _, old := range c.members {
 		old.discard()
 	}
@@ -78,7 +81,7 @@ func (c *cluster[M]) begin(r request) response {
 		c.members = append(c.members, member)
 		steps = append(steps, member.steps(request{Do: "restart"})...)
 	}
-	first := header{"raftproof/trace/1", r.Servers, c.library.Network, c.library.ConfigurationFrom}
+	first := header{"raftproof/trace/1", r.Servers, c.library.Network, c.library.ConfigurationFrom, r.PendingWrites}
 	return response{Peer: c.library.Name, Header: &first, Can: c.library.Can, Steps: &steps}
 }
 
@@ -87,7 +90,10 @@ func (c *cluster[M]) newMember(name string, sent *messages[M]) *member[M] {
 		ID: c.names.id(name), FirstMembers: c.names.ids(c.begun.Servers), Spares: c.names.ids(c.begun.Spares),
 		PreVote: c.begun.PreVote, Batch: c.begun.Batch,
 	}
-	return &member[M]{server: c.library.New(host), host: host, names: c.names, can: c.library.Can, messages: sent}
+	return &member[M]{
+		server: c.library.New(host), host: host, names: c.names, can: c.library.Can, messages: sent,
+		hasPendingWrites: c.begun.PendingWrites,
+	}
 }
 
 // run leads a new server through a history and some inputs. It returns the results of the inputs, up to a failure.
@@ -152,14 +158,17 @@ type member[M any] struct {
 	messages *messages[M]
 	isUp     bool
 
+	hasPendingWrites bool // otherwise each write is part of the step that has begun it
+
 	state        State
 	log, applied []Entry
+	disk         Disk
 }
 
 var events = map[string]string{
 	"restart": "start", "deliver": "receive", "timeout": "timeout", "heartbeat": "heartbeat", "propose": "propose",
 	"change": "propose", "read": "read", "compact": "compact", "transfer": "transfer", "check_quorum": "check_quorum",
-	"crash": "",
+	"sync": "sync", "complete": "complete", "fail": "fail", "crash": "",
 }
 
 var optional = []string{"change", "read", "compact", "transfer", "check_quorum"}
@@ -201,14 +210,39 @@ func (m *member[M]) take(r request) {
 		m.server.(Transferer).Transfer(m.names.id(r.Member))
 	case "check_quorum":
 		m.server.(QuorumChecker).CheckQuorum()
+	case "sync":
+		m.sync()
+	case "complete":
+		m.complete()
+	case "fail":
+		writes := m.host.writes
+		m.host.writes = nil
+		m.server.(Writer).Failed(writes)
 	}
+	for len(m.host.writes) > 0 && !m.hasPendingWrites && m.host.MayWrite() {
+		m.complete()
+	}
+}
+
+func (m *member[M]) sync() {
+	m.server.(Writer).Store(m.host.writes[m.host.stored])
+	m.host.stored++
+}
+
+func (m *member[M]) complete() {
+	if m.host.stored == 0 {
+		m.sync()
+	}
+	oldest := m.host.writes[0]
+	m.host.writes, m.host.stored = m.host.writes[1:], m.host.stored-1
+	m.server.(Writer).Written(oldest)
 }
 
 func (m *member[M]) stop() {
 	if m.isUp {
 		m.server.Crash()
 	}
-	m.isUp = false
+	m.isUp, m.host.writes, m.host.stored = false, nil, 0
 }
 
 // discard stops a server that is no longer needed. If it has failed before, it may panic again.
@@ -260,8 +294,14 @@ func (m *member[M]) wholeStep(r request) []step {
 		}
 		s.Sends = append(s.Sends, m.messages.add(sent, describe))
 	}
+	if m.hasPendingWrites {
+		before := m.disk
+		m.disk = m.server.(Writer).Disk()
+		m.disk.Log = slices.Clone(m.disk.Log)
+		s.Disk, s.Pending = m.names.diskChange(before, m.disk), len(m.host.writes)
+	}
 	isAlwaysShown := s.Event != "timeout" && s.Event != "heartbeat" && s.Event != "propose"
-	hasOutput := s.Log != nil || s.Applied != nil || len(s.Sends) > 0 || len(s.Answers) > 0
+	hasOutput := s.Log != nil || s.Applied != nil || len(s.Sends) > 0 || len(s.Answers) > 0 || s.Disk != nil || s.Pending > 0
 	if isAlwaysShown || hasOutput || !reflect.DeepEqual(state, m.state) {
 		return []step{s}
 	}

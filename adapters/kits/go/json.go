@@ -13,6 +13,7 @@ type request struct {
 	Message, Batch                      int
 	Servers, Spares                     []string
 	PreVote                             bool `json:"pre_vote"`
+	PendingWrites                       bool `json:"pending_writes"`
 	HearsLeader                         bool `json:"hears_leader"`
 	CrashAfter                          *int `json:"crash_after"`
 	History, Inputs                     []request
@@ -36,6 +37,7 @@ type header struct {
 	Servers           []string `json:"servers"`
 	Network           string   `json:"network,omitempty"`
 	ConfigurationFrom string   `json:"configuration_from,omitempty"`
+	PendingWrites     bool     `json:"pending_writes,omitempty"`
 }
 
 type step struct {
@@ -48,6 +50,14 @@ type step struct {
 	Applied *change           `json:"applied,omitempty"`
 	Answers []answer          `json:"answers,omitempty"`
 	Sends   []json.RawMessage `json:"sends"`
+	Disk    *disk             `json:"disk,omitempty"`
+	Pending int               `json:"pending,omitempty"`
+}
+
+type disk struct {
+	Term uint64  `json:"term"`
+	Vote *string `json:"vote"`
+	Log  *change `json:"log,omitempty"`
 }
 
 type state struct {
@@ -123,6 +133,15 @@ func (n names) state(s State) state {
 		out.Match[n.of(id)] = index
 	}
 	return out
+}
+
+// diskChange returns the disk for a step, or nil if it is as it was.
+func (n names) diskChange(before, after Disk) *disk {
+	log := n.change(before.Log, after.Log)
+	if log == nil && before.Term == after.Term && before.Vote == after.Vote {
+		return nil
+	}
+	return &disk{after.Term, n.state(State{Vote: after.Vote}).Vote, log}
 }
 
 func (n names) entries(entries []Entry) []entry {

@@ -56,6 +56,21 @@ type (
 	QuorumChecker interface{ CheckQuorum() }                // "check_quorum": no quorum has answered for a timeout
 )
 
+// A Writer has writes that complete later: the capability "pending_writes". It passes each to Host.Write.
+type Writer interface {
+	Store(write any)     // puts a write on the disk, and does not tell the library
+	Written(write any)   // tells the library that it is on the disk
+	Failed(writes []any) // tells it that these writes have failed; it may panic, which stops the server
+	Disk() Disk
+}
+
+// A Disk is what would survive a crash now.
+type Disk struct {
+	Term uint64
+	Vote ID
+	Log  []Entry // from index 1 on
+}
+
 // A State is what a server reports of itself. See docs/reference/traces.md for this and the next types.
 type State struct {
 	Term, Commit, Last uint64
@@ -100,6 +115,8 @@ type Host[M any] struct {
 	answers      []answer
 	effectsLeft  int // writes and messages until the crash
 	hasLostWrite bool
+	writes       []any // pending, the oldest first
+	stored       int   // how many of them are on the disk
 }
 
 type envelope[M any] struct {
@@ -113,6 +130,12 @@ func (h *Host[M]) MayWrite() bool {
 	h.hasLostWrite = h.hasLostWrite || h.effectsLeft < 0
 	return h.effectsLeft >= 0
 }
+
+// Write begins a write that completes later: the kit passes it to Writer.Store, and then to Writer.Written.
+func (h *Host[M]) Write(write any) { h.writes = append(h.writes, write) }
+
+// Pending returns the writes that have not completed, the oldest first.
+func (h *Host[M]) Pending() []any { return h.writes }
 
 // Send sends a message. Nothing may change it later: it can be delivered many times.
 func (h *Host[M]) Send(to ID, message M) {

@@ -28,6 +28,7 @@ final class Cluster {
             @SerializedName("do") String action, List<String> servers, List<String> spares, String server, String value,
             String member, String to, String read, int message, int batch, @SerializedName("pre_vote") boolean preVote,
             @SerializedName("hears_leader") boolean hearsLeader, @SerializedName("crash_after") Integer crashAfter,
+            @SerializedName("pending_writes") boolean pendingWrites,
             List<String> add, List<String> remove, List<Request> history, List<Request> inputs, boolean dump) {}
 
     /** A message as the judge sees it and as the library does. The sender's log has the entries of a snapshot. */
@@ -113,6 +114,9 @@ final class Cluster {
         if (request.spares() != null && !library.can().contains("change")) {
             return Json.of("unsupported", "no membership changes");
         }
+        if (request.pendingWrites() && !library.can().contains("pending_writes")) {
+            return Json.of("unsupported", "no pending writes");
+        }
         clear();
         begun = request;
         founders = request.servers();
@@ -123,6 +127,7 @@ final class Cluster {
         for (var server : servers.values()) steps.addAll(server.firstSteps());
         var header = Json.of("format", "raftproof/trace/1", "servers", founders)
                 .with("network", library.network(), "configuration_from", library.configurationFrom());
+        if (request.pendingWrites()) header.put("pending_writes", true);
         return Json.of("peer", library.name(), "header", header, "can", library.can(), "steps", steps);
     }
 

@@ -69,7 +69,32 @@ abstract class Server {
     /** The capability "check_quorum": no quorum has answered for an election timeout. */
     void checkQuorum() throws Exception {}
 
+    // The capability "pending_writes", for a library whose writes complete later. Pass each to beginWrite.
+
+    /** What would survive a crash now. The log begins at index 1. */
+    record DiskState(long term, String vote, List<Json> log) {}
+
+    /** Puts a write on the disk, and does not tell the library. */
+    void store(Object write) throws Exception {}
+
+    /** Tells the library that a write is on the disk. */
+    void written(Object write) throws Exception {}
+
+    /** Tells the library that these writes have failed. An exception stops the server. */
+    void failed(List<Object> writes) throws Exception {
+        throw new java.io.IOException("a write has failed, and the server stops");
+    }
+
+    DiskState diskState() {
+        return reportedDisk;
+    }
+
     // The calls out of the library
+
+    /** Begins a write that completes later: the kit passes it to {@link #store}, and then to {@link #written}. */
+    final void beginWrite(Object write) {
+        writes.add(write);
+    }
 
     /** With "crash_after", call this before each write to the disk. If it is false, the server has crashed. */
     final boolean mayWrite() {
@@ -94,12 +119,14 @@ abstract class Server {
     }
 
     private static final Set<String> IN_EVERY_ADAPTER =
-            Set.of("restart", "crash", "deliver", "timeout", "heartbeat", "propose");
+            Set.of("restart", "crash", "deliver", "timeout", "heartbeat", "propose", "sync", "complete", "fail");
     private static final Set<String> QUIET_EVENTS = Set.of("timeout", "heartbeat", "propose", "other");
 
     private List<Json> steps = new ArrayList<>();
     private final List<Cluster.Envelope> outbox = new ArrayList<>();
     private final List<Json> answers = new ArrayList<>();
+    private final List<Object> writes = new ArrayList<>(); // pending, the oldest first
+    private int stored; // how many of them are on the disk
     private Cluster.Envelope received;
     private String read;
     private int effectsLeft = Integer.MAX_VALUE;
@@ -108,6 +135,7 @@ abstract class Server {
     // What raftproof knows of the server
     private Json shown;
     private List<Json> log = List.of(), machine = List.of();
+    private DiskState reportedDisk = new DiskState(0, null, List.of());
 
     Json respond(Cluster.Request request) {
         if (!IN_EVERY_ADAPTER.contains(request.action()) && !cluster.library.can().contains(request.action())) {
@@ -140,6 +168,8 @@ abstract class Server {
     final void stop() throws Exception {
         if (isUp) crash();
         isUp = false;
+        writes.clear();
+        stored = 0;
     }
 
     /** Stops a server that is no longer needed. If it has failed before, it may fail again. */
@@ -179,13 +209,33 @@ abstract class Server {
             case "read" -> step("read", () -> read(read));
             case "transfer" -> step("transfer", () -> transfer(request.member()));
             case "check_quorum" -> step("check_quorum", this::checkQuorum);
+            case "sync" -> step("sync", () -> store(writes.get(stored++)));
+            case "complete" -> step("complete", this::completeWrite);
+            case "fail" -> step("fail", this::failWrites);
         }
         if (request.crashAfter() != null) stop();
+    }
+
+    private void completeWrite() throws Exception {
+        if (stored == 0) store(writes.get(stored++));
+        stored--;
+        written(writes.remove(0));
+    }
+
+    private void failWrites() throws Exception {
+        var all = List.copyOf(writes);
+        writes.clear();
+        failed(all);
     }
 
     void step(String event, Input input) throws Exception {
         input.run();
         settle();
+        // In a run without pending writes, each is part of the step that has begun it.
+        while (!writes.isEmpty() && !cluster.begun.pendingWrites() && mayWrite()) {
+            completeWrite();
+            settle();
+        }
         if (hasLostWrite && outbox.isEmpty()) showDisk(event);
         else show(event);
     }
@@ -208,6 +258,9 @@ abstract class Server {
                     .with("sends", outbox.isEmpty() ? null : outbox.stream().map(cluster::register).toList())
                     .with("answers", answers.isEmpty() ? null : List.copyOf(answers))
                     .with("message", received == null ? null : received.shown());
+            if (cluster.begun.pendingWrites()) {
+                effects.with("disk", diskChange(), "pending", writes.isEmpty() ? null : writes.size());
+            }
             effects.values().removeIf(Objects::isNull);
             if (!effects.isEmpty() || !state.equals(shown) || !QUIET_EVENTS.contains(event)) {
                 steps.add(effects.with("server", name, "event", event, "state", state));
@@ -229,6 +282,7 @@ abstract class Server {
         var logInMemory = wholeLog(inMemory.number("last"));
         var machineInMemory = List.copyOf(applied());
         crash();
+        writes.clear();
         effectsLeft = Integer.MAX_VALUE;
         isReadingDisk = true;
         start();
@@ -249,6 +303,14 @@ abstract class Server {
         var role = saved.number("term") > shown.number("term") && name.equals(vote) ? "candidate" : "follower";
         var state = Json.state(saved.number("term"), vote, role, shown.number("commit"), savedLog.size());
         show("other", state, savedLog, machine);
+    }
+
+    private Json diskChange() {
+        var before = reportedDisk;
+        var now = diskState();
+        reportedDisk = new DiskState(now.term(), now.vote(), List.copyOf(now.log()));
+        if (reportedDisk.equals(before)) return null;
+        return Json.of("term", now.term(), "vote", now.vote(), "log", change(before.log(), reportedDisk.log()));
     }
 
     private static boolean hasSameVote(Json one, Json other) {

@@ -1,5 +1,5 @@
 // The kit has all of an adapter but the calls of the library: the protocol of docs/reference/adapter-protocol.md.
-// Extend `Server`, and call `serve`. It has none of the optional capabilities, so it does not hash states.
+// Extend `Server`, and call `serve`. Its only optional capability is "pending_writes", so it hashes no states.
 //
 // Load this module before the library: it replaces the timers.
 "use strict";
@@ -14,7 +14,11 @@ globalThis.clearTimeout = globalThis.clearInterval = (timer) => {
 };
 
 /** The event of the step for each request. */
-const EVENTS = { restart: "start", deliver: "receive", timeout: "timeout", heartbeat: "heartbeat", propose: "propose" };
+const EVENTS = {
+  restart: "start",
+  deliver: "receive",
+  ...Object.fromEntries(["timeout", "heartbeat", "propose", "sync", "complete", "fail"].map((name) => [name, name])),
+};
 
 /** These steps are reported only if they have a visible effect. */
 const QUIET_EVENTS = ["timeout", "heartbeat", "propose"];
@@ -22,12 +26,20 @@ const QUIET_EVENTS = ["timeout", "heartbeat", "propose"];
 /** The surroundings of a server. */
 class Host {
   sent = [];
+  /** The pending writes, the oldest first, and how many of them are on the disk. */
+  writes = [];
+  stored = 0;
 
   constructor(name, firstMembers) {
     /** "1", "2" and so on. */
     this.name = name;
     /** The names of the first voters. */
     this.firstMembers = firstMembers;
+  }
+
+  /** Begin a write that completes later: the kit passes it to `store`, and then to `written`. */
+  write(write) {
+    this.writes.push(write);
   }
 
   /** Send a message. Nothing may change it later: it can be delivered many times. */
@@ -50,10 +62,21 @@ class Host {
  * - `state()`: return term, vote, role and commit.
  * - `log()`: return all entries from index 1 on, or a promise of them.
  * - `describe(message)`: return the type, the term and the other fields of a message.
+ *
+ * A library whose writes complete later passes each to `host.write`, and needs these methods, too:
+ *
+ * - `store(write)`: put a write on the disk, and do not tell the library.
+ * - `written(write)`: tell the library that it is on the disk.
+ * - `diskState()`: return `{ term, vote, log }` of the disk, with all entries from index 1 on.
  */
 class Server {
   constructor(host) {
     this.host = host;
+  }
+
+  /** Tell the library that these writes have failed. An exception stops the server. */
+  failed(writes) {
+    throw new Error("a write has failed, and the server stops");
   }
 }
 
@@ -79,10 +102,13 @@ class Member {
   #messages;
   #state;
   #log = [];
+  #disk = { term: 0, vote: null, log: [] };
+  #hasPendingWrites;
 
-  constructor(server, messages) {
+  constructor(server, messages, hasPendingWrites) {
     this.#server = server;
     this.#messages = messages;
+    this.#hasPendingWrites = hasPendingWrites;
   }
 
   /** Execute a request; return its steps. */
@@ -92,9 +118,21 @@ class Member {
     host.sent = [];
     if (request.do === "deliver") this.#server.receive(received.described.from, received.message);
     else if (request.do === "restart") this.#server.start();
+    else if (request.do === "sync") this.#server.store(host.writes[host.stored++]);
+    else if (request.do === "complete") this.#complete();
+    else if (request.do === "fail") this.#server.failed(host.writes.splice(0));
     else this.#server[request.do](request.value);
     await idle();
-    if (request.do === "crash") return [];
+    if (request.do === "crash") {
+      host.writes = [];
+      host.stored = 0;
+      return [];
+    }
+    // In a run without pending writes, each is part of the step that has begun it.
+    while (host.writes.length > 0 && !this.#hasPendingWrites) {
+      this.#complete();
+      await idle();
+    }
 
     const log = await this.#server.log();
     const step = {
@@ -104,11 +142,27 @@ class Member {
       state: { ...this.#server.state(), last: log.length },
       log: changeOf(this.#log, log),
       sends: host.sent.map((sent) => this.#register(sent)),
+      ...(this.#hasPendingWrites && { disk: this.#diskChange(), pending: host.writes.length }),
     };
-    const hasEffect = step.log || step.sends.length > 0 || !isDeepStrictEqual(step.state, this.#state);
+    const hasOutput = step.log || step.disk || step.pending || step.sends.length > 0;
+    const hasEffect = hasOutput || !isDeepStrictEqual(step.state, this.#state);
     this.#state = step.state;
     this.#log = log;
     return hasEffect || !QUIET_EVENTS.includes(step.event) ? [step] : [];
+  }
+
+  #complete() {
+    const { host } = this.#server;
+    if (host.stored === 0) this.#server.store(host.writes[host.stored++]);
+    host.stored--;
+    this.#server.written(host.writes.shift());
+  }
+
+  #diskChange() {
+    const before = this.#disk;
+    this.#disk = serialized(this.#server.diskState());
+    if (isDeepStrictEqual(before, this.#disk)) return undefined;
+    return { ...this.#disk, log: changeOf(before.log, this.#disk.log) };
   }
 
   #register({ to, message }) {
@@ -139,18 +193,22 @@ class Cluster {
     return { steps: await this.#members.get(name).steps(request) };
   }
 
-  async #begin({ servers, spares }) {
+  async #begin({ servers, spares, pending_writes }) {
     if (spares?.length) return { unsupported: "no membership changes" };
     const { name, network = "duplicating", newServer } = this.#library;
     this.#messages = [];
     this.#members = new Map();
     const steps = [];
-    for (const server of servers) {
-      const member = new Member(newServer(new Host(server, servers)), this.#messages);
-      this.#members.set(server, member);
+    let can = [];
+    for (const each of servers) {
+      const server = newServer(new Host(each, servers));
+      can = server.store ? ["pending_writes"] : [];
+      if (pending_writes && !server.store) return { unsupported: "no pending writes" };
+      const member = new Member(server, this.#messages, pending_writes);
+      this.#members.set(each, member);
       steps.push(...(await member.steps({ do: "restart" })));
     }
-    return { peer: name, header: { format: "raftproof/trace/1", servers, network }, can: [], steps };
+    return { peer: name, header: { format: "raftproof/trace/1", servers, network, pending_writes }, can, steps };
   }
 }
 

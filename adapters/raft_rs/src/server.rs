@@ -12,6 +12,7 @@ use raft::{
 };
 use slog::{o, Discard, Logger};
 
+use crate::disk::{Disk, Write};
 use crate::words;
 
 /// A leader sends heartbeats in each tick.
@@ -25,13 +26,18 @@ pub struct Options {
     pub small_messages: bool,
     /// The library leaves this to the application.
     pub step_down_on_removal: bool,
+    /// Go on with the next Ready while the last ones are being written.
+    pub async_ready: bool,
 }
 
 pub struct Adapter {
     options: Options,
-    /// Shared with the node, and outlives it.
-    disk: MemStorage,
-    /// The state machine is the list of its entries, and so is a snapshot. It is on the disk, as in TiKV.
+    disk: Disk,
+    /// The storage that the node reads. It has each write as soon as that begins, as the library demands.
+    cache: MemStorage,
+    /// The entries before those of the cache.
+    compacted: Vec<Entry>,
+    /// The state machine is the list of its entries, and so is a snapshot.
     machine: Vec<Entry>,
     node: Option<RawNode<MemStorage>>,
     /// Confirmed, and waiting until this index is applied.
@@ -42,11 +48,8 @@ pub struct Adapter {
 /// timer: the inputs that read it set it first.
 impl fmt::Debug for Adapter {
     fn fmt(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
-        let saved = self.disk.initial_state().unwrap();
         let mut out = formatter.debug_struct("Adapter");
-        out.field("hard_state", &saved.hard_state).field("members", &words::members(&saved.conf_state));
-        out.field("first_index", &self.disk.first_index()).field("entries", &self.saved_entries());
-        out.field("machine", &self.machine).field("reads", &self.reads);
+        out.field("disk", &self.disk).field("machine", &self.machine).field("reads", &self.reads);
         if let Some(raft) = self.node.as_ref().map(|node| &node.raft) {
             let log = &raft.raft_log;
             out.field("term", &raft.term).field("vote", &raft.vote).field("state", &raft.state);
@@ -81,8 +84,8 @@ fn essence(progress: &Progress) -> (Progress, Vec<u64>) {
 
 impl Adapter {
     pub fn new(setup: &Setup, options: Options) -> Self {
-        let disk = MemStorage::new_with_conf_state((setup.first_members.clone(), Vec::new()));
-        Adapter { options, disk, machine: Vec::new(), node: None, reads: BTreeMap::new() }
+        let (disk, cache) = (Disk::new(&setup.first_members), MemStorage::new());
+        Adapter { options, disk, cache, compacted: Vec::new(), machine: Vec::new(), node: None, reads: BTreeMap::new() }
     }
 
     fn node(&mut self) -> &mut RawNode<MemStorage> {
@@ -93,12 +96,12 @@ impl Adapter {
         self.node().raft.state == StateRole::Leader
     }
 
-    fn saved_entries(&self) -> Vec<pb::Entry> {
-        let (first, last) = (self.disk.first_index().unwrap(), self.disk.last_index().unwrap());
+    fn cached_entries(&self) -> Vec<pb::Entry> {
+        let (first, last) = (self.cache.first_index().unwrap(), self.cache.last_index().unwrap());
         if first > last {
             return Vec::new();
         }
-        self.disk.entries(first, last + 1, None, GetEntriesContext::empty(false)).unwrap()
+        self.cache.entries(first, last + 1, None, GetEntriesContext::empty(false)).unwrap()
     }
 
     /// Tick once, after this much of the election timeout. The library draws its length; here it is the shortest.
@@ -109,31 +112,36 @@ impl Adapter {
         node.tick();
     }
 
-    /// Do what the library's Ready asks for: first everything to disk, then the messages.
+    /// Do what the library's Ready asks for. Only a leader's messages may leave before the write.
     fn work(&mut self, host: &mut Host<Self>) {
         let mut sent = Vec::new();
         while self.node().has_ready() {
             let mut ready = self.node().ready();
-            if !ready.snapshot().is_empty() {
-                self.machine = serde_json::from_slice(&ready.snapshot().data).unwrap();
-                self.disk.wl().apply_snapshot(ready.snapshot().clone()).unwrap();
+            let mut write = Write::of(&mut ready);
+            if let Some(snapshot) = &write.snapshot {
+                self.compacted = words::entries_in(snapshot);
+                self.cache.wl().apply_snapshot(snapshot.clone()).unwrap();
             }
-            self.disk.wl().append(ready.entries()).unwrap();
-            if let Some(hard_state) = ready.hs() {
-                self.disk.wl().set_hardstate(hard_state.clone());
-            }
+            self.cache.wl().append(&write.entries).unwrap();
             for read in ready.take_read_states() {
                 self.reads.insert(String::from_utf8(read.request_ctx).unwrap(), read.index);
             }
-            sent.extend(ready.take_messages().into_iter().chain(ready.take_persisted_messages()));
-            self.apply(ready.take_committed_entries());
-            let mut light = self.node().advance(ready);
-            if let Some(commit) = light.commit_index() {
-                self.disk.wl().mut_hard_state().set_commit(commit);
+            sent.extend(ready.take_messages());
+            if self.options.async_ready {
+                self.apply(ready.take_committed_entries());
+                self.node().advance_append_async(ready);
+                host.write(write);
+            } else {
+                self.disk.store(&write);
+                self.restore(&write);
+                sent.append(&mut write.messages);
+                self.apply(ready.take_committed_entries());
+                let mut light = self.node().advance_append(ready);
+                self.disk.commit(light.commit_index().unwrap_or_default());
+                sent.extend(light.take_messages());
+                self.apply(light.take_committed_entries());
             }
-            sent.extend(light.take_messages());
-            self.apply(light.take_committed_entries());
-            self.node().advance_apply();
+            self.report_applied();
         }
         let applied = self.machine.len();
         self.reads.retain(|name, &mut index| {
@@ -143,12 +151,32 @@ impl Adapter {
             }
             is_waiting
         });
-        sent.sort_by_key(|message| message.to); // the library iterates over a hash table
-        for mut message in sent {
+        self.send(host, sent);
+    }
+
+    fn send(&self, host: &mut Host<Self>, mut messages: Vec<Message>) {
+        messages.sort_by_key(|message| message.to); // the library iterates over a hash table
+        for mut message in messages {
             if message.get_msg_type() == MessageType::MsgSnapshot {
-                self.fill(message.mut_snapshot(), &host.setup);
+                *message.mut_snapshot() = self.snapshot_at(message.get_snapshot().get_metadata().index, &host.setup);
             }
             host.send(message.to, message);
+        }
+    }
+
+    /// The library lets a snapshot count as applied only when it is written.
+    fn restore(&mut self, write: &Write) {
+        if let Some(snapshot) = &write.snapshot {
+            self.machine = words::entries_in(snapshot);
+        }
+    }
+
+    /// This index is also that of the snapshots which the cache makes for followers.
+    fn report_applied(&mut self) {
+        let applied = self.machine.len() as u64;
+        if applied >= self.compacted.len() as u64 {
+            self.cache.wl().mut_hard_state().set_commit(applied);
+            self.node().advance_apply_to(applied);
         }
     }
 
@@ -156,8 +184,7 @@ impl Adapter {
         for entry in entries {
             self.machine.push(words::entry(&entry));
             if entry.get_entry_type() == EntryType::EntryConfChange {
-                let members = self.node().apply_conf_change(&ConfChange::parse_from_bytes(&entry.data).unwrap());
-                self.disk.wl().set_conf_state(members.unwrap());
+                self.node().apply_conf_change(&ConfChange::parse_from_bytes(&entry.data).unwrap()).unwrap();
             }
         }
         if self.options.step_down_on_removal && self.is_leader() && !self.node().raft.promotable() {
@@ -166,15 +193,9 @@ impl Adapter {
         }
     }
 
-    /// MemStorage makes a snapshot without data, and with the latest members.
-    fn fill(&self, snapshot: &mut pb::Snapshot, setup: &Setup) {
-        let entries = &self.machine[..snapshot.get_metadata().index as usize];
-        let members = match entries.iter().rev().find_map(|entry| entry.members.clone()) {
-            Some(members) => (Vec::from_iter(members.voters), Vec::from_iter(members.learners)),
-            None => (setup.first_members.clone(), Vec::new()),
-        };
-        snapshot.mut_metadata().set_conf_state(members.into());
-        snapshot.data = serde_json::to_vec(entries).unwrap().into();
+    /// MemStorage makes a snapshot without data.
+    fn snapshot_at(&self, index: u64, setup: &Setup) -> pb::Snapshot {
+        words::snapshot_of(&self.log()[..index as usize], &setup.first_members)
     }
 }
 
@@ -184,6 +205,9 @@ impl Server for Adapter {
 
     fn start(&mut self, host: &mut Host<Self>) {
         let is_small = self.options.small_messages || host.setup.batch == Some(1);
+        self.cache = self.disk.cache();
+        self.compacted = self.disk.compacted();
+        self.machine = self.compacted.clone();
         let config = Config {
             id: host.setup.id,
             applied: self.machine.len() as u64,
@@ -194,12 +218,13 @@ impl Server for Adapter {
             check_quorum: self.options.check_quorum,
             ..Default::default()
         };
-        self.node = Some(RawNode::new(&config, self.disk.clone(), &Logger::root(Discard, o!())).unwrap());
+        self.node = Some(RawNode::new(&config, self.cache.clone(), &Logger::root(Discard, o!())).unwrap());
         self.work(host);
     }
 
     fn crash(&mut self) {
         self.node = None;
+        self.machine.clear();
         self.reads.clear();
     }
 
@@ -275,14 +300,32 @@ impl Server for Adapter {
     }
 
     /// MemStorage forgets the term of the last compacted entry, unless it comes as a snapshot.
-    fn compact(&mut self, _: &mut Host<Self>) {
-        let applied = self.machine.len() as u64;
-        if applied >= self.disk.first_index().unwrap() {
-            let rest: Vec<_> = self.saved_entries().into_iter().filter(|entry| entry.index > applied).collect();
-            let snapshot = self.disk.snapshot(0, 0).unwrap();
-            self.disk.wl().apply_snapshot(snapshot).unwrap();
-            self.disk.wl().append(&rest).unwrap();
+    fn compact(&mut self, host: &mut Host<Self>) {
+        if self.machine.len() > self.compacted.len() {
+            let snapshot = self.snapshot_at(self.machine.len() as u64, &host.setup);
+            let rest = self.cached_entries().split_off(self.machine.len() - self.compacted.len());
+            self.cache.wl().apply_snapshot(snapshot.clone()).unwrap();
+            self.cache.wl().append(&rest).unwrap();
+            self.compacted = self.machine.clone();
+            self.disk.compact(snapshot);
         }
+    }
+
+    fn store(&mut self, write: &kit::Write) {
+        self.disk.store(write.downcast_ref().unwrap());
+    }
+
+    fn written(&mut self, host: &mut Host<Self>, write: kit::Write) {
+        let write: Write = *write.downcast().unwrap();
+        self.restore(&write);
+        self.node().on_persist_ready(write.number);
+        self.report_applied();
+        self.send(host, write.messages);
+        self.work(host);
+    }
+
+    fn disk(&self) -> kit::Disk {
+        self.disk.described()
     }
 
     fn state(&self) -> State {
@@ -300,8 +343,7 @@ impl Server for Adapter {
     }
 
     fn log(&self) -> Vec<Entry> {
-        let compacted = &self.machine[..self.disk.first_index().unwrap() as usize - 1];
-        compacted.iter().cloned().chain(self.saved_entries().iter().map(words::entry)).collect()
+        self.compacted.iter().cloned().chain(self.cached_entries().iter().map(words::entry)).collect()
     }
 
     fn applied(&self) -> Vec<Entry> {

@@ -12,6 +12,22 @@ pub fn entry(entry: &pb::Entry) -> Entry {
     Entry { term: entry.term, data, members: None }
 }
 
+pub fn entries_in(snapshot: &pb::Snapshot) -> Vec<Entry> {
+    serde_json::from_slice(&snapshot.data).unwrap_or_default()
+}
+
+pub fn snapshot_of(entries: &[Entry], first_members: &[u64]) -> pb::Snapshot {
+    let members = match entries.iter().rev().find_map(|entry| entry.members.clone()) {
+        Some(members) => (Vec::from_iter(members.voters), Vec::from_iter(members.learners)),
+        None => (first_members.to_vec(), Vec::new()),
+    };
+    let mut snapshot = pb::Snapshot { data: serde_json::to_vec(entries).unwrap().into(), ..Default::default() };
+    let metadata = snapshot.mut_metadata();
+    metadata.set_conf_state(members.into());
+    (metadata.index, metadata.term) = (entries.len() as u64, entries.last().map_or(0, |entry| entry.term));
+    snapshot
+}
+
 pub fn members(state: &ConfState) -> Members {
     let set = |ids: &[u64]| ids.iter().copied().collect();
     Members { voters: set(&state.voters), outgoing: set(&state.voters_outgoing), learners: set(&state.learners) }

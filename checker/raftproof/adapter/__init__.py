@@ -9,7 +9,7 @@ From the outside in:
 - `cluster` is the one driver: it sends each event to the adapter, and each step of the response to the oracle.
   `network` has its messages.
 - `protocol` has the requests and responses, `process` the child process that answers them.
-- `reference` is the adapter of our own implementation.
+- `reference` is the adapter of our own implementation, `queued_reference` the same with pending writes.
 """
 
 from importlib import import_module

@@ -232,6 +232,7 @@ def judgement_of_replay(run: FinishedRun, baseline: tuple[BaselineEntry, ...]) -
         inconclusive_reason=next(chain(errors, lacking_requests(cluster.unsupported)), ""),
         deviations=deviations_of(cluster.validator.deviations, counts, baseline),
         findings=tuple(findings),
+        queue_steps=cluster.validator.queue_steps,
         deviation_counts=dict(counts),
         baseline=baseline,
         adapter_errors=errors,

@@ -6,6 +6,7 @@ from typing import NamedTuple
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import Adapter, AdapterError, ClusterSetup
 from raftproof.model import Network
+from raftproof.oracle.trace.safety import DURABILITY
 
 WANTED = (
     "change",
@@ -46,4 +47,6 @@ def capabilities_of(adapter: Adapter, setup: ClusterSetup = ClusterSetup()) -> C
             # If the library fails here, it has the request, and the suite must report the failure.
             if trial.execute_at("change", trial.servers[0], member=trial.servers[-1], to="voter"):
                 can |= {"change"}
-    return Capabilities(cluster.implementation, cluster.network, can, cluster.validator.assumptions)
+    network, durability = cluster.validator.assumptions
+    durability = DURABILITY[True] if "pending_writes" in can else durability
+    return Capabilities(cluster.implementation, cluster.network, can, (network, durability))

@@ -20,8 +20,16 @@ from raftproof.adapter.protocol import (
     begin_run,
 )
 from raftproof.judgement import Deviation, Violation
-from raftproof.oracle.errors import MalformedStepError, NoResponseError
-from raftproof.oracle.steps import InstallSnapshot, Message, TraceConfiguration, TracedEntry, TraceState, TraceStep
+from raftproof.oracle.errors import InconclusiveError, MalformedStepError, NoResponseError
+from raftproof.oracle.steps import (
+    InstallSnapshot,
+    Message,
+    TraceConfiguration,
+    TracedEntry,
+    TraceState,
+    TraceStep,
+    WriteEvent,
+)
 from raftproof.oracle.trace.safety import SafetyValidator
 from raftproof.oracle.trace.validator import TraceValidator, without_id
 from raftspec import properties
@@ -38,6 +46,8 @@ NEW_SERVER = TraceState(term=0, vote=None, role="follower", commit=0, last=0)
 SPONTANEOUS = ("timeout", "heartbeat", "other")
 """Events that may follow from any request."""
 
+WRITE_EVENTS = frozenset(get_args(WriteEvent))
+
 ALLOWED_STEPS: Mapping[str, tuple[str, ...]] = {
     "begin": ("start", "other"),
     "propose": ("propose", *SPONTANEOUS),
@@ -48,6 +58,7 @@ ALLOWED_STEPS: Mapping[str, tuple[str, ...]] = {
     "transfer": ("transfer", *SPONTANEOUS),
     "check_quorum": ("check_quorum", *SPONTANEOUS),
     "deliver": ("receive", *SPONTANEOUS),
+    **{kind: (kind, *SPONTANEOUS) for kind in WRITE_EVENTS},
     "crash": (),
     "restart": ("start", *SPONTANEOUS),
 }
@@ -77,7 +88,10 @@ class AdapterCluster:
         snapshots: The index up to which a server may have replaced entries by a snapshot.
         committed_log: The longest log that any server has committed.
         crashed: The servers that do not run.
-        changes: The number of steps that have changed a state or a log.
+        pending: The number of writes of each server that are not complete.
+        failed: The servers that have had a failed write since their start. They may stop.
+        stalled: The servers whose writes a schedule holds back. Macro steps complete those of all others.
+        changes: The number of steps that have changed a state, a log or a disk.
         start: The first steps of all servers.
         executed: The events that were possible, with their results.
         steps: All reported steps.
@@ -97,7 +111,9 @@ class AdapterCluster:
         self.servers = setup.servers
         self.header = response.header
         self.implementation = response.implementation or ""
-        self.can = frozenset(response.can)
+        self.has_pending_writes = setup.options.pending_writes
+        # With pending writes, each write is an event, so no crash needs to be within a step.
+        self.can = frozenset(response.can) - ({"crash_after"} if self.has_pending_writes else set())
         self.network = setup.network or self.header.network
         self.messages = SentMessages(self.network)
         self.validator = (TraceValidator if checks == "specification" else SafetyValidator)(self.header, self.network)
@@ -107,12 +123,16 @@ class AdapterCluster:
         self.snapshots = dict.fromkeys(self.servers, 0)
         self.committed_log: list[TracedEntry] = []
         self.crashed: set[str] = set()
+        self.pending = dict.fromkeys(self.servers, 0)
+        self.failed: set[str] = set()
+        self.stalled: set[str] = set()
         self.changes = 0
         self.executed: list[Executed] = []
         self.steps: list[TraceStep] = []
         self.requests = [setup.request()]
         self.unsupported: dict[str, str] = {}
         self.violation: Violation | None = None
+        self._synced = dict.fromkeys(self.servers, 0)  # of the pending writes, those that are on the disk
         self._is_judged = checks != "nothing"
         self._undeclared = set(get_args(OptionalKind)) - self.can
         self.start = Executed(ClusterEvent(BEGIN, "restart", ""), NEW_SERVER, None, False, [], [])
@@ -154,6 +174,11 @@ class AdapterCluster:
                 found = [entry.configuration] if index <= since else [*found, entry.configuration]
         return found
 
+    @property
+    def writers(self) -> list[str]:
+        """The servers with pending writes."""
+        return [server for server, writes in self.pending.items() if writes]
+
     def supports(self, do: str) -> bool:
         return do not in self.unsupported and do not in self._undeclared
 
@@ -193,17 +218,30 @@ class AdapterCluster:
         try:
             self._ask(event, message)
         except StoppedError as error:
-            self._fail(properties.NO_PANIC.name, str(error))
+            self._on_stop(event, error)
         except (AdapterError, NoResponseError) as error:
             self._fail(VALID_RESPONSES if isinstance(error, AdapterError) else TIMELY_RESPONSES, str(error))
             raise
         return event.do not in self.unsupported
+
+    def _on_stop(self, event: ClusterEvent, error: StoppedError) -> None:
+        """After a failed write, a server may stop: that is a crash. At any other time, it is a finding."""
+        if event.do != "fail" and event.server not in self.failed:
+            self._fail(properties.NO_PANIC.name, str(error))
+        elif event.do == "crash":
+            raise InconclusiveError(f"the whole adapter has stopped after a failed write: {error}")
+        else:
+            self.failed.add(event.server)
+            self.execute(ClusterEvent(event.number, "crash", event.server))
 
     def _is_possible(self, event: ClusterEvent, message: Message | None) -> bool:
         if self.is_stopped or not self.supports(event.do) or (event.do == "deliver" and message is None):
             return False
         if event.to == "learner" and "learners" not in self.can:
             return False
+        if event.do in WRITE_EVENTS:
+            pending, synced = self.pending[event.server], self._synced[event.server]
+            return {"sync": synced < pending, "complete": pending > 0, "fail": synced == 0 < pending}[event.do]
         return (event.server in self.crashed) == (event.do == "restart")
 
     def _ask(self, event: ClusterEvent, message: Message | None) -> None:
@@ -217,13 +255,30 @@ class AdapterCluster:
             return
         if message is not None:
             self.messages.arrive(message)
-        if event.do == "crash" or event.crash_after is not None:
+        else:
+            self._note_request(event)
+        if event.crash_after is not None:
             self.crashed.add(event.server)
-        elif event.do == "restart":
-            self.crashed.discard(event.server)
-        elif event.do == "compact":
-            self.snapshots[event.server] = self.states[event.server].commit
         self._record(self.executed[-1], response.steps)
+
+    def _note_request(self, event: ClusterEvent) -> None:
+        """Keep the results of a request that its steps do not show."""
+        server = event.server
+        match event.do:
+            case "crash":
+                self.crashed.add(server)
+                self.failed.discard(server)
+                self.pending[server] = self._synced[server] = 0
+            case "restart":
+                self.crashed.discard(server)
+            case "compact":
+                self.snapshots[server] = self.states[server].commit
+            case "sync":
+                self._synced[server] += 1
+            case "complete":
+                self._synced[server] = max(0, self._synced[server] - 1)
+            case "fail":
+                self.failed.add(server)
 
     def _fail(self, rule: str, reason: str) -> None:
         last = self.executed[-1]
@@ -264,8 +319,9 @@ class AdapterCluster:
         state = step.state
         log = self.logs[server]
         before = self.states.get(server)
-        self.changes += step.log is not None or state != before
+        self.changes += step.log is not None or state != before or step.disk is not None
         self.states[server] = state
+        self.pending[server] = step.pending
         if step.log is not None:
             log[step.log.keep :] = step.log.entries
         if step.applied is not None:
@@ -299,6 +355,7 @@ def mismatch(event: ClusterEvent, steps: Sequence[TraceStep], delivered: Message
             received += 1
             if received > 1 or (step.message != delivered and without_id(step.message) != without_id(delivered)):
                 return "the received message is not the delivered one"
-    if do == "restart" and [step.event for step in steps].count("start") != 1:
-        return 'expected a step "start", and only one'
+    needed = "start" if do == "restart" else do
+    if (do == "restart" or do in WRITE_EVENTS) and [step.event for step in steps].count(needed) != 1:  # type: ignore[arg-type]
+        return f'expected a step "{needed}", and only one'
     return ""

@@ -2,9 +2,10 @@
 
 import zlib
 from collections.abc import Iterator, Mapping, Sequence
+from typing import get_args
 
 from raftproof.adapter.protocol import ClusterEvent, EventKind
-from raftproof.oracle.steps import Message, TracedEntry, TraceState, TraceStep, in_braces
+from raftproof.oracle.steps import EVENTS, Message, TracedEntry, TraceDisk, TraceState, TraceStep, WriteEvent, in_braces
 from raftproof.wording import counted, listed, span
 
 EVENT_WORDS: Mapping[EventKind, str] = {
@@ -20,6 +21,7 @@ EVENT_WORDS: Mapping[EventKind, str] = {
     "deliver": "receives",
     "crash": "crashes",
     "restart": "restarts",
+    **{kind: EVENTS[kind] for kind in get_args(WriteEvent)},
 }
 
 MAX_SHOWN_ENTRIES = 8
@@ -63,9 +65,11 @@ def effects_of(step: TraceStep, before: TraceState | None) -> Iterator[str]:
             yield str(value) if name == "role" else f"{name} {value}"
     if step.log and step.log.entries:
         indexes = span(step.log.keep + 1, step.log.keep + len(step.log.entries))
-        yield f"stores {entries_text(step.log.entries)} at {indexes}"
+        yield f"{'appends' if step.pending else 'stores'} {entries_text(step.log.entries)} at {indexes}"
     elif step.log:
         yield f"log ends at {step.log.keep}"
+    if step.disk:
+        yield f"on disk: {disk_text(step.disk)}"
     members = step.state.configuration
     if before and members is not None and members != before.configuration:
         yield f"uses the members {members}"
@@ -73,6 +77,16 @@ def effects_of(step: TraceStep, before: TraceState | None) -> Iterator[str]:
         yield f"answers {answer.read} with {counted(answer.applied, 'entry', 'entries')} applied"
     if step.sends:
         yield f"sends {listed(list(dict.fromkeys(type(message).__name__ for message in step.sends)))}"
+    if step.pending:
+        yield f"{counted(step.pending, 'write')} pending"
+
+
+def disk_text(disk: TraceDisk) -> str:
+    text = f"term {disk.term}" + (f" with a vote for {disk.vote}" if disk.vote else "")
+    if disk.log and disk.log.entries:
+        indexes = span(disk.log.keep + 1, disk.log.keep + len(disk.log.entries))
+        return f"{text} and {entries_text(disk.log.entries)} at {indexes}"
+    return f"{text} and a log that ends at {disk.log.keep}" if disk.log else text
 
 
 def entries_text(entries: Sequence[TracedEntry]) -> str:

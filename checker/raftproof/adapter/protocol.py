@@ -7,16 +7,19 @@ import msgspec
 
 from raftproof.errors import RaftproofError
 from raftproof.model import Network
-from raftproof.oracle.steps import FORMAT, TraceHeader, TraceStep
+from raftproof.oracle.steps import FORMAT, TraceHeader, TraceStep, WriteEvent
 from raftproof.wording import counted
 
 OptionalKind = Literal["compact", "read", "transfer", "check_quorum", "change_voters"]
 """The requests that an adapter gets only if it has declared them."""
 
-EventKind = Literal["timeout", "heartbeat", "propose", "change", "deliver", "crash", "restart", OptionalKind]
-Capability = Literal[
-    "crash_after", "hears_leader", "pre_vote", "batch", "change", "learners", "applied", "run", OptionalKind
+EventKind = Literal[
+    "timeout", "heartbeat", "propose", "change", "deliver", "crash", "restart", OptionalKind, WriteEvent
 ]
+Capability = Literal[
+    "crash_after", "hears_leader", "pre_vote", "batch", "change", "learners", "applied", "run", "pending_writes",
+    OptionalKind,
+]  # fmt: skip
 Membership = Literal["voter", "learner", "removed"]
 
 BEGIN = 0
@@ -29,6 +32,8 @@ class ClusterOptions(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unk
     pre_vote: bool = False
     batch: int | None = None
     """The maximum number of entries in one AppendEntries."""
+    pending_writes: bool = False
+    """Whether writes wait for the requests "sync", "complete" and "fail". Otherwise they complete within their step."""
 
 
 NO_OPTIONS = ClusterOptions()
@@ -68,7 +73,8 @@ class ClusterSetup(NamedTuple):
         text = counted(len(self.members), "server")
         if self.spares:
             text += f" and {counted(len(self.spares), 'spare')}"
-        return text + (", PreVote" if self.options.pre_vote else "")
+        text += ", PreVote" if self.options.pre_vote else ""
+        return text + (", pending writes" if self.options.pending_writes else "")
 
 
 class ClusterEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -219,6 +225,9 @@ def begin_run(adapter: Adapter, setup: ClusterSetup) -> AdapterResponse:
         raise UnsupportedSetupError(f"{adapter.name} cannot begin a run with {setup}: {response.unsupported}")
     if response.header is None:
         raise AdapterError(f"{adapter.name} cannot begin a run with {setup}: {response.error}")
-    if setup.options.pre_vote and "pre_vote" not in response.can:
-        raise UnsupportedSetupError(f'{adapter.name} cannot begin a run with PreVote: expected "pre_vote" in "can"')
+    for option, words in (("pre_vote", "PreVote"), ("pending_writes", "pending writes")):
+        if getattr(setup.options, option) and option not in response.can:
+            raise UnsupportedSetupError(f'{adapter.name} cannot begin a run with {words}: expected "{option}" in "can"')
+    if response.header.pending_writes != setup.options.pending_writes:
+        raise AdapterError(f'{adapter.name}: invalid response to begin: expected "pending_writes" as in the request')
     return response

@@ -1,8 +1,8 @@
 """Liveness: after the last fault, a connected majority must elect a leader, commit, and bring its members up to date.
 
 A *recovery* begins in any state. All messages in flight are lost, some servers stay down, and the others restart. From
-then on the schedule is fair. It has rounds, in which all messages between live servers arrive in order, and every timer
-of every live server keeps firing:
+then on the schedule is fair. It has rounds, in which all messages between live servers arrive in order, all their
+writes complete, and every timer of every live server keeps firing:
 
 - Each leader has a heartbeat timeout in each round, also a leader of an old term.
 - Without a leader, the servers have election timeouts in turns, and now and then all at once. The turns grow, since
@@ -154,6 +154,9 @@ class Recovery:
     def run(self) -> Standstill | None:
         cluster = self._cluster
         cluster.messages.set_all_aside()
+        cluster.stalled.clear()
+        for server in sorted(cluster.failed.difference(self._down)):  # it may have stopped without saying so
+            cluster.execute_at("crash", server)
         for server in sorted(cluster.crashed.difference(self._down)):
             cluster.execute_at("restart", server)
         unmet = None

@@ -4,7 +4,7 @@ It is also the template for adapters in Python: docs/guides/adapter.md explains 
 """
 
 import argparse
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache, partial
 from typing import Any, ClassVar
 
@@ -88,6 +88,9 @@ class ReferenceServer(Server):
 
     def _step(self, input: core.Input) -> None:
         self.server, outputs = self.raft.step(self.server, input)
+        self._execute(outputs)
+
+    def _execute(self, outputs: Iterable[core.Output]) -> None:
         for output in outputs:
             match output:
                 case core.Persist() if self.host.may_write():

@@ -15,6 +15,7 @@ from raftproof.adapter.protocol import (
     Adapter,
     AdapterError,
     ClusterEvent,
+    ClusterOptions,
     ClusterSetup,
     EventKind,
     StoppedError,
@@ -203,6 +204,20 @@ class QuestionScripts:
                 written + sent <= effects, f"crash_after {effects}: entries written: {written}, messages sent: {sent}"
             )
 
+    def pending(self) -> None:
+        expect("pending_writes" in self.begin().can, "the writes complete at once", NotApplicableError)
+        cluster = self.begin(self.setup._replace(options=ClusterOptions(pending_writes=True)))
+        cluster.expect_recovery("with pending writes")
+        cluster.stalled.update(cluster.servers)
+        cluster.steps_of("propose", cluster.running_leaders()[0])
+        complete(deliver_until_quiet(cluster, cluster.servers))
+        expect(cluster.writers, "no server has a pending write after a proposal")
+        server = max(cluster.writers, key=lambda writer: cluster.states[writer].last)
+        last = cluster.states[server].last
+        with suppress(WrongAnswerError):  # the runs report an early acknowledgement, with its cause
+            cluster.reboot(server)
+        expect(cluster.states[server].last < last, f"{server} restarts with entry {last}, whose write was pending")
+
     def spare(self) -> None:
         expect(self.has_spares, "the members are fixed", NotApplicableError)
         cluster = self.begin(self.setup.resized(len(self.setup.members), 1))
@@ -322,6 +337,11 @@ QUESTIONS = (
         QuestionScripts.unsynced,
         "Does a crash within a step forget unsynced data?",
         "drop all writes and messages after the first K, also for K = 0; the disk must be a copy of the data",
+    ),
+    Question(
+        QuestionScripts.pending,
+        "Does a crash lose the pending writes?",
+        "change the disk only when a write is stored, and start from that disk, not from the library's cache",
     ),
     Question(
         QuestionScripts.spare,

@@ -71,7 +71,8 @@ class ScheduleShrinker:
 def complexity(schedule: Schedule) -> tuple[int, ...]:
     setup = schedule.setup
     faults = sum((event.crash_after is not None) + event.hears_leader for event in schedule.events)
-    return len(schedule.events), len(setup.servers), len(schedule.down or ()), setup.options.pre_vote, faults
+    options = setup.options.pre_vote + setup.options.pending_writes
+    return len(schedule.events), len(setup.servers), len(schedule.down or ()), options, faults
 
 
 def suffixes(schedule: Schedule) -> Iterator[Schedule]:
@@ -110,8 +111,9 @@ def simpler_events(schedule: Schedule) -> Iterator[Schedule]:
 def simpler_setups(schedule: Schedule) -> Iterator[Schedule]:
     setup = schedule.setup
     down = schedule.down or ()
-    if setup.options.pre_vote:
-        yield schedule._replace(setup=setup._replace(options=replace(setup.options, pre_vote=False)))
+    for option in ("pending_writes", "pre_vote"):
+        if getattr(setup.options, option):
+            yield schedule._replace(setup=setup._replace(options=replace(setup.options, **{option: False})))
     for server in down:
         yield schedule._replace(down=tuple(other for other in down if other != server))
     named = {name for event in schedule.events for name in (event.server, event.member, *event.add, *event.remove)}

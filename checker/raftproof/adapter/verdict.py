@@ -45,6 +45,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         questions: The answers to the test of the adapter.
         explorations: The explorations that have run, also the incomplete ones.
         sampled: The scripts and the random runs.
+        queue_steps: With pending writes, the steps that the queue model has (True), and those beyond it.
         deviation_counts: The number of steps with each kind of deviation, also with the accepted ones.
         baseline: The accepted deviations.
         adapter_errors: How the adapter has broken the protocol.
@@ -56,6 +57,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     questions: tuple[QuestionResult, ...] = ()
     explorations: tuple[ExplorationSummary, ...] = ()
     sampled: tuple[SampledPart, ...] = ()
+    queue_steps: Mapping[bool, int] = field(default_factory=Counter)
     deviation_counts: Mapping[DeviationKind, int] = field(default_factory=dict)
     baseline: tuple[BaselineEntry, ...] = ()
     adapter_errors: tuple[str, ...] = ()
@@ -94,6 +96,7 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         sampled=sampled_parts(results),
         left_out=tuple(dict.fromkeys(left_out(suite))),
         statistics=dict(sum((result.statistics for result in results), Counter())),
+        queue_steps=sum((result.queue_steps for result in results), Counter()),
         deviation_counts=dict(counts),
         baseline=plan.baseline,
         adapter_errors=() if any(result.is_silent for result in results) else tuple(dict.fromkeys(errors)),
@@ -164,7 +167,8 @@ def sampled_steps(results: Sequence[BatchResult]) -> int:
 def never_happened(suite: AdapterSuite) -> list[str]:
     """Return the activities that no run has had, although the adapter takes their requests."""
     refused = {do for result in suite.results for do in result.unsupported}
-    lacking = {*(set(WANTED) - suite.capabilities.can), *refused, *(["restart"] if "crash" in refused else [])}
+    undeclared = {*WANTED, "pending_writes"} - suite.capabilities.can
+    lacking = {*undeclared, *refused, *(["restart"] if "crash" in refused else [])}
     happened = {name for result in suite.results for name in +result.statistics}
     return [name for name, do in NEEDED_REQUESTS.items() if do not in lacking and name not in happened]
 

@@ -12,7 +12,7 @@ from typing import Annotated, Any
 
 import typer
 
-from raftproof.cli.options import CLUSTER, EVENTS, FEATURES, NETWORK, SETTINGS, one_of
+from raftproof.cli.options import CLUSTER, CRASHES, EVENTS, FEATURES, NETWORK, SETTINGS, one_of
 from raftproof.errors import UsageError
 from raftproof.model import Network
 from raftproof.raft.bounds import Bounds
@@ -39,8 +39,9 @@ BOUND_OPTIONS = {
     "promotions_only": FEATURES.flag("The only changes make a spare a learner, and then a voter."),
     "joint": FEATURES.flag("Changes also replace several voters at once, by joint consensus."),
     "replacements_only": FEATURES.flag("The only changes replace one voter by a spare, with --joint."),
-    "crash_points": FEATURES.flag("Crashes also happen between two outputs of a step."),
-    "saved_commits": FEATURES.flag("Servers may also restart with a commit index that they had before."),
+    "crash_points": CRASHES.flag("Crashes also happen between two outputs of a step."),
+    "saved_commits": CRASHES.flag("Servers may also restart with a commit index that they had before."),
+    "lost_entries": CRASHES.flag("A leader may also crash after it has sent entries, and before it has written them."),
     "batch": SETTINGS.option("N", "Maximum number of entries in one AppendEntries."),
     "batch_bytes": SETTINGS.option("N", "Maximum size of the commands in one AppendEntries. A command has 2 bytes."),
     "election_rule": SETTINGS.option("RULE", "Other quorums for elections, as in `raftproof prove quorum`."),

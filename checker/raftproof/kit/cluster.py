@@ -26,6 +26,8 @@ ARGUMENTS: Mapping[str, tuple[str, ...]] = {
 
 OPTIONAL = ("applied", "change", "change_voters", "compact", "read", "transfer", "check_quorum")
 
+WRITE_REQUESTS = ("sync", "complete", "fail")
+
 EVENTS = {"restart": "start", "deliver": "receive", "change": "propose", "change_voters": "propose"}
 """The event of the step for a request, if it has another name."""
 
@@ -57,9 +59,11 @@ class Messages:
 class ObservedServer:
     """A server, and what raftproof knows of it."""
 
-    def __init__(self, server: Server, messages: Messages) -> None:
+    def __init__(self, server: Server, messages: Messages, has_pending_writes: bool = False) -> None:
         self.server = server
         self._messages = messages
+        self._has_pending_writes = has_pending_writes
+        self._disk: Json = {"term": 0, "vote": None, "log": []}
         self._is_up = False
         self._state: Json = {}
         self._log: list[Json] = []
@@ -76,9 +80,37 @@ class ObservedServer:
             self._is_up = True
         elif request["do"] == "crash":
             self._is_up = False
+            self.server.host.writes.clear()
+            self.server.host.stored = 0
             self.server.crash()
+        elif request["do"] in WRITE_REQUESTS:
+            getattr(self, f"_{request['do']}")()
         else:
             getattr(self.server, request["do"])(*(request[field] for field in ARGUMENTS[request["do"]]))
+        self._complete_at_once()
+
+    def _sync(self) -> None:
+        server: Any = self.server
+        server.store(server.host.writes[server.host.stored])
+        server.host.stored += 1
+
+    def _complete(self) -> None:
+        server: Any = self.server
+        if not server.host.stored:
+            self._sync()
+        server.host.stored -= 1
+        server.written(server.host.writes.pop(0))
+
+    def _fail(self) -> None:
+        writes, self.server.host.writes = self.server.host.writes, []
+        if not hasattr(self.server, "failed"):
+            raise OSError("a write has failed, and the server stops")
+        self.server.failed(writes)
+
+    def _complete_at_once(self) -> None:
+        """In a run without pending writes, each is part of the step that has begun it."""
+        while self.server.host.writes and not self._has_pending_writes and self.server.host.may_write():
+            self._complete()
 
     def discard(self) -> None:
         """Let a server that is no longer needed close its files. It may have failed before."""
@@ -120,6 +152,7 @@ class ObservedServer:
             self.server.host.prepare({})
             if not (self._is_up and self.server.tick()):
                 return
+            self._complete_at_once()
             yield
         raise RuntimeError(f"server {self.server.host.name} is not idle after {MAX_TICKS} ticks")
 
@@ -142,6 +175,8 @@ class ObservedServer:
             "applied": change_of(applied, self._applied),
             "answers": host.answers,
             "read": request.get("read"),
+            "disk": self._has_pending_writes and self._disk_change(),
+            "pending": self._has_pending_writes and len(host.writes),
         }
         step = {"server": host.name, "event": event, "state": self._state}
         if event == "receive":
@@ -150,6 +185,12 @@ class ObservedServer:
         step["sends"] = [self._described(self._messages.add(sent)) for sent in host.sent]
         has_effect = state != self._state or host.sent or any(effects.values())
         return [step] if has_effect or event not in QUIET_EVENTS else []
+
+    def _disk_change(self) -> Json | None:
+        before = self._disk
+        now = self.server.disk_state()  # type: ignore[attr-defined]
+        self._disk = {**now, "log": list(now["log"])}
+        return None if self._disk == before else {**now, "log": change_of(before["log"], self._disk["log"])}
 
     def _unseen_step(self, request: Mapping[str, Any]) -> list[Json]:
         """The server has lost a write before it sent anything. So only the earlier writes of the step count."""
@@ -229,15 +270,20 @@ class Cluster:
         if request.get("spares") and not hasattr(server, "change"):
             return {"unsupported": "no membership changes"}
         self._dumper = Dumper(server.left_out)
+        header = {"format": "raftproof/trace/1", "servers": request["servers"], **server.header}
+        can = [*server.can, *(name for name in OPTIONAL if hasattr(server, name))]
+        if request.get("pending_writes") and not hasattr(server, "store"):
+            return {"unsupported": "no pending writes"}
         return {
             "peer": self.name,
-            "header": {"format": "raftproof/trace/1", "servers": request["servers"], **server.header},
-            "can": [*server.can, *(name for name in OPTIONAL if hasattr(server, name))],
+            "header": header | ({"pending_writes": True} if request.get("pending_writes") else {}),
+            "can": [*can, "pending_writes"] if hasattr(server, "store") else can,
             "steps": [step for member in self.members.values() for step in member.steps({"do": "restart"})],
         }
 
     def _member(self, name: str, messages: Messages) -> ObservedServer:
-        return ObservedServer(self._new_server(Host(name, self._begun)), messages)
+        server = self._new_server(Host(name, self._begun))
+        return ObservedServer(server, messages, self._begun.get("pending_writes", False))
 
     def _run(self, request: Mapping[str, Any]) -> list[Json]:
         """Run a new server through a history and some inputs; return the results of the inputs, up to a failure."""
@@ -267,7 +313,7 @@ def respond(member: ObservedServer, request: Mapping[str, Any]) -> Json:
     do = request["do"]
     if do in member.server.unsupported:
         return {"unsupported": member.server.unsupported[do]}
-    if do not in ("deliver", "restart") and not (do in ARGUMENTS and hasattr(member.server, do)):
+    if do not in ("deliver", "restart", *WRITE_REQUESTS) and not (do in ARGUMENTS and hasattr(member.server, do)):
         return {"unsupported": f"this adapter does not know {do}"}
     try:
         return {"steps": member.steps(request)}

@@ -27,6 +27,8 @@ class Host:
         pre_vote: Whether the library should use PreVote.
         batch: The maximum number of entries in one AppendEntries, or None.
         hears_leader: Whether the server has heard from a leader recently, for the present message.
+        writes: The pending writes, the oldest first.
+        stored: How many of them are on the disk.
     """
 
     def __init__(self, name: str, begin: Mapping[str, Any]) -> None:
@@ -36,6 +38,8 @@ class Host:
         self.seed: int = begin.get("seed", 0)
         self.pre_vote: bool = begin.get("pre_vote", False)
         self.batch: int | None = begin.get("batch")
+        self.writes: list[Any] = []
+        self.stored = 0
         self.prepare({})
 
     def prepare(self, request: Mapping[str, Any]) -> None:
@@ -51,6 +55,10 @@ class Host:
         self._effects_left -= 1
         self.has_lost_write |= self._effects_left < 0
         return self._effects_left >= 0
+
+    def write(self, write: Any) -> None:
+        """Begin a write that completes later: the kit passes it to `store`, and then to `written`."""
+        self.writes.append(write)
 
     def send(self, to: str, message: Any) -> None:
         """Send a message. Nothing may change it later: it can be delivered many times."""
@@ -79,6 +87,13 @@ class Server(ABC):
     - `read(name)`: begin a linearizable read, to be ended by `host.answer`.
     - `transfer(member)`: transfer the leadership.
     - `check_quorum()`: no quorum has answered for an election timeout.
+
+    A library whose writes complete later passes each to `host.write`. The capability "pending_writes" needs:
+
+    - `store(write)`: put a write on the disk, and do not tell the library.
+    - `written(write)`: tell the library that it is on the disk.
+    - `disk_state()`: return the term, the vote and the whole log on the disk, as "term", "vote" and "log".
+    - `failed(writes)`: tell it that these writes have failed. Without this method, the server stops.
     """
 
     header: ClassVar[Mapping[str, str]] = {}

@@ -87,7 +87,7 @@ class ActionSequence:
         now, facts = COMPILED[name](self._actions, self.n, before, received, append, arguments, self.deviate)
         if now.log.changes is not before.log.changes:
             now = self._actions.configured(now)
-        if before.leader and not now.leader and name != raft.RESTART.name:
+        if before.leader and not now.leader and name not in (raft.RESTART.name, raft.LOSE_ENTRIES.name):
             self.led = before
         for fact in facts:
             self.sent_facts.append(fact)
@@ -208,6 +208,10 @@ class ActionSequence:
             raise StepViolation("Apply", f"the change at {index} of {known} does not result in {members}", "result")
         past = (*self.now.configurations, AppliedConfiguration(index, members))
         self.now = replace(self.now, configuration=members, configurations=past)
+
+    def lose_entries(self, last: int) -> None:
+        """Crash as a leader that has written its log only up to `last`."""
+        self.take("LoseEntries", last=last)
 
     def restart(self, commit: int, index: int, members: TraceConfiguration) -> None:
         """Restart with the configuration after the change at an index; later ones will be applied again."""

@@ -17,9 +17,11 @@ from raftspec.universe import VoterSets
 FORMAT = "raftproof/trace/1"
 
 Role = Literal["follower", "pre-candidate", "candidate", "leader"]
+WriteEvent = Literal["sync", "complete", "fail"]
 StepEvent = Literal[
-    "start", "timeout", "heartbeat", "propose", "read", "compact", "transfer", "check_quorum", "receive", "other"
-]
+    "start", "timeout", "heartbeat", "propose", "read", "compact", "transfer", "check_quorum", "receive", "other",
+    WriteEvent,
+]  # fmt: skip
 Number = Annotated[int, msgspec.Meta(ge=0)]
 ServerName = Annotated[str, msgspec.Meta(min_length=1)]
 
@@ -207,7 +209,8 @@ class TraceHeader(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     """The first line. `servers` has the first configuration; all servers start with an empty log in term 0.
 
     `network` says which faults the messages may have. `configuration_from` says when a server
-    begins to use a new configuration: when the entry is "applied" (etcd) or "appended" (thesis).
+    begins to use a new configuration: when the entry is "applied" (etcd) or "appended" (thesis). With
+    `pending_writes`, a step is not durable at once: each reports its `disk`.
     """
 
     format: str
@@ -216,6 +219,7 @@ class TraceHeader(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     network: Network = Network.DUPLICATING
     configuration_from: Literal["applied", "appended"] = "applied"
     source: str = ""
+    pending_writes: bool = False
 
 
 class TraceState(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -251,6 +255,14 @@ class LogChange(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
     entries: tuple[TracedEntry, ...] = ()
 
 
+class TraceDisk(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """The state that would survive a crash now. `log` is the change since the last reported disk."""
+
+    term: Number
+    vote: ServerName | None
+    log: LogChange | None = None
+
+
 class ReadAnswer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The answer to a linearizable read, from a state machine that has applied the entries up to `applied`."""
 
@@ -267,6 +279,10 @@ class TraceStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
 
     Optional: `applied` is the change of the state machine, which counts as the list of all entries that it has got. It
     is empty before each start. `answers` are the reads that the step answers.
+
+    With pending writes, `state` and `log` are those in memory. `disk` is necessary if the disk has changed, and
+    `pending` is the number of writes whose end the server has not learned. There are three more events: "sync" (a write
+    reaches the disk), "complete" (the server learns that) and "fail" (it learns that its writes have failed).
     """
 
     server: ServerName
@@ -278,6 +294,8 @@ class TraceStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
     applied: LogChange | None = None
     read: str | None = None
     answers: tuple[ReadAnswer, ...] = ()
+    disk: TraceDisk | None = None
+    pending: Number = 0
 
     def __str__(self) -> str:
         return f"{self.server} {EVENTS[self.event]}" + (f" {self.message}" if self.message else "")
@@ -294,4 +312,7 @@ EVENTS: dict[StepEvent, str] = {
     "check_quorum": "has not heard from a quorum",
     "receive": "receives",
     "other": "takes a step without an input",
+    "sync": "has a write that reaches its disk, and does not know yet",
+    "complete": "learns that its oldest write is on its disk",
+    "fail": "learns that its pending writes have failed",
 }

@@ -51,6 +51,7 @@ class Bounds:
             recently, and then ignores candidates (stickiness).
         crash_points: A crash may also happen between two outputs of one step.
         saved_commits: A server may also restart with any commit index that it had before.
+        lost_entries: A leader may also crash before it has written its last entries, if its rules let it write last.
         batch: The maximum number of entries in one AppendEntries.
         batch_bytes: The maximum number of bytes in their commands.
         election_rule: The quorums for elections, instead of majorities: a formula in n, or an expression over servers.
@@ -87,6 +88,7 @@ class Bounds:
     pre_vote: bool = False
     crash_points: bool = False
     saved_commits: bool = False
+    lost_entries: bool = False
     batch: int = 8
     batch_bytes: int = MAX_APPEND_BYTES
     election_rule: str | None = None
@@ -140,6 +142,7 @@ class Bounds:
             counted(self.crashes, "crash", "crashes"),
             "crashes also within steps" if self.crash_points else "",
             "restarts also with a saved commit index" if self.saved_commits else "",
+            "crashes also before a leader has written its entries" if self.lost_entries else "",
             counted(self.reads, "read"),
             counted(self.heartbeats, "heartbeat"),
             counted(self.compactions, "compaction") if self.compactions else "",
@@ -292,6 +295,8 @@ def choice_faults(bounds: Bounds) -> Iterator[str]:
         yield "invalid crashes 0: expected at least 1 with crash points"
     if bounds.saved_commits and not bounds.crashes:
         yield "invalid crashes 0: expected at least 1 with saved commits"
+    if bounds.lost_entries and not bounds.crashes:
+        yield "invalid crashes 0: expected at least 1 with lost entries"
     for term in bounds.candidates:
         if not 1 <= term <= bounds.terms:
             yield f"invalid term {term} in candidates: expected a term from 1 to {bounds.terms}"

@@ -142,8 +142,10 @@ class RaftLabels:
         if isinstance(input, core.HeartbeatTimeout) and input.snapshots_under_way:
             receivers = " and ".join(map(self.process, input.snapshots_under_way))
             return f"{INPUT_TEXTS[core.HeartbeatTimeout]} while it sends a snapshot to {receivers}"
-        if isinstance(input, Crash) and input.commit_index:
-            return f"{INPUT_TEXTS[Crash]}, with the saved commit index {input.commit_index}"
+        if isinstance(input, Crash):
+            lost = f", without {counted(input.lost_entries, 'entry', 'entries')} that it has not written yet"
+            saved = f", with the saved commit index {input.commit_index}"
+            return INPUT_TEXTS[Crash] + (lost if input.lost_entries else "") + (saved if input.commit_index else "")
         return INPUT_TEXTS[type(input)].format(input)
 
     def sends(self, sends: Any) -> list[str]:

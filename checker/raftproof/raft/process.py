@@ -37,9 +37,14 @@ class ModelNode(core.Value, frozen=True):
 
 
 class Crash(core.Value, frozen=True, tag=True, omit_defaults=True):
-    """The server crashes between two steps and restarts from its disk. Its driver has saved `commit_index`."""
+    """The server crashes between two steps and restarts from its disk. Its driver has saved `commit_index`.
+
+    A leader has not yet written its last `lost_entries`. That stands for any round of steps whose outputs a driver has
+    executed first, because the rule `may_write_last` allows it.
+    """
 
     commit_index: int = 0
+    lost_entries: int = 0
 
 
 class HearsLeader(core.Value, frozen=True, tag=True):
@@ -74,6 +79,9 @@ OUTPUTS = get_args(core.Output)  # a tuple is much faster to hash than the union
 
 MAX_REFUSED = 8
 """Different writes, and reads, that a server without a leader gets. A simulation has hundreds."""
+
+MAX_LOST = 16
+"""Entries that one crash may lose. Only a simulation has longer logs."""
 
 
 class RaftProcess:
@@ -163,11 +171,17 @@ class RaftProcess:
             yield core.ReadRequest(number), has_leader
 
     def _crashes(self, node: ModelNode) -> Iterator[ModelInput]:
-        yield Crash()
-        if self.bounds.saved_commits:
-            yield from map(Crash, range(node.disk.log.first_index, len(node.applied) + 1))
+        saved_commits = range(node.disk.log.first_index, len(node.applied) + 1) if self.bounds.saved_commits else ()
+        for lost in (0, *self._possible_losses(node)):
+            yield from (Crash(commit_index, lost) for commit_index in (0, *saved_commits))
         if self.bounds.crash_points and node.crash_after is None:
             yield from map(CrashWithin, range(1, 2 * self.bounds.servers))
+
+    def _possible_losses(self, node: ModelNode) -> Iterator[int]:
+        """Yield the numbers of last entries that a driver need not have written yet."""
+        for lost in range(1, min(len(node.disk.log.entries), MAX_LOST) + 1) if self.bounds.lost_entries else ():
+            if self.raft.may_write_last(without_last(node.disk, lost), node.server):
+                yield lost
 
     def _reacts(self, node: ModelNode, input: core.Input) -> bool:
         """Return whether an input has an effect. A change that has been made already is like any other entry."""
@@ -186,8 +200,8 @@ class RaftProcess:
             case Deliver():
                 if (node.server.id, input.sender) in self._cut:
                     return DEFER
-            case Crash(commit_index):
-                return self._restart(node.server.id, node.disk, commit_index)
+            case Crash(commit_index, lost_entries):
+                return self._restart(node.server.id, without_last(node.disk, lost_entries), commit_index)
             case CrashWithin(outputs):
                 return Step(replace(node, crash_after=outputs))
             case HearsLeader():
@@ -374,6 +388,10 @@ def disk_after(disk: core.DurableState, outputs: tuple[core.Output, ...]) -> cor
         if isinstance(output, core.Persist):
             disk = persisted(disk, output)
     return disk
+
+
+def without_last(disk: core.DurableState, entries: int) -> core.DurableState:
+    return replace(disk, log=disk.log.up_to(disk.log.last_index - entries)) if entries else disk
 
 
 def applied_after(applied: core.Entries, outputs: Iterable[object]) -> core.Entries:

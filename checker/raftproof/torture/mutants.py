@@ -84,6 +84,28 @@ class AnswersReadsBeforeApply(ReordersOutputs):
     early = (ReadReady,)
 
 
+class CountsUnwrittenEntries(Driver):
+    """A leader takes the next inputs while it still writes, so it commits entries that are not on its disk."""
+
+    _has_sent = False
+    _writing: asyncio.Task[None] | None = None
+
+    def _step_inbox(self) -> None:
+        self._has_sent = False
+        super()._step_inbox()
+
+    def _execute_outputs(self) -> None:
+        self._has_sent = True
+        super()._execute_outputs()
+
+    async def _sync(self) -> None:
+        if self._writing:
+            await self._writing
+        self._writing = asyncio.create_task(super()._sync())
+        if not self._has_sent:
+            await self._writing
+
+
 class SkipsSyncs(DataDir):
     """Every other write to the log is not fsynced. Only a power failure shows that, so it needs --simulated."""
 
@@ -274,6 +296,7 @@ class UncheckedDriver(Driver):
 DRIVER_MUTANTS: Mapping[str, type[Any]] = {
     "sends-before-sync": SendsBeforeSync,
     "applies-before-sync": AppliesBeforeSync,
+    "counts-unwritten-entries": CountsUnwrittenEntries,
     "answers-reads-before-apply": AnswersReadsBeforeApply,
     "forgets-vote": ForgetsVote,
     "confirms-reads-at-once": ConfirmsReadsAtOnce,

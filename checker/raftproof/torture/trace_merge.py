@@ -1,7 +1,7 @@
 """Merge the trace files of the servers (`raftimpl.node.driver.recorder`) into one trace.
 
-The lines are ordered by logical clock, so a message is sent before it is received. Steps whose records did not survive
-a crash are left out: no other server can have seen their effects.
+The lines are ordered by logical clock, so a message is sent before it is received. Steps that waited for records which
+did not survive a crash are left out: no other server can have seen their effects.
 """
 
 from collections import Counter

@@ -769,6 +769,26 @@ class Raft(FlowControl):
         """Persist first: messages and responses may depend on the write (Figure 2, State)."""
         return (*writes, *others)
 
+    def may_write_last(self, disk: DurableState, state: ServerState) -> bool:
+        """Whether a driver may execute the other outputs first, and then make a state durable (thesis 10.2.1).
+
+        So a leader writes its new entries while its followers do. A crash may lose them, so none may be committed, and
+        the driver gives no further input until they are written: the core counts its own last index.
+        """
+        return self.lacks_only_new_entries(disk, state) and state.commit_index <= disk.log.last_index
+
+    def lacks_only_new_entries(self, disk: DurableState, state: ServerState) -> bool:
+        """Whether a leader's disk has its state, except for the last entries of its own term (thesis 10.2.1).
+
+        None may be a membership change: a driver acts on that at once, by opening and closing connections.
+        """
+        written = len(disk.log.entries)
+        if state.role is not Role.LEADER or written >= len(state.log.entries):
+            return False
+        log = Log(state.log.entries[:written], state.log.snapshot, state.log.changes)
+        is_own = state.log.entries[written].term == state.current_term
+        return is_own and disk == DurableState(state.current_term, state.voted_for, log)
+
 
 def applied_outputs(before: ServerState, after: ServerState) -> tuple[Output, ...]:
     """Return the outputs that restore a new snapshot, and apply the newly committed entries (Figure 2, All servers)."""

@@ -480,7 +480,8 @@ Timeout = ElectionTimeout | HeartbeatTimeout | CheckQuorum
 Input = Timeout | Receive | ClientRequest | ReadRequest | Compact | TransferLeadership
 
 
-# Outputs. The driver must execute them in order; a Persist must be on disk before it continues.
+# Outputs. The driver must execute them in order; a Persist must be on disk before it continues, unless the rule
+# `may_write_last` allows otherwise.
 
 
 class Persist(Value, frozen=True, tag=True):

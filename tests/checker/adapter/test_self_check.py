@@ -111,7 +111,7 @@ def answers_of(judgement: AdapterJudgement) -> dict[str, str]:
 
 
 def test_each_question_has_a_mistake() -> None:
-    assert set(FOUND_BY.values()) == set(BY_SCRIPT)
+    assert {*FOUND_BY.values(), "pending"} == set(BY_SCRIPT)  # that one is in test_pending_writes.py
 
 
 @pytest.mark.parametrize("mistake", FOUND_BY)
@@ -131,7 +131,8 @@ def test_each_part_of_the_disk_is_checked(fault: str) -> None:
 
 def test_questions_that_need_a_working_cluster_are_not_asked() -> None:
     answers = answers_of(checked(Mistaken("delivers nothing")))
-    assert answers == dict.fromkeys(BY_SCRIPT, "not_asked") | {"begin_again": "yes", "committed": "no", "spare": "yes"}
+    answered = {"begin_again": "yes", "committed": "no", "pending": "not_applicable", "spare": "yes"}
+    assert answers == dict.fromkeys(BY_SCRIPT, "not_asked") | answered
 
 
 @pytest.mark.parametrize("error", [InconclusiveError, NoResponseError])

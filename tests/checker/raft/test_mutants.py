@@ -46,6 +46,7 @@ SHORTEST = {
     "persist-vote-later": 7,
     "send-before-persist": 7,
     "forget-log": 9,
+    "commit-unwritten-entries": 2,
     "commit-old-terms": 21,
     "truncate-always": 12,
     "heartbeat-truncates": 12,

@@ -22,6 +22,8 @@ CAUGHT = {
     "repeats-under-new-number": (3, "repeated writes"),
     "acknowledges-proposals": (3, "acknowledged writes"),
     "applies-before-sync": (1, "acknowledged writes"),
+    "counts-unwritten-entries": (3, "servers"),
+    "commit-unwritten-entries": (1, "servers"),
     "keeps-store-at-snapshot": (3, "stores"),
     "forgets-sessions-at-snapshot": (3, "stores"),
     "never-ends-leases": (3, "leases"),

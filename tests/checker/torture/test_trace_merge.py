@@ -7,7 +7,16 @@ import msgspec
 import pytest
 
 from raftimpl.core.raft import Raft
-from raftimpl.core.types import ElectionTimeout, HeartbeatTimeout, Input, Receive, RequestVote, ServerState, durable
+from raftimpl.core.types import (
+    ElectionTimeout,
+    HeartbeatTimeout,
+    Input,
+    Receive,
+    RequestVote,
+    RequestVoteResponse,
+    ServerState,
+    durable,
+)
 from raftimpl.node.driver.recorder import StepRecorder, open_recorder
 from raftimpl.trace import text_of
 from raftproof.oracle.trace.api import judge_trace
@@ -27,12 +36,12 @@ class Server:
         self.state = CLUSTER.start(server)
         self.clock = self.recorder.started(self.state, 0)
 
-    def take(self, input: Input, clock: int = 0) -> None:
+    def take(self, input: Input, clock: int = 0, visible_after: int | None = None) -> None:
         taken = CLUSTER.step(self.state, input)
         self.records += durable(taken.state) != durable(self.state)
         self.clock = max(self.clock, clock) + 1
         self.recorder.stepped(self.clock, self.state, input, taken, self.records)
-        self.recorder.flush()
+        self.recorder.flush(visible_after)
         self.state = taken.state
 
     def restart(self, state: ServerState, records: int) -> None:
@@ -72,6 +81,20 @@ def test_a_step_whose_record_survived_happened() -> None:
     servers[2].take(ElectionTimeout())
     servers[2].restart(CLUSTER.start(2, durable(servers[2].state)), 1)
     assert events(servers) == ["a start", "b start", "c start", "c timeout", "c start"]
+
+
+def test_a_leader_that_has_sent_its_entry_keeps_the_step_although_it_loses_the_record(tmp_path: Path) -> None:
+    a, b, c = (Server(number) for number in range(3))
+    a.take(ElectionTimeout())
+    b.take(Receive(0, RequestVote(1, 0, 0)), a.clock)
+    disk = durable(a.state)
+    a.take(Receive(1, RequestVoteResponse(1, True)), b.clock, visible_after=1)
+    a.restart(CLUSTER.start(0, disk), 1)
+    assert events([a, b, c])[-2:] == ["a receive", "a start"]
+    (tmp_path / "trace").write_bytes(b"".join(merge_traces([a.lines, b.lines, c.lines], NAMES, "")))
+    judgement = judge_trace(tmp_path / "trace")
+    assert judgement.is_accepted
+    assert "LoseEntries 1" in str(judgement)
 
 
 def test_a_step_that_is_nothing_to_anybody_is_not_noted() -> None:

@@ -9,7 +9,7 @@ import subprocess
 import sys
 import time
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -189,9 +189,11 @@ def program_of(system: str) -> list[str]:
     return [sys.executable, "-m", "raftproof", "serve", "--log-level=warn"]
 
 
-def cluster(system: str, count: int, directory: Path, *options: str) -> contextlib.AbstractContextManager[System]:
-    """Start a new cluster of one of SYSTEMS."""
-    program = [*program_of(system), *options]
+def cluster(
+    system: str, count: int, directory: Path, *options: str, wrapper: Sequence[str] = ()
+) -> contextlib.AbstractContextManager[System]:
+    """Start a new cluster of one of SYSTEMS. `wrapper` is the beginning of the command of each server."""
+    program = [*wrapper, *program_of(system), *options]
     places = names_and_places(count)
     peers = {name: peer for name, _, peer in places}
     return started([server_at(place, program, peers, directory) for place in places], directory)

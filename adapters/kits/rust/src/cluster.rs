@@ -8,10 +8,11 @@ use std::sync::Mutex;
 use serde::Deserialize;
 use serde_json::{json, Value};
 
-use crate::words::{change_json, message_json, state_json};
-use crate::{dump, Entry, Host, Id, Library, Server, Setup, State};
+use crate::words::{change_json, disk_json, message_json, state_json};
+use crate::{dump, Disk, Entry, Host, Id, Library, Server, Setup, State, Write};
 
 const IN_EVERY_ADAPTER: [&str; 6] = ["restart", "crash", "deliver", "timeout", "heartbeat", "propose"];
+const OF_WRITES: [&str; 3] = ["sync", "complete", "fail"];
 
 /// The texts of the panics during the present request. The first one may be that of a task of the library.
 static PANICS: Mutex<Vec<String>> = Mutex::new(Vec::new());
@@ -23,6 +24,7 @@ struct Request {
     servers: Vec<String>,
     spares: Vec<String>,
     pre_vote: bool,
+    pending_writes: bool,
     batch: Option<usize>,
     server: String,
     value: String,
@@ -93,6 +95,9 @@ impl<S: Server, New: Fn(&Setup) -> S> Cluster<S, New> {
         if !request.spares.is_empty() && !self.library.can.contains(&"change") {
             return json!({"unsupported": "no membership changes"});
         }
+        if request.pending_writes && !self.library.can.contains(&"pending_writes") {
+            return json!({"unsupported": "no pending writes"});
+        }
         for old in self.members.drain(..) {
             // A library that has failed may panic again when it is dropped.
             _ = catch_unwind(AssertUnwindSafe(|| drop(old)));
@@ -103,7 +108,7 @@ impl<S: Server, New: Fn(&Setup) -> S> Cluster<S, New> {
         let steps: Vec<_> = self.members.iter_mut().flat_map(|each| each.step(&restart(), &mut self.sent)).collect();
         let header = json!({
             "format": "raftproof/trace/1", "servers": self.begun.servers, "network": self.library.network,
-            "configuration_from": self.library.configuration_from,
+            "configuration_from": self.library.configuration_from, "pending_writes": self.begun.pending_writes,
         });
         json!({"peer": self.library.name, "header": header, "can": self.library.can, "steps": steps})
     }
@@ -111,7 +116,8 @@ impl<S: Server, New: Fn(&Setup) -> S> Cluster<S, New> {
     fn member(&self, name: &str) -> Member<S> {
         let first_members = self.begun.servers.iter().map(|name| id_of(name)).collect();
         let setup = Setup { id: id_of(name), first_members, pre_vote: self.begun.pre_vote, batch: self.begun.batch };
-        Member { server: (self.new)(&setup), setup, is_up: false, known: Known::default() }
+        let queue = WriteQueue { is_pending: self.begun.pending_writes, ..WriteQueue::default() };
+        Member { server: (self.new)(&setup), setup, is_up: false, known: Known::default(), queue }
     }
 
     /// Lead a new server through a history and some inputs. Return the results of the inputs, up to a failure.
@@ -178,6 +184,8 @@ struct Known {
     state: State,
     log: Vec<Entry>,
     applied: Vec<Entry>,
+    disk: Disk,
+    pending: usize,
 }
 
 impl Known {
@@ -186,11 +194,22 @@ impl Known {
     }
 }
 
+/// The writes of a server that have not completed, the oldest first.
+#[derive(Default)]
+struct WriteQueue {
+    /// Otherwise each write is part of the step that has begun it.
+    is_pending: bool,
+    writes: Vec<Write>,
+    /// How many of them are on the disk.
+    stored: usize,
+}
+
 struct Member<S> {
     server: S,
     setup: Setup,
     is_up: bool,
     known: Known,
+    queue: WriteQueue,
 }
 
 impl<S: Server> Member<S> {
@@ -199,7 +218,7 @@ impl<S: Server> Member<S> {
         if let Some((_, reason)) = library.unsupported.iter().find(|(name, _)| *name == action) {
             return json!({"unsupported": reason});
         }
-        if !IN_EVERY_ADAPTER.contains(&action) && !library.can.contains(&action) {
+        if !IN_EVERY_ADAPTER.contains(&action) && !OF_WRITES.contains(&action) && !library.can.contains(&action) {
             return json!({"unsupported": format!("this adapter does not know {action}")});
         }
         json!({"steps": Vec::from_iter(self.step(request, sent))})
@@ -212,6 +231,7 @@ impl<S: Server> Member<S> {
             hears_leader: request.hears_leader,
             sent: Vec::new(),
             answers: Vec::new(),
+            writes: Vec::new(),
             effects_left: request.crash_after.unwrap_or(i64::MAX),
             has_lost_write: false,
         };
@@ -230,9 +250,31 @@ impl<S: Server> Member<S> {
             "read" => self.server.read(&mut host, request.read.as_deref().unwrap_or_default()),
             "transfer" => self.server.transfer(&mut host, id_of(&request.member)),
             "check_quorum" => self.server.check_quorum(&mut host),
+            "sync" => self.sync(),
+            "complete" => self.complete(&mut host),
+            "fail" => self.server.failed(&mut host, std::mem::take(&mut self.queue.writes)),
             _ => self.stop(),
         }
-        host
+        loop {
+            self.queue.writes.append(&mut host.writes);
+            if self.queue.is_pending || self.queue.writes.is_empty() || !host.may_write() {
+                return host;
+            }
+            self.complete(&mut host);
+        }
+    }
+
+    fn sync(&mut self) {
+        self.server.store(&self.queue.writes[self.queue.stored]);
+        self.queue.stored += 1;
+    }
+
+    fn complete(&mut self, host: &mut Host<S>) {
+        if self.queue.stored == 0 {
+            self.sync();
+        }
+        self.queue.stored -= 1;
+        self.server.written(host, self.queue.writes.remove(0));
     }
 
     fn stop(&mut self) {
@@ -240,10 +282,15 @@ impl<S: Server> Member<S> {
             self.server.crash();
         }
         self.is_up = false;
+        self.queue.writes.clear();
+        self.queue.stored = 0;
     }
 
     fn look(&self) -> Known {
-        Known { state: self.server.state(), log: self.server.log(), applied: self.server.applied() }
+        let server = &self.server;
+        let (disk, pending) =
+            if self.queue.is_pending { (server.disk(), self.queue.writes.len()) } else { Default::default() };
+        Known { state: server.state(), log: server.log(), applied: server.applied(), disk, pending }
     }
 
     /// Execute a request with the same inputs to the library as `step`, but report nothing.
@@ -305,13 +352,14 @@ impl<S: Server> Member<S> {
         let role = if term > before.state.term && vote == Some(self.setup.id) { "candidate" } else { "follower" };
         let state = State { term, vote, role, commit: before.state.commit, last, ..State::default() };
         let has_written = saved.durable() != before.durable();
-        has_written.then(|| self.step_to(Known { state, log: saved.log, applied: before.applied }, "other"))
+        has_written.then(|| self.step_to(Known { state, log: saved.log, ..before }, "other"))
     }
 
     fn step_to(&mut self, now: Known, event: &str) -> Value {
         let step = json!({
             "server": self.setup.id.to_string(), "event": event, "state": state_json(&now.state),
             "log": change_json(&self.known.log, &now.log), "applied": change_json(&self.known.applied, &now.applied),
+            "disk": disk_json(&self.known.disk, &now.disk), "pending": now.pending,
         });
         self.known = now;
         step

@@ -5,10 +5,11 @@ mod cluster;
 mod dump;
 mod words;
 
+use std::any::Any;
 use std::fmt::Debug;
 
 pub use cluster::serve;
-pub use words::{Body, Entry, Members, State};
+pub use words::{Body, Disk, Entry, Members, State};
 
 /// The name of a server. The initial members are 1, 2 and so on; spares follow.
 pub type Id = u64;
@@ -103,7 +104,24 @@ pub trait Server: Debug + Sized {
     fn transfer(&mut self, host: &mut Host<Self>, to: Id) {}
     /// No quorum has answered for an election timeout.
     fn check_quorum(&mut self, host: &mut Host<Self>) {}
+
+    // The capability "pending_writes", for a library whose writes complete later. Pass each to [`Host::write`].
+
+    /// Put a write on the disk, and do not tell the library.
+    fn store(&mut self, write: &Write) {}
+    /// Tell the library that a write is on the disk.
+    fn written(&mut self, host: &mut Host<Self>, write: Write) {}
+    /// Tell the library that these writes have failed. A panic stops the server.
+    fn failed(&mut self, host: &mut Host<Self>, writes: Vec<Write>) {
+        panic!("a write has failed, and the server stops")
+    }
+    fn disk(&self) -> Disk {
+        Disk::default()
+    }
 }
+
+/// A value that was passed to [`Host::write`]. Get it back with `downcast` or `downcast_ref`.
+pub type Write = Box<dyn Any>;
 
 /// The place of a server in its cluster, and the options for the library.
 #[derive(Clone)]
@@ -122,6 +140,7 @@ pub struct Host<S: Server> {
     pub hears_leader: bool,
     sent: Vec<(Id, S::Message)>,
     answers: Vec<(String, usize)>,
+    writes: Vec<Write>,
     /// Writes and messages until the crash.
     effects_left: i64,
     has_lost_write: bool,
@@ -133,6 +152,11 @@ impl<S: Server> Host<S> {
         self.effects_left -= 1;
         self.has_lost_write |= self.effects_left < 0;
         self.effects_left >= 0
+    }
+
+    /// Begin a write that completes later: the kit passes it to [`Server::store`], and then to [`Server::written`].
+    pub fn write(&mut self, write: impl Any) {
+        self.writes.push(Box::new(write));
     }
 
     pub fn send(&mut self, to: Id, message: S::Message) {

@@ -20,6 +20,14 @@ pub struct State {
     pub members: Option<Members>,
 }
 
+/// What would survive a crash now. The log begins at index 1.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Disk {
+    pub term: u64,
+    pub vote: Option<Id>,
+    pub log: Vec<Entry>,
+}
+
 /// Entries are equal if, and only if, these fields are. They can be serialized, for a snapshot.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Entry {
@@ -100,6 +108,14 @@ pub(crate) fn state_json(state: &State) -> Value {
         "term": state.term, "vote": state.vote.map(|id| id.to_string()), "role": state.role, "commit": state.commit,
         "last": state.last, "match": state.matched, "configuration": members_json(&state.members),
     })
+}
+
+/// Return the disk for a step; null if it is as it was.
+pub(crate) fn disk_json(before: &Disk, after: &Disk) -> Value {
+    if before == after {
+        return Value::Null;
+    }
+    json!({"term": after.term, "vote": after.vote.map(|id| id.to_string()), "log": change_json(&before.log, &after.log)})
 }
 
 /// Return what has become of a list of entries; null if it is as it was.

@@ -3,7 +3,6 @@
 import re
 from dataclasses import replace
 
-from raftimpl.core.raft import MAX_APPEND_BYTES
 from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.explore.system import NEEDED_EVERYWHERE
 from raftproof.errors import UsageError
@@ -25,6 +24,9 @@ SUBJECTS = {
 
 DETAILS = {"quorum_timeouts": "check_quorum", "crash_points": "crash_after"}
 """The same for bounds without which an exploration still says much."""
+
+OF_OUR_CORE = ("saved_commits", "lost_entries", "batch_bytes", "election_rule", "commit_rule")
+"""The bounds that no adapter can follow."""
 
 FAULTS = (Network.FIFO, Network.UNORDERED, Network.DUPLICATING)
 """Each network has the faults of those before it."""
@@ -48,14 +50,9 @@ def require_capable(capabilities: Capabilities, bounds: Bounds) -> None:
         raise UsageError(
             f"{capabilities.library} needs another network than {bounds.network}: give --network {network}"
         )
-    if bounds.saved_commits or bounds.batch_bytes != MAX_APPEND_BYTES:
-        raise UsageError(
-            "--saved-commits and --batch-bytes are about our own core: they cannot be used with an adapter"
-        )
-    if bounds.has_own_quorums:
-        raise UsageError(
-            "--election-rule and --commit-rule are about our own core: they cannot be used with an adapter"
-        )
+    for bound in OF_OUR_CORE:
+        if getattr(bounds, bound) != getattr(Bounds(), bound):
+            raise UsageError(f"--{bound.replace('_', '-')} is about our own core: it cannot be used with an adapter")
 
 
 def fitted(exploration: Exploration, capabilities: Capabilities) -> Exploration | None:
@@ -64,7 +61,7 @@ def fitted(exploration: Exploration, capabilities: Capabilities) -> Exploration 
     # No other exploration has a single server, so that one is kept in any case.
     if missing.keys() & SUBJECTS and exploration.bounds.all_servers > 1:
         return None
-    without = {bound: getattr(Bounds(), bound) for bound in (*missing, "saved_commits", "batch_bytes")}
+    without = {bound: getattr(Bounds(), bound) for bound in (*missing, *OF_OUR_CORE)}
     bounds = replace(exploration.bounds, network=capabilities.network, **without)
     return Exploration(exploration.name, bounds, (*NEEDED_EVERYWHERE, *exploration.must_reach))
 

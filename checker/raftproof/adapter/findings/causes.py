@@ -65,6 +65,8 @@ LAYER_OF_GUARD = {
             "show-another-log",
             "claim-more-as-committed",
             "acknowledge-unmatched-entries",
+            "acknowledge-before-the-write",
+            "count-pending-entries",
             "know-more-after-restart",
             "HandleAppendEntries.commit-index",
             "Restart.commit-index",
@@ -113,6 +115,7 @@ UNUSUAL_EVENTS: Mapping[EventKind, str] = {
     "change_voters": "joint consensus",
     "compact": "a snapshot",
     "transfer": "a transfer",
+    "fail": "a failed write",
 }
 
 

@@ -2,5 +2,5 @@
 
 - `events`: single events at random, in phases with different faults.
 - `macro_steps`: the lines of a test, such as "elect 2 with the vote of 3". `random_steps` plays them at random.
-- `scripted`: the same by hand. `figure_8` and `membership` are the scripts that the suite runs.
+- `scripted`: the same by hand. `figure_8`, `membership` and `pending_writes` have the scripts that the suite runs.
 """

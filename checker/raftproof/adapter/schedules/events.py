@@ -36,6 +36,8 @@ INPUT_RATES: Mapping[EventKind, float] = {"propose": 1.0, "heartbeat": 0.5, "tim
 OPTIONAL_RATES: Mapping[OptionalKind, float] = {"read": 1.0, "compact": 1.0, "transfer": 0.1, "check_quorum": 0.1}
 """The same for the inputs that an adapter must declare."""
 
+WRITE_KINDS: tuple[EventKind, ...] = ("complete", "sync", "fail")
+
 HEARS_LEADER_CHANCE = 0.2
 """With PreVote: the probability that the receiver of a vote request has heard from a leader recently."""
 
@@ -110,6 +112,11 @@ class FaultPhase:
         self.optional_chance = rng.one_of((0.0, 0.1, 0.4)) if cluster.can & OPTIONAL_RATES.keys() else 0.0
         """The chance that an input is one of those that an adapter must declare."""
 
+        self.write_chances = write_chances(rng, cluster) if cluster.has_pending_writes else {}
+        """For each server, the chance that something happens to its pending writes."""
+        self.write_rates = [1, rng.one_of((0, 0, 1)), rng.one_of((0, 0, 0.05))] if self.write_chances else []
+        """The relative frequencies of WRITE_KINDS."""
+
 
 class WeightedInput(NamedTuple):
     """A possible input, and its relative frequency."""
@@ -129,6 +136,13 @@ def favourite(rng: Rng, cluster: AdapterCluster) -> str:
     if behind and rng.chance(0.5):
         return max(behind, key=lambda server: len(cluster.logs[server]))
     return rng.one_of(cluster.servers)
+
+
+def write_chances(rng: Rng, cluster: AdapterCluster) -> dict[str, float]:
+    """Most disks are fast. One is slow or stalled, often that of a leader."""
+    chances = dict.fromkeys(cluster.servers, rng.one_of((0.3, 0.9)))
+    chances[rng.one_of([*cluster.running_leaders() * 2, *cluster.servers])] = rng.one_of((0.0, 0.03, 0.1))
+    return chances
 
 
 def cut_links(rng: Rng, cluster: AdapterCluster, kind: Cut) -> frozenset[tuple[str, str]]:
@@ -183,7 +197,7 @@ class EventScheduler:
         crash = self._crash()
         if crash is not None:
             return crash
-        event = self._repeat() or self._deliver() or self._input()
+        event = self._write() or self._repeat() or self._deliver() or self._input()
         if self._is_vote_request(event) and self._rng.chance(HEARS_LEADER_CHANCE):
             event = replace(event, hears_leader=True)
         if self._rng.chance(self._phase.crash_within_chance):
@@ -221,6 +235,14 @@ class EventScheduler:
             leaders = cluster.running_leaders()
             targets = leaders if leaders and rng.chance(0.5) else up
             return ClusterEvent(self._now, "crash", rng.one_of(targets))
+        return None
+
+    def _write(self) -> ClusterEvent | None:
+        """Maybe let a pending write reach its disk, complete, or fail."""
+        phase = self._phase
+        for server in self._cluster.writers if phase.write_chances else ():
+            if self._rng.chance(phase.write_chances[server]):
+                return ClusterEvent(self._now, WRITE_KINDS[self._rng.weighted(phase.write_rates)], server)
         return None
 
     def _repeat(self) -> ClusterEvent | None:

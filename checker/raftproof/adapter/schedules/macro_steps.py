@@ -36,15 +36,18 @@ def complete(macro_step: Iterator[object]) -> None:
 
 def deliver_until_quiet(
     cluster: AdapterCluster, group: Sequence[str], deliver: Callable[[Message], object] | None = None
-) -> Iterator[Message]:
-    """Deliver the waiting messages within a group, the oldest first; yield each. All others keep waiting.
+) -> Iterator[None]:
+    """Deliver the waiting messages within a group, the oldest first; yield after each. All others keep waiting.
 
+    Before each, the pending writes of the group complete, except those of stalled disks.
     `deliver` replaces the delivery of a message. If it does nothing, the message is set aside.
     """
     messages = cluster.messages
     order = {server: position for position, server in enumerate(group)}
     quiet = 0
     for _ in range(MAX_DELIVERIES):
+        if cluster.has_pending_writes:
+            yield from complete_writes(cluster, group)
         inside = [message for message in messages.waiting if message.to in order and message.sender in order]
         if not inside or cluster.is_stopped or quiet >= QUIET_DELIVERIES * len(group):
             return
@@ -55,7 +58,16 @@ def deliver_until_quiet(
         messages.set_aside(first)
         (deliver or cluster.deliver)(first)
         quiet = quiet + 1 if cluster.changes == changes else 0
-        yield first
+        yield
+
+
+def complete_writes(cluster: AdapterCluster, group: Sequence[str]) -> Iterator[None]:
+    """Complete the writes of all disks in a group that are not stalled, also those that follow; yield after each."""
+    for server in group:
+        for _ in range(MAX_DELIVERIES):
+            if server in cluster.stalled or not (cluster.pending[server] and cluster.execute_at("complete", server)):
+                break
+            yield
 
 
 def step_down(cluster: AdapterCluster, server: str) -> None:

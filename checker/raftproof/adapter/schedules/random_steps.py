@@ -16,7 +16,7 @@ from raftproof.oracle.steps import Message, TraceConfiguration, TracedEntry
 
 MacroKind = Literal[
     "elect", "replicate", "short term", "bad link", "shuffle", "late", "backlog", "split", "reboot",
-    "timeout", "propose", "change", OptionalKind,
+    "slow writes", "lost writes", "failed writes", "timeout", "propose", "change", OptionalKind,
 ]  # fmt: skip
 
 RATES: Mapping[MacroKind, float] = {
@@ -37,12 +37,21 @@ RATES: Mapping[MacroKind, float] = {
     "transfer": 0.5,
     "check_quorum": 0.3,
     "change_voters": 2,
+    "slow writes": 8,
+    "lost writes": 2,
+    "failed writes": 1,
 }
 """The relative frequencies of the kinds of macro steps."""
 
 IN_EVERY_RUN = ("elect", "replicate")
 
 OF_LEADERS = ("replicate", "bad link", "shuffle", "propose", "change", "change_voters", "transfer", "check_quorum")
+
+OF_WRITERS = ("slow writes", "lost writes", "failed writes")
+"""They need a server with pending writes."""
+
+NEW_STALLS_CHANCE = 0.3
+"""Before each macro step. A disk must be stalled for several, so that a new leader replaces its pending entries."""
 
 REQUESTS_OF_A_TERM: tuple[EventKind, ...] = ("propose", "change", "change", "change_voters")
 
@@ -106,6 +115,8 @@ class RandomMacroSteps:
         }
 
     def _is_possible(self, kind: MacroKind) -> bool:
+        if kind in OF_WRITERS:
+            return self._cluster.has_pending_writes
         return self._cluster.supports(kind) and (bool(self._cluster.setup.spares) or not kind.startswith("change"))
 
     def maybe_warm_up(self) -> None:
@@ -129,6 +140,9 @@ class RandomMacroSteps:
         cluster.messages.set_all_aside()
         leaders = cluster.running_leaders()
         kinds = [kind for kind in self._rates if leaders or kind not in OF_LEADERS]
+        if cluster.has_pending_writes:
+            kinds = [kind for kind in kinds if cluster.writers or kind not in OF_WRITERS]
+            self._maybe_stall_other_disks(leaders)
         kind = kinds[rng.weighted([self._rates[kind] for kind in kinds])]
         server = self._actor(kind, leaders)
         if kind == "bad link":  # its most unusual states last only until the next message
@@ -139,9 +153,18 @@ class RandomMacroSteps:
         if "read" in cluster.can:
             self._read_at_stale_leaders()
 
+    def _maybe_stall_other_disks(self, leaders: Sequence[str]) -> None:
+        rng = self._rng
+        servers = self._cluster.servers
+        if rng.chance(NEW_STALLS_CHANCE):
+            some = [server for server in servers if rng.chance(0.4)]
+            self._cluster.stalled = set(rng.one_of(((), leaders[:1], leaders[:1], [rng.one_of(servers)], some)))
+
     def _actor(self, kind: MacroKind, leaders: Sequence[str]) -> str:
         rng = self._rng
         servers = self._cluster.servers
+        if kind in OF_WRITERS:
+            return rng.one_of(self._cluster.writers)
         if kind in OF_LEADERS or (kind in ("read", "compact") and leaders and rng.chance(0.7)):
             return rng.one_of(leaders)
         members = self._members_of(leaders[0] if leaders else rng.one_of(servers))
@@ -162,11 +185,14 @@ class RandomMacroSteps:
             "late": self._deliver_late,
             "backlog": self._deliver_backlog,
             "split": partial(random_split, cluster, self._rng),
+            "slow writes": partial(self._write_slowly, server, group),
         }
         if kind in composite:
             return composite[kind]()
-        if kind == "reboot":
+        if kind in ("reboot", "lost writes"):
             cluster.reboot(server)
+        elif kind == "failed writes":
+            cluster.execute_at("fail", server)
         else:
             if kind.startswith("change") and self._rng.chance(0.5):  # most leaders refuse it before a commit
                 complete(replicate(cluster, server, group, self._patience))
@@ -201,6 +227,18 @@ class RandomMacroSteps:
         if reached:
             complete(replicate(cluster, server, [server, *sorted(reached)], self._patience))
         return iter(())
+
+    def _write_slowly(self, server: str, group: Sequence[str]) -> Iterator[None]:
+        """Complete some writes of a server, one at a time. Its disk may be ahead of what it knows."""
+        cluster = self._cluster
+        rng = self._rng
+        cluster.stalled.add(server)
+        for _ in range(rng.one_of((0, 0, 0, 2, 3))):
+            cluster.execute_at("sync", server)
+        for _ in range(1 + rng.below(cluster.pending[server] or 1)):
+            cluster.execute_at("complete", server)
+            complete(deliver_until_quiet(cluster, group))
+            yield
 
     def _bad_link(self, leader: str) -> Iterator[None]:
         """Let a leader work with a quorum, while the messages of one follower are late, repeated and out of order."""
@@ -292,7 +330,7 @@ class RandomMacroSteps:
                 cluster.deliver(rng.one_of(inside))
                 yield
 
-    def _deliver_late(self) -> Iterator[Message]:
+    def _deliver_late(self) -> Iterator[None]:
         """Deliver some old messages. Rare types, such as snapshots, are chosen as often as others."""
         cluster = self._cluster
         rng = self._rng
@@ -306,7 +344,7 @@ class RandomMacroSteps:
             cluster.deliver(message)
         return deliver_until_quiet(cluster, (late[-1].sender, late[-1].to))
 
-    def _deliver_backlog(self) -> Iterator[Message]:
+    def _deliver_backlog(self) -> Iterator[None]:
         """Deliver the messages that a link has held back, in their order, as a connection does that was stalled."""
         cluster = self._cluster
         held = [message for message in cluster.messages.old if message.id not in cluster.messages.delivered]

@@ -181,6 +181,7 @@ def scripted(
     spares: Sequence[str] = "",
     *,
     judged: bool = True,
+    pending_writes: bool = False,
     timeout: float = RESPONSE_TIMEOUT_S,
 ) -> Iterator[ScriptedCluster]:
     """Start an adapter, and yield its cluster for a schedule by hand. End the adapter afterwards.
@@ -190,6 +191,7 @@ def scripted(
         servers: The initial members.
         spares: Servers that can join later.
         judged: Whether the steps are judged; the cluster's `violation` and `validator.deviations` have the result.
+        pending_writes: Whether writes complete later. `settle` and the like complete those that are not `stalled`.
         timeout: Seconds for one response.
 
     Yields:
@@ -208,4 +210,5 @@ def scripted(
         ([2, 2, 0], None)
     """
     with closing(AdapterProcess(command, timeout)) as adapter:
-        yield ScriptedCluster(adapter, servers, spares, judged=judged)
+        options = ClusterOptions(pending_writes=pending_writes)
+        yield ScriptedCluster(adapter, servers, spares, judged=judged, options=options)

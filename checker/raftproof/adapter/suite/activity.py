@@ -21,14 +21,20 @@ NEEDED_REQUESTS: Mapping[str, str] = {
     "lost quorums": "check_quorum",
     "snapshots installed": "compact",
     "reads answered": "read",
+    "writes completed late": "pending_writes",
+    "writes failed": "pending_writes",
 }
 """The statistics, each with the request without which it may be 0."""
+
+WRITE_STATISTICS = {"complete": "writes completed late", "fail": "writes failed"}
 
 
 def statistics_of(cluster: AdapterCluster) -> Counter[str]:
     statistics = Counter({"entries committed": len(cluster.committed_log)})
     for executed in cluster.executed:
         before = executed.before
+        if executed.event.do in WRITE_STATISTICS:
+            statistics[WRITE_STATISTICS[executed.event.do]] += 1
         for step in executed.steps:
             for name in activities_of(step, before):
                 statistics[name] += 1

@@ -113,6 +113,7 @@ class BatchResult:
 
     Attributes:
         steps: The judged steps. In replays for a recovery, only the properties are checked.
+        queue_steps: Of those with pending writes, the steps within the queue model (True), and beyond it.
         deviations: The number of steps with each kind of deviation, and an example for each guard.
         faults: For each signature that is still wanted, the shortest run.
         shrunk: The result of a `ShrinkingPart`.
@@ -127,6 +128,7 @@ class BatchResult:
     runs: int = 0
     recoveries: int = 0
     statistics: Counter[str] = field(default_factory=Counter)
+    queue_steps: Counter[bool] = field(default_factory=Counter)
     deviations: Counter[DeviationKind] = field(default_factory=Counter)
     examples: dict[str, Deviation] = field(default_factory=dict)
     faults: dict[Hashable, Reproduction] = field(default_factory=dict)
@@ -151,6 +153,13 @@ class CountingAdapter:
     def ask(self, request: Mapping[str, Any]) -> Any:
         self.requests += 1
         return self._ask(request)
+
+
+def lose_or_stall_writes(cluster: AdapterCluster, loses: bool) -> None:
+    """A promise that is not on the disk does harm only if the write is lost: now, or after more steps."""
+    cluster.stalled = set() if loses else set(cluster.writers)
+    for server in sorted({*cluster.writers, *cluster.failed}) if loses else ():
+        cluster.reboot(server)
 
 
 class BatchRunner:
@@ -213,7 +222,8 @@ class BatchRunner:
 
     def _run_script(self, part: ScriptPart) -> None:
         """Follow a script as far as the library can, then judge its events like those of any run."""
-        cluster = ScriptedCluster(self._adapter, part.setup.members, judged=False, options=part.setup.options)
+        setup = part.setup
+        cluster = ScriptedCluster(self._adapter, setup.members, setup.spares, judged=False, options=setup.options)
         try:
             SCRIPTS[part.name].run(cluster)
         except NoResponseError:
@@ -222,7 +232,7 @@ class BatchRunner:
             self.result.left_out = str(error) + (f' (after "{cluster.notes[-1]}")' if cluster.notes else "")
         except (StoppedError, AdapterError):
             self._collect(FinishedRun(cluster))  # the replay may not show it again
-        self._run_schedules([Schedule(part.setup._replace(seed=cluster.setup.seed), tuple(cluster.events))])
+        self._run_schedules([Schedule(setup._replace(seed=cluster.setup.seed), tuple(cluster.events))])
 
     def _run_schedules(self, schedules: Iterable[Schedule]) -> None:
         for schedule in schedules:
@@ -323,6 +333,8 @@ class BatchRunner:
                 return
             cluster = replay(self._adapter, start, "properties").cluster
             with suppress(*END_OF_RUN):
+                if cluster.has_pending_writes:
+                    lose_or_stall_writes(cluster, loses=attempt < len(starts) or rng.chance(0.3))
                 if attempt < len(starts):  # an entry that was committed too early is lost without its few holders
                     complete(split(cluster, holders_of(cluster, cluster.committed_log)))
                 else:
@@ -342,6 +354,7 @@ class BatchRunner:
         result.unsupported |= cluster.unsupported
         result.examples = cluster.validator.deviations | result.examples
         result.steps += cluster.validator.checked
+        result.queue_steps += cluster.validator.queue_steps
         unsafe = set()
         for symptom, length in deviation_symptoms(cluster):
             assert symptom.deviation is not None

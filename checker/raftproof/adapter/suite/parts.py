@@ -1,13 +1,15 @@
 """The parts of the suite: a way to choose events, and the cluster that gets them."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Literal, NamedTuple
+
+from msgspec.structs import replace
 
 from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.explore.bounds import fitted
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.protocol import ClusterOptions, ClusterSetup, single_entries
-from raftproof.adapter.schedules import figure_8, membership
+from raftproof.adapter.schedules import figure_8, membership, pending_writes
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.suite import BY_HAND, Exploration
@@ -19,12 +21,17 @@ class Script(NamedTuple):
 
     servers: int
     run: Callable[[ScriptedCluster], None]
-    changes_members: bool = False
+    needs: tuple[str, ...] = ()
+    """The capabilities without which it is left out."""
+    spares: int = 0
 
 
 SCRIPTS: Mapping[str, Script] = {
     "figure-8": Script(len(figure_8.SERVERS), figure_8.figure_8),
-    "competing-changes": Script(len(membership.SERVERS), membership.competing_changes, changes_members=True),
+    "competing-changes": Script(len(membership.SERVERS), membership.competing_changes, ("change",)),
+    "forgotten-term": Script(3, pending_writes.forgotten_term, ("pending_writes",)),
+    "sole-voter": Script(1, pending_writes.sole_voter, ("pending_writes", "change", "learners"), spares=1),
+    "returning-entry": Script(5, pending_writes.returning_entry, ("pending_writes",)),
 }
 
 RandomMethod = Literal["macro steps", "events"]
@@ -38,6 +45,11 @@ class RandomShare(NamedTuple):
     spares: int
     weight: float
     pre_vote: bool = False
+    pending_writes: bool = False
+
+    def is_possible(self, can: Collection[str]) -> bool:
+        needs = {"change": self.spares, "pre_vote": self.pre_vote, "pending_writes": self.pending_writes}
+        return all(name in can for name, is_needed in needs.items() if is_needed)
 
 
 RANDOM_SHARES = (
@@ -57,6 +69,13 @@ RANDOM_SHARES = (
     RandomShare("macro steps", 7, 0, 1.5),
     RandomShare("events", 2, 0, 0.3),
     RandomShare("events", 1, 0, 0.1),
+    RandomShare("macro steps", 3, 0, 6, pending_writes=True),
+    RandomShare("events", 3, 0, 4, pending_writes=True),
+    RandomShare("macro steps", 3, 1, 3, pending_writes=True),
+    RandomShare("macro steps", 5, 0, 2, pending_writes=True),
+    RandomShare("macro steps", 1, 2, 1.5, pending_writes=True),
+    RandomShare("macro steps", 3, 0, 1, pre_vote=True, pending_writes=True),
+    RandomShare("events", 2, 1, 1, pending_writes=True),
 )
 """The most productive first. Most bugs show with three servers, and there each request does the most."""
 
@@ -142,22 +161,20 @@ SuitePart = ScriptPart | RandomPart | ExplorationPart | ShrinkingPart
 
 
 def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None) -> Iterator[ScriptPart]:
-    setup = setup._replace(options=single_entries(capabilities.can))
     for name, script in SCRIPTS.items():
-        if servers in (None, script.servers) and ("change" in capabilities.can or not script.changes_members):
-            yield ScriptPart(name, setup.resized(script.servers))
+        if servers in (None, script.servers) and capabilities.can.issuperset(script.needs):
+            options = replace(single_entries(capabilities.can), pending_writes="pending_writes" in script.needs)
+            yield ScriptPart(name, setup.resized(script.servers, script.spares)._replace(options=options))
 
 
 def random_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None) -> list[RandomPart]:
     """Return the parts that an adapter can follow; their weights add up to 1. `servers` replaces all sizes."""
     weights: dict[tuple[RandomMethod, ClusterSetup], float] = {}
     for share in RANDOM_SHARES:
-        if (share.spares and "change" not in capabilities.can) or (
-            share.pre_vote and "pre_vote" not in capabilities.can
-        ):
-            continue
-        sized = setup.resized(servers or share.members, share.spares)._replace(options=ClusterOptions(share.pre_vote))
-        weights[share.method, sized] = weights.get((share.method, sized), 0) + share.weight
+        if share.is_possible(capabilities.can):
+            options = ClusterOptions(share.pre_vote, pending_writes=share.pending_writes)
+            sized = setup.resized(servers or share.members, share.spares)._replace(options=options)
+            weights[share.method, sized] = weights.get((share.method, sized), 0) + share.weight
     total = sum(weights.values())
     return [
         RandomPart(method, sized, weight / total, "batch" in capabilities.can)

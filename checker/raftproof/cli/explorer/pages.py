@@ -57,6 +57,8 @@ def counterexample_page(file: Path, rules: str | None, address: str | None, is_l
 def library_page(adapter: Adapter, start: Bounds | Path, address: str | None, is_live: bool) -> ExplorerPage:
     """Return the page of a library: within some bounds, or by default at the end of a saved schedule."""
     schedule = read_schedule(start) if isinstance(start, Path) else None
+    if schedule and schedule.options.pending_writes:
+        raise UsageError(f"{start} has pending writes, which the explorer cannot choose: leave out --adapter to see it")
     bounds = bounds_around(schedule) if schedule else start
     assert isinstance(bounds, Bounds)
     capabilities = capabilities_of(adapter)

@@ -8,6 +8,7 @@ from typing import Annotated, Any
 import typer
 
 from raftproof.adapter.api import judge_adapter, replay_schedule
+from raftproof.adapter.explore.bounds import OF_OUR_CORE
 from raftproof.adapter.findings.baseline import extend_baseline, read_baseline
 from raftproof.adapter.process import RESPONSE_TIMEOUT_S
 from raftproof.adapter.suite.rounds import METHODS
@@ -28,7 +29,6 @@ from raftproof.wording import counted
 
 REFERENCE_ADAPTER = "raftproof.adapter.reference"
 
-OF_OUR_CORE = ("saved_commits", "batch_bytes", "election_rule", "commit_rule")
 
 SINGLE = o.OptionGroup("One exploration instead (so does any bound below)")
 

@@ -190,7 +190,8 @@ def refutation_lines(found: Refutation) -> Iterator[str]:
     yield "This step was replayed on CPython. Its state satisfies the invariant, but may be unreachable."
     yield from labelled("Options", ", ".join(f"{name}={value}" for name, value in replay.options.items()))
     yield from labelled("State", brief(replay.before))
-    yield from labelled("Input", brief(replay.given) if replay.given else "a crash and a restart")
+    label = "Disk" if isinstance(replay.given, core.DurableState) else "Input"
+    yield from labelled(label, brief(replay.given) if replay.given else "a crash and a restart")
     decisions = [call for call in replay.calls if type(call.result) in (bool, int)]
     if decisions:
         texts = (f"{call.place.function.rpartition('.')[2]} → {call.result}" for call in decisions)

@@ -4,18 +4,25 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from raftproof.judgement import Details
+from raftproof.wording import counted
 
 
 @dataclass(frozen=True)
 class TraceDetails(Details):
-    """The number of servers in a trace, and how often each action of the specification was taken."""
+    """The number of servers in a trace, and how often each action of the specification was taken.
+
+    With pending writes, each step is within the queue model or beyond it.
+    """
 
     servers: int
     actions: Mapping[str, int]
+    steps_within_queue_model: int = 0
+    steps_beyond_queue_model: int = 0
 
     def lines(self) -> Iterator[str]:
         yield f"servers: {self.servers}"
         yield f"actions: {counts_text(self.actions) or 'none'}"
+        yield from queue_model_lines(self.steps_within_queue_model, self.steps_beyond_queue_model)
 
 
 @dataclass(frozen=True)
@@ -28,6 +35,16 @@ class EtcdTraceDetails(Details):
     def lines(self) -> Iterator[str]:
         yield f"servers: {self.servers}"
         yield f"events: {counts_text(self.events)}"
+
+
+def queue_model_lines(within: int, beyond: int) -> Iterator[str]:
+    """Say by what the steps with pending writes were judged."""
+    if within or beyond:
+        yield f"by the queue model, which is proved: {counted(within, 'step')} in which only entries may be pending"
+        yield (
+            f"by the safety properties: {counted(beyond, 'step')} with a pending term or vote, "
+            "with a message that has waited since an earlier term, or after a failed write"
+        )
 
 
 def counts_text(counts: Mapping[str, int]) -> str:

@@ -32,6 +32,9 @@ class Guard(NamedTuple):
 UNCHANGED = "Unchanged Variables"
 """The rule for a value that changes in a step without the message that could change it."""
 
+PENDING_WRITES = "Pending Writes"
+"""The rule that nothing is acknowledged, voted or counted that is not on the disk."""
+
 HARMLESS = {
     "Timeout": {"campaign-as-learner": "it is a voter", "campaign-as-leader": "steps aside first"},
     "RequestVote": {"ask-for-votes-as-follower": "it is a candidate"},
@@ -121,6 +124,14 @@ NEEDED = {
         "change-two-servers": "in one step",
         "change-before-the-last-is-committed": "the change before it is settled",
         "change-before-an-own-commit": "where changes count at once, an entry of the leader's term is committed",
+    },
+    PENDING_WRITES: {
+        "acknowledge-before-the-write": "acknowledgement",
+        "vote-before-the-write": "vote",
+        "campaign-before-the-write": "campaign",
+        "lead-before-the-write": "lead",
+        "count-pending-entries": "commit",
+        "overwrite-a-promise": "taken back",
     },
     UNCHANGED: {"vote-changes-without-a-request": "vote", "log-changes-without-entries": "log"},
     "Network": {"receive-what-nobody-sent": "never sent"},

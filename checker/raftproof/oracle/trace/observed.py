@@ -85,6 +85,11 @@ class ObservedStep(ActionSequence):
     def _restart(self, goes_on: bool) -> None:
         """Restart at the first index with the reported members. Later changes are applied when a step needs them."""
         state = self._step.state
+        kept = self._log.cut(state.last).common_with(self.now.log)
+        if self.now.leader and kept < self.now.log.last and self.allows(lambda trial: trial.lose_entries(kept)):
+            self.lose_entries(kept)
+            # Others may have the lost entries, so not even a sole voter may lead this term again.
+            self.now = replace(self.now, acknowledged=TermIndex(self.now.current_term))
         now = self.now
         if now.commit_index < state.commit and self._may_commit_alone():
             self.now = replace(now, commit_index=min(state.commit, now.log.last))
@@ -221,6 +226,17 @@ class ObservedStep(ActionSequence):
         heard = TermIndex(append.term, append.commit)
         if append.term == self.now.current_term and heard > self.now.leader_commit:
             self.now = replace(self.now, leader_commit=heard)
+
+    def note_matching_entries(self, append: Append) -> None:
+        """Remember how far a message of the leader matches: with pending writes, the acknowledgement follows later."""
+        now = self.now
+        if append.term != now.current_term or now.role != "follower":
+            return
+        entries = append.entries
+        last_term = entries.term_at(entries.last) or append.prev_term
+        matches = entries.last <= now.log.last and now.log.term_at(entries.last) == last_term
+        known = TermIndex(append.term, max(entries.last if matches else 0, now.commit_index))
+        self.now = replace(now, acknowledged=max(now.acknowledged, known))
 
     # The reported state
 

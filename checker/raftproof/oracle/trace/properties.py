@@ -88,6 +88,8 @@ class SafetyProperties:
         # Of the whole cluster
         self._leaders: dict[int, str] = {}
         """The leader of each term."""
+        self._last_sent: dict[int, int] = {}
+        """With pending writes: the last index that this leader has sent."""
         self._committed = SpecLog()
         """The longest log that any server has committed."""
         self._members: dict[EntryId, msg.TraceConfiguration] = {}
@@ -163,6 +165,33 @@ class SafetyProperties:
     def lose_unsynced(self, server: str) -> None:
         """Let a server restart from an earlier state, for traces in which a step need not be durable."""
         self._must_keep.pop(server, None)
+
+    def lose_pending_writes(self, server: str, before: SpecServer, after: SpecServer) -> SpecServer:
+        """Let a server restart from its disk; return its state before without all that a crash may take.
+
+        Its term may go back, unless it has voted or acknowledged in a later one. Entries that it has committed may be
+        on other disks only.
+        """
+        self.lose_unsynced(server)
+        vote = self._votes.get(server)
+        promised = max(vote.term if vote else 0, self._acknowledged.get(server, NOTHING_ACKNOWLEDGED).term)
+        term = min(before.current_term, max(promised, after.current_term))
+        if server in self._led_terms and self._led_terms[server].term > term:
+            del self._led_terms[server]
+            self._forget_unsent(server, term)
+        return replace(before, current_term=term, commit_index=0)
+
+    def note_sent(self, message: msg.AppendEntries) -> None:
+        """Only needed before `lose_pending_writes`."""
+        last = message.prev_index + len(message.entries)
+        self._last_sent[message.term] = max(last, self._last_sent.get(message.term, 0))
+
+    def _forget_unsent(self, server: str, after_term: int) -> None:
+        """A server may lead a forgotten term again. Its entries of that term bind it only if another can have them."""
+        for known in (self._data, self._members):
+            for entry in [each for each in known if each.term > after_term]:
+                if self._leaders.get(entry.term) == server and entry.at > self._last_sent.get(entry.term, 0):
+                    del known[entry]
 
     def log_of_leader(self, term: int) -> SpecLog | None:
         """Return the log of the leader of a term, None if it is unknown or has led a later term."""

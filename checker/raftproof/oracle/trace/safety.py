@@ -4,6 +4,7 @@ This is the fast half of the judge: it finds every safety violation that `TraceV
 no deviations from the specification.
 """
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
@@ -14,7 +15,7 @@ from raftproof.model import Network
 from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import Append, StepViolation
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError, UnknownStateError
-from raftproof.oracle.inference import Content, content_of
+from raftproof.oracle.inference import FROM_LEADER, Content, content_of
 from raftproof.oracle.log import SpecLog
 from raftproof.oracle.server import AppliedConfiguration, SpecServer
 from raftproof.oracle.trace.network import NETWORKS, DuplicatingNetwork
@@ -24,6 +25,12 @@ from raftproof.wording import counted
 
 NO_MEMBERS = msg.TraceConfiguration()
 
+DURABILITY = {
+    False: "the changes of a step are durable before its messages are sent, except for a leader's new entries",
+    True: "a crash keeps the reported disk, and no disk is lost",
+}
+"""The assumption without and with pending writes."""
+
 
 class SafetyValidator:
     """Checks the safety properties after each step of a cluster. `network` replaces the one in the header.
@@ -31,6 +38,7 @@ class SafetyValidator:
     Attributes:
         checked: The number of steps that were judged and not rejected.
         deviations: The false guards so far, by name. Only `TraceValidator` finds any.
+        queue_steps: The number of steps that it has judged by the queue model of pending writes (True), and beyond it.
         assumptions: The premises under which an accepted trace is safe.
     """
 
@@ -38,10 +46,9 @@ class SafetyValidator:
         members = msg.TraceConfiguration(frozenset(header.servers), learners=frozenset(header.learners))
         self.checked = 0
         self.deviations: dict[str, Deviation] = {}
-        self.assumptions = (
-            NETWORKS[network or header.network].meaning,
-            "the changes of a step are durable before its messages are sent",
-        )
+        self.queue_steps = Counter[bool]()
+        self.assumptions = (NETWORKS[network or header.network].meaning, DURABILITY[header.pending_writes])
+        self._has_pending_writes = header.pending_writes
         self._when_appended = header.configuration_from == "appended"
         self._servers: dict[str, SpecServer] = {}
         self._initial = SpecServer(configuration=members, configurations=(AppliedConfiguration(0, members),))
@@ -75,6 +82,8 @@ class SafetyValidator:
     def _judge(self, step: msg.TraceStep, before: SpecServer | None) -> None:
         """Judge a step of a server; `before` is None for its first one. Raises StepViolation."""
         require_fields(step)
+        if (step.disk or step.pending) and not self._has_pending_writes:
+            raise MalformedStepError('a step has "disk" or "pending": expected "pending_writes" in the header')
         if before is None:
             self._require_empty_start(step)
         known = before or self._initial
@@ -84,7 +93,10 @@ class SafetyValidator:
         after = self._server_after(step, known)
         properties = self._properties
         starts = step.event == "start"
-        properties.check(step.server, known, after, step.sends, starts)
+        if self._has_pending_writes:
+            self._check_with_pending_writes(step, known, after)
+        else:
+            properties.check(step.server, known, after, step.sends, starts)
         if type(step.message) is msg.InstallSnapshot:
             check_installed(step.message, known, after, step.state.configuration)
         if starts or step.applied is not None or step.read is not None or step.answers:
@@ -94,6 +106,23 @@ class SafetyValidator:
             if type(message) is msg.AppendEntries and message.entries:
                 properties.check_entries(message.prev_index, message.entries)
         self._servers[step.server] = after
+
+    def _check_with_pending_writes(self, step: msg.TraceStep, before: SpecServer, after: SpecServer) -> None:
+        """Check the properties without two kinds of messages, which bind their sender only through their effects.
+
+        A candidate may ask before its own vote is durable. A response may have waited since an earlier term.
+        """
+        starts = step.event == "start"
+        if starts:
+            before = self._properties.lose_pending_writes(step.server, before, after)
+        binding = []
+        for message in step.sends:
+            if type(message) is msg.AppendEntries:
+                self._properties.note_sent(message)
+            is_late = message.term < after.current_term and type(message) not in FROM_LEADER
+            if not (is_late or type(message) is msg.RequestVote):
+                binding.append(message)
+        self._properties.check(step.server, before, after, binding, starts)
 
     def _require_empty_start(self, step: msg.TraceStep) -> None:
         """Check the first step of a server. Raises InconclusiveError if the trace begins too late."""

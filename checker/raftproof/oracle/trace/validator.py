@@ -24,6 +24,7 @@ from raftproof.oracle import steps as msg
 from raftproof.oracle.actions import ActionEvaluator, Append, StepViolation
 from raftproof.oracle.errors import MalformedStepError
 from raftproof.oracle.inference import Content, check_sent, content_of, infer_actions, unexplained_counts
+from raftproof.oracle.log import SpecLog
 from raftproof.oracle.sequence import ActionSequence
 from raftproof.oracle.server import SpecServer
 from raftproof.oracle.trace.details import TraceDetails
@@ -33,6 +34,7 @@ from raftproof.oracle.trace.members import last_change_of_voters
 from raftproof.oracle.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.oracle.trace.observed import ObservedStep
 from raftproof.oracle.trace.safety import SafetyValidator, described, without_id
+from raftproof.oracle.trace.writes import DiskPromises, own_count
 
 __all__ = ["STEP", "SafetyValidator", "TraceValidator", "read_header", "without_id"]
 
@@ -84,6 +86,7 @@ class TraceValidator(SafetyValidator):
         self._step: msg.TraceStep
         self._false_guards: list[FalseGuard] = []
         self._action_counts = defaultdict[str, int](int)
+        self._writes = defaultdict[str, DiskPromises](DiskPromises)
         self._allowed = allowed_guards(allow)
         self._is_strict = strict
         for server in (*header.servers, *header.learners):
@@ -91,7 +94,8 @@ class TraceValidator(SafetyValidator):
 
     @property
     def details(self) -> TraceDetails:
-        return TraceDetails(len(self._servers), dict(sorted(self._action_counts.items())))
+        actions = dict(sorted(self._action_counts.items()))
+        return TraceDetails(len(self._servers), actions, self.queue_steps[True], self.queue_steps[False])
 
     @property
     def step_deviations(self) -> Sequence[Deviation]:
@@ -142,6 +146,18 @@ class TraceValidator(SafetyValidator):
         self._false_guards.clear()
         content = None if step.message is None else self._receive(step.message)
         log = before.log if step.log is None and content is None else self._log_after(before.log, step, content)
+        if self._has_pending_writes:
+            sequence = self._explained_with_pending_writes(step, before, content, log)
+        else:
+            sequence = self._explained(step, before, content, log)
+            for message in step.sends:
+                self._check_sent(sequence, message)
+        for action in sequence.taken:
+            self._action_counts[action] += 1
+        return sequence.now
+
+    def _explained(self, step: msg.TraceStep, before: SpecServer, content: Content, log: SpecLog) -> ObservedStep:
+        """Return the actions that lead to the reported state."""
         sequence = ObservedStep(self._actions, step, before, log, self._note_deviation)
         state = step.state
         if step.event != "start":
@@ -154,13 +170,39 @@ class TraceValidator(SafetyValidator):
             sequence.note_commit(content)
         if state.match is not None or state.votes is not None:
             self._check_counts(sequence, state)
+        return sequence
+
+    def _check_sent(self, sequence: ActionSequence, message: msg.Message) -> None:
+        content = content_of(message, sequence.now)
+        check_sent(sequence, message, content)
+        self._send(message, content)
+
+    def _explained_with_pending_writes(
+        self, step: msg.TraceStep, before: SpecServer, content: Content, log: SpecLog
+    ) -> ObservedStep:
+        """Explain the change in memory, each message by the state that has made it, and each promise by the disk."""
+        writes = self._writes[step.server]
+        start = self._actions.configured(writes.after_crash(before)) if step.event == "start" else before
+        writes.begin_step(step)
+        sequence = self._explained(replace(step, sends=()), start, content, log)  # they may answer earlier messages
+        if type(content) is Append:
+            sequence.note_matching_entries(content)
+        now = sequence.now
+        writes.leave(before, sequence.led or now)
+        writes.leave(sequence.led or now, now)
         for message in step.sends:
-            content = content_of(message, sequence.now)
-            check_sent(sequence, message, content)
-            self._send(message, content)
-        for action in sequence.taken:
-            self._action_counts[action] += 1
-        return sequence.now
+            origin = writes.origin_of(message, now).server
+            self._check_sent(ActionSequence(self._actions, step.server, origin, self._note_unless_pre_vote), message)
+        leader = now if now.leader else sequence.led
+        for violation in writes.broken_promises(step, now, own_count(step.server, start, leader) if leader else 0):
+            self._note_deviation(violation)
+        self.queue_steps[writes.is_within_queue_model(step)] += 1
+        return sequence
+
+    def _note_unless_pre_vote(self, violation: StepViolation) -> None:
+        """The log for which a waiting pre-vote was made is not known any more. It promises nothing."""
+        if violation.action not in ("RequestPreVote", "HandleRequestPreVote"):
+            self._note_deviation(violation)
 
     def _start(self, sequence: ObservedStep, server: str) -> None:
         self._actions.add_server(server)

@@ -18,6 +18,7 @@ from raftproof.prove.code.relation import (
     has_role,
     is_confirmed,
     is_state_at,
+    last_index,
     message_conditions,
     numbers_in,
     record,
@@ -39,11 +40,12 @@ from raftproof.prove.interpreter.operators import equal
 from raftproof.prove.interpreter.path import for_all, path
 from raftproof.prove.interpreter.sequences import exists, length
 from raftproof.prove.interpreter.terms import BOOL, CARDINALITY, Term, all_of, negation
-from raftproof.prove.interpreter.values import Items, RecordValue, Union, cases
+from raftproof.prove.interpreter.values import Items, RecordValue, Union, as_range, cases, ranged
 from raftspec.logic import Expression
 
 ASSUMPTIONS = {
-    "outputs": "the driver executes outputs in order, and a Persist is atomic",
+    "outputs": "the driver executes outputs in order, and a Persist is atomic. It writes after the other outputs only "
+    "if may_write_last is true, and then before the next input",
     "messages": "they come unchanged from servers that run these rules, and their numbers are from 0 to 2^63 - 1",
     "options": "the constructor gets all five, with the same 1 to 9 first voters on all servers; there are at most "
     "10,000 ids. An option of your own has its type",
@@ -117,6 +119,20 @@ def any_state(spec: SpecState, leads: bool) -> RecordValue:
     mention_change(spec, spec.last)
     mention_change(spec, spec.commit_index(n))
     return state
+
+
+def any_disk() -> RecordValue:
+    """Return any durable state, with no relation to a server."""
+    disk = arbitrary(core.DurableState, "disk")
+    log = disk.log
+    entries = as_range(log.entries)
+    first = log.snapshot.last_included_index + 1
+
+    def is_change(index: Term) -> Term:
+        return negation(equal(entries.at(entries.low + index - first).configuration, None))
+
+    changes = ranged(first, last_index(log) + 1, lambda index: index, is_change)
+    return disk.but(log=log.but(changes=Items([changes])))  # type: ignore[no-any-return]
 
 
 def with_leadership(state: RecordValue, leads: bool) -> RecordValue:

@@ -25,10 +25,10 @@ from raftimpl.core import types as core
 from raftimpl.core.flow import count_within
 from raftimpl.core.raft import Raft, persisted
 from raftimpl.core.types import Role
-from raftproof.prove.code.assumptions import any_input, any_raft, any_state, with_leadership
+from raftproof.prove.code.assumptions import any_disk, any_input, any_raft, any_state, assume_lemmas, with_leadership
 from raftproof.prove.code.contract import SymbolicCall, require_contract
 from raftproof.prove.code.explanation import StepExplanation, answer_read, confirm_read
-from raftproof.prove.code.lemmas import EXTENDED
+from raftproof.prove.code.lemmas import EXTENDED, OF_TERMS
 from raftproof.prove.code.outputs import each_item, of_class, sent
 from raftproof.prove.code.own_classes import MESSAGES, own_classes
 from raftproof.prove.code.own_fields import OwnFields, has_negative_number
@@ -63,9 +63,10 @@ from raftproof.prove.interpreter.sequences import count, greater, length, offset
 from raftproof.prove.interpreter.source import definition_of
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, as_z3, if_else, implies, negation
 from raftproof.prove.interpreter.values import ASCENDING, ItemRange, Items, RecordValue, Union, Value, cases, kind
+from raftspec import raft
 
 QUESTIONS = ("configuration", "peers", "is_quorum")
-"""The rules that a server calls besides `start` and `step`."""
+"""The rules that a server calls besides `start`, `step` and `may_write_last`."""
 
 
 class SymbolicStep:
@@ -203,13 +204,16 @@ def require_natural_numbers(seen: SymbolicStep) -> None:
         path.require(f"a sent {name} is not negative", any_of(is_natural, *map(has_negative_number, given)))
 
 
-def restart(seen: SymbolicStep, leads: bool) -> None:
+def restart(seen: SymbolicStep, leads: bool, has_written: bool = True) -> None:
     """Require that a server that crashes starts in a related state, also if its driver has saved a commit index."""
     interpreter = interpreter_for(seen.variant)
     spec = SpecState()
     rules = seen.any_rules()
     before = any_state(spec, leads)
     seen.before = seen.own_fields.added(before)
+    if not has_written:
+        before = after_a_loss(interpreter, spec, before)
+        seen.before = seen.before.but(log=before.log)
     seen.result = interpreter.call(interpreter.attribute(rules, "start"), SERVER, durable(before))
     state = seen.checked("the state after a restart", seen.result, core.ServerState)
     with path.properties():
@@ -221,6 +225,39 @@ def restart(seen: SymbolicStep, leads: bool) -> None:
     spec.take("Restart", commit=state.commit_index, i=greater(restored, saved))
     require_related(spec, leading_or_not(state))
     path.require("a server that restarts has no confirmed read", negation(truth(state.confirmed_reads)))
+
+
+def after_a_loss(interpreter: Interpreter, spec: SpecState, leader: RecordValue) -> RecordValue:
+    """Take LoseEntries with any index that its guards allow; return the leader with the rest of its log."""
+    last = path.unknown("last")
+    path.assume(*(spec.value(guard, last=last) for guard in raft.LOSE_ENTRIES.guard.values()))
+    spec.take(raft.LOSE_ENTRIES.name, last=last)
+    return up_to(interpreter, leader, last)
+
+
+def up_to(interpreter: Interpreter, state: RecordValue, last: Term) -> RecordValue:
+    return state.but(log=interpreter.call(interpreter.attribute(state.log, "up_to"), last))
+
+
+def writing_last(seen: SymbolicStep, leads: bool) -> None:
+    """Require that a crash is LoseEntries if `may_write_last` is true, for any disk and any part of the write."""
+    interpreter = interpreter_for(seen.variant)
+    spec = SpecState()
+    rules = seen.any_rules()
+    state = any_state(spec, leads)
+    assume_lemmas(spec, OF_TERMS)
+    seen.before = seen.own_fields.added(state)
+    seen.given = disk = any_disk()
+    seen.result = interpreter.call(interpreter.attribute(rules, "may_write_last"), disk, seen.before)
+    if not path.fork(with_type("the result of may_write_last", seen.result, bool)):
+        return
+    written = last_index(disk.log)
+    last = path.unknown("last")
+    path.assume(written <= last, any_of(last == written, last < spec.last))
+    spec.take(raft.LOSE_ENTRIES.name, last=last)
+    without_new_entries = up_to(interpreter, state, written)
+    path.place = SourceLine()
+    require_fields("the disk lacks only these entries: ", disk, durable(without_new_entries).fields)
 
 
 def questions(seen: SymbolicStep, leads: bool) -> None:

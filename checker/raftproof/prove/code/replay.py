@@ -79,11 +79,14 @@ class RuleCall(NamedTuple):
 
 @dataclass
 class StepReplay:
-    """A step on CPython. `given` is None for a restart. It ends with a `result`, or with an `error` at a place."""
+    """A step on CPython. It ends with a `result`, or with an `error` at a place.
+
+    `given` is None for a restart, and the disk for the rule `may_write_last`.
+    """
 
     options: dict[str, Any]
     before: core.ServerState
-    given: core.Input | None
+    given: core.Input | core.DurableState | None
     result: Any = None
     error: str = ""
     place: SourceLine = field(default_factory=SourceLine)
@@ -214,6 +217,7 @@ def search_for(seen: SymbolicStep, size: Size) -> ExampleSearch:
         length(seen.before.confirmed_reads) <= MAX_READS,
         length(seen.before.pending_reads) <= MAX_READS,
         request.cls is not core.HeartbeatTimeout or length(request.snapshots_under_way) <= size.ids,
+        request.cls is not core.DurableState or length(request.log.entries) <= size.entries,
         base >= 0,
         seen.before.log.snapshot.last_included_index >= base,
         spec.last <= base + size.entries,
@@ -279,10 +283,7 @@ def replayed(seen: SymbolicStep, example: PathExample) -> StepReplay | None:
     try:
         rules = made_with(seen.variant, **options)
         replay.rules = rules
-        before = replay.before
-        replay.result = (
-            rules.step(before, replay.given) if replay.given else rules.start(before.id, core.durable(before))
-        )
+        replay.result = called(rules, replay.before, replay.given)
     except (EndlessReplayError, MemoryError):
         return None
     except (Exception, SystemExit) as error:
@@ -294,6 +295,12 @@ def replayed(seen: SymbolicStep, example: PathExample) -> StepReplay | None:
     finally:
         sys.settrace(outer_tracer)
     return replay
+
+
+def called(rules: Raft, state: core.ServerState, given: core.Input | core.DurableState | None) -> Any:
+    if isinstance(given, core.DurableState):
+        return rules.may_write_last(given, state)
+    return rules.step(state, given) if given else rules.start(state.id, core.durable(state))
 
 
 def tracer(variant: type[Raft], calls: list[RuleCall]) -> Callable[..., Any]:

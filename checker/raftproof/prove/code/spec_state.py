@@ -220,7 +220,7 @@ def members_are_valid() -> list[Term]:
 
 STEP_ACTIONS = (
     *("UpdateTerm", "Timeout", "RequestVote", "HandleRequestVote", "HandleVote", "BecomeLeader", "StepAside"),
-    *("RequestPreVote", "HandleRequestPreVote", "Restart"),
+    *("RequestPreVote", "HandleRequestPreVote", "LoseEntries", "Restart"),
     *("ClientRequest", "ChangeConfiguration", "StepDown", "HandleAppendEntries", "HandleAcknowledgement"),
     *("AdvanceCommitIndex", "Apply", "StartRead", "ChooseReadIndex", "AcknowledgeReads"),
 )

@@ -54,6 +54,11 @@ def about_input(cls: type) -> CodeTheorem:
 def start_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
     yield partial(conditions.first_start, seen)
     yield from (partial(conditions.restart, seen, leads) for leads in (False, True))
+    yield partial(conditions.restart, seen, leads=True, has_written=False)
+
+
+def writing_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
+    return (partial(conditions.writing_last, seen, leads) for leads in (False, True))
 
 
 def question_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
@@ -80,6 +85,7 @@ THEOREMS = {
     theorem.name: theorem
     for theorem in (
         CodeTheorem("Start", "A server starts for the first time, or from its disk after a crash.", start_parts),
+        CodeTheorem("Writing last", "A driver sends before it writes only if a crash is LoseEntries.", writing_parts),
         CodeTheorem("Questions", "A driver asks for the members, or whether some are a quorum.", question_parts),
         *map(about_input, in_order_of_cost(INPUTS)),
         CodeTheorem(

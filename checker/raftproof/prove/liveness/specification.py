@@ -71,6 +71,7 @@ LEADER_IS_LISTED = {"it is listed": is_listed(n, configuration_of[e])}
 MORE_GUARDS: dict[str, Mapping[str, Expression]] = {
     "ClientRequest": LEADER_IS_LISTED,
     "ChangeConfiguration": LEADER_IS_LISTED,
+    "LoseEntries": {"it stays listed": is_listed(n, configuration_at(n, last))},
     "AppendEntries": {"the receiver is listed": is_listed(receiver[m], configuration(n))},
     "HandleAppendEntries": {"it is the receiver": receiver[m] == n},
 }

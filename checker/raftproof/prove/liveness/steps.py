@@ -18,10 +18,12 @@ from raftproof.prove.code import lemmas
 from raftproof.prove.code.assumptions import SENDER, any_input, any_state, assume_lemmas
 from raftproof.prove.code.conditions import (
     SymbolicStep,
+    after_a_loss,
     any_batch_size,
     durable,
     interpreter_for,
     leading_or_not,
+    up_to,
 )
 from raftproof.prove.code.explanation import first_of
 from raftproof.prove.code.outputs import each_item, has_output, of_class, sent
@@ -265,6 +267,9 @@ class CodeStep(StepView):
         self.before = view_before(before)
         self.sender = SENDER
         if cls is Restart:
+            if leads and path.fork(arbitrary(bool, "loses_entries")):
+                before = self._after_a_loss(spec, before)
+                seen.before = seen.before.but(log=before.log)
             seen.result = self._ask("start", SERVER, durable(before))
             after, self.outputs = seen.checked("the state after a restart", seen.result, core.ServerState), Items([])
             self._request = RecordValue(Restart, {})
@@ -285,6 +290,15 @@ class CodeStep(StepView):
         )
         self.resets_timer = has_output(self.outputs, core.ResetElectionTimer)
         self.has_answered = arbitrary(frozenset[int], "answered").has
+
+    def _after_a_loss(self, spec: SpecState, leader: RecordValue) -> RecordValue:
+        """Return a leader without some of the entries that its rules have let it write last."""
+        rest = after_a_loss(self._interpreter, spec, leader)
+        written = path.unknown("written")
+        path.assume(leader.log.snapshot.last_included_index <= written, written <= spec.last)
+        disk = durable(up_to(self._interpreter, leader, written))
+        path.assume(truth(self._ask("may_write_last", disk, self._whole_state)))
+        return rest
 
     def _ask(self, rule: str, *arguments: Value) -> Value:
         return self._interpreter.call(self._interpreter.attribute(self._rules, rule), *arguments)

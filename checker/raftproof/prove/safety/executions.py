@@ -78,7 +78,8 @@ USUAL_OPERATION = (
     ActionStep("HandleVote", {"n": 2, "v": 1, "t": 1}),
     ActionStep("BecomeLeader", {"n": 2, "q": frozenset({1, 2})}),
     ActionStep("ClientRequest", {"n": 2, "e": Entry(1, 0, ALL)}),
-    ActionStep("StepAside", {"n": 2}),
+    ActionStep("ClientRequest", {"n": 2, "e": Entry(1, 0, ALL)}),
+    ActionStep("LoseEntries", {"n": 2, "last": 1}),
     # Server 0 leads term 2. Server 2 deletes the entry that no other server has.
     ActionStep("UpdateTerm", {"n": 0, "t": 1}),
     ActionStep("Timeout", {"n": 0}),
@@ -114,6 +115,7 @@ USUAL_OPERATION = (
     ActionStep("HandleAcknowledgement", {"n": 0, "p": 1, "i": 3, "u": 2}),
     ActionStep("AdvanceCommitIndex", {"n": 0, "i": 3, "q": frozenset({0, 1})}),
     ActionStep("Apply", {"n": 0, "i": 3}),
+    ActionStep("StepAside", {"n": 0}),
     ActionStep("Restart", {"n": 0, "commit": 1, "i": 1}),
 )
 """An execution that contains every action of the specification: three servers, of which one is removed."""

@@ -48,7 +48,11 @@ FEATURES = (
     Feature("forwarding", {"forwarding": True}, arrives(core.ClientMessage)),
     Feature("heartbeats", {"heartbeats": 1}, leader_gets(core.HeartbeatTimeout)),
     Feature("snapshots", {"compactions": 1}, arrives(core.InstallSnapshot)),
-    Feature("crashes", {"crashes": 1, "saved_commits": True}, lambda _, input: isinstance(input, Crash)),
+    Feature(
+        "crashes",
+        {"crashes": 1, "saved_commits": True, "lost_entries": True},
+        lambda _, input: isinstance(input, Crash),
+    ),
     Feature("new leaders", {"terms": 2}, replicates(lambda entry: entry.term > 1)),
     Feature("PreVote", {"pre_vote": True, "terms": 2}, arrives(core.PreVoteResponse)),
     Feature("CheckQuorum", {"quorum_timeouts": 1}, leader_gets(core.CheckQuorum)),

@@ -147,6 +147,19 @@ class ForgetLog(Raft):
         )
 
 
+@mutant(
+    properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST,
+    Bounds(servers=1, terms=1, writes=1, crashes=1, lost_entries=True),
+    "thesis, section 10.2.1",
+    "LoseEntries",
+)
+class CommitUnwrittenEntries(Raft):
+    """A leader may write its new entries last, even if it has committed them."""
+
+    def may_write_last(self, disk: core.DurableState, state: core.ServerState) -> bool:
+        return self.lacks_only_new_entries(disk, state)
+
+
 # Replication
 
 

@@ -9,7 +9,8 @@ only on the state of server n and on sent messages, never on the absence of a me
 new number). A received message was sent in an earlier step, which was validated too.
 
 The specification's term, vote and log are those in the server's memory. A crash is the action Restart, which keeps
-them, while the implementation restarts from its disk. This reveals data that was not persisted.
+them, while the implementation restarts from its disk. This reveals data that was not persisted. Only a crash that
+the rule `may_write_last` has allowed to lose entries is the action LoseEntries first.
 """
 
 from collections.abc import Iterator
@@ -58,6 +59,8 @@ class Observed(NamedTuple):
     """The server after a crash at the end of the step, or None."""
     voters: frozenset[int] = frozenset()
     """The voters of the first configuration."""
+    lost_entries: int = 0
+    """The entries that it had not written yet at the crash."""
 
 
 def observed(before: ModelNode, input: ModelInput | Deliver, step: Step) -> Observed:
@@ -68,7 +71,7 @@ def observed(before: ModelNode, input: ModelInput | Deliver, step: Step) -> Obse
     after: ModelNode = step.state  # type: ignore[assignment]
     sends: Any = tuple([core.Send(sent.to, sent.message) for sent in step.sends])  # type: ignore[arg-type]
     if isinstance(input, Crash):
-        return Observed(before.server, None, before.server, (), after.server)
+        return Observed(before.server, None, before.server, (), after.server, lost_entries=input.lost_entries)
     received = core.Receive(input.sender, input.message) if isinstance(input, Deliver) else None  # type: ignore[arg-type]
     if before.crash_after is None or isinstance(input, NondeterministicChoice):
         return Observed(before.server, received, after.server, sends, None)
@@ -156,9 +159,9 @@ class Refinement:
             return []
 
     def _visible(self, step: Observed) -> Observed:
-        before, received, after, sends, restarted, _ = step
-        return Observed(
-            visible(before), received, visible(after), sends, restarted and visible(restarted), self._voters
+        restarted = step.restarted and visible(step.restarted)
+        return step._replace(
+            before=visible(step.before), after=visible(step.after), restarted=restarted, voters=self._voters
         )
 
     def explanation(self, before: ModelNode, input: ModelInput | Deliver, step: Step) -> str | None:
@@ -191,6 +194,7 @@ class Refinement:
             tuple(core.Send(to, permute_message(message, names)) for to, message in dict.fromkeys(sends)),
             renamed(step.restarted) if step.restarted else None,
             voters,
+            step.lost_entries,
         )
 
     def _validate(self, step: Observed) -> StepViolation | None:
@@ -202,7 +206,7 @@ class Refinement:
 
     def _explain(self, observed: Observed) -> list[str]:
         """Take and return the actions that a step consists of. Raises StepViolation if one is not possible."""
-        before, received, after, sends, restarted, voters = observed
+        before, received, after, sends, restarted, voters, lost_entries = observed
         name = self._names[before.id]
         first = members_of(core.Configuration(voters))
         sequence = ActionSequence(self._actions, name, self._server(before, first))
@@ -221,6 +225,8 @@ class Refinement:
         for message in step.sends:
             check_sent(sequence, message)
         check_commands(before, received, after, sends)
+        if lost_entries:
+            sequence.lose_entries(after.log.last_index - lost_entries)
         if restarted:
             sequence.restart(restarted.commit_index, 0, first)
             state = msgspec.convert(trace.state_record(self._names, restarted), TraceState)

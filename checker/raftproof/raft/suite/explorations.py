@@ -44,6 +44,9 @@ class Exploration(NamedTuple):
 S0_LEADS = {1: 0}
 S0_THEN_S1 = {1: 0, 2: 1}
 
+ONE_CRASH = Bounds(crashes=1, saved_commits=True, lost_entries=True)
+"""With all that a driver may have saved, or not yet written."""
+
 PROMOTION = Bounds(
     writes=0, changes=2, spares=1, learners=True, promotions_only=True, candidates=S0_THEN_S1, cut=((0, 2), (2, 3))
 )
@@ -62,7 +65,7 @@ BY_HAND = (
     ),
     Exploration(
         "one server",
-        Bounds(servers=1, crashes=1, saved_commits=True, reads=1, compactions=1, quorum_timeouts=1, pre_vote=True),
+        replace(ONE_CRASH, servers=1, reads=1, compactions=1, quorum_timeouts=1, pre_vote=True),
         ("A leader steps down",),
         also=(LIVENESS,),
     ),
@@ -150,7 +153,7 @@ BY_HAND = (
     ),
     Exploration(
         "snapshots and crashes",
-        Bounds(servers=2, crashes=1, crash_points=True, saved_commits=True, compactions=1, candidates=S0_THEN_S1),
+        replace(ONE_CRASH, servers=2, crash_points=True, compactions=1, candidates=S0_THEN_S1),
     ),
     Exploration(
         "members and crashes",

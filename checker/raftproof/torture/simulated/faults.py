@@ -105,11 +105,13 @@ async def keep_down(cluster: SimulatedCluster, server: VirtualHost, fault: Fault
 
 
 async def crash_within_sync(cluster: SimulatedCluster, fault: Fault) -> None:
-    """Crash a server during its next sync; start it again later."""
+    """Crash a server during its next sync; start it again later. The sync is slow: a leader's followers are faster."""
     server = cluster.active[fault.victim]
+    server.disk.max_sync_s = MAX_SYNC_S + fault.amount / 2
     server.disk.before_next_sync = lambda: cluster.crash(server, loses_power=fault.amount > POWER_LOSS_ABOVE)
     await asyncio.sleep(fault.seconds)
     server.disk.before_next_sync = None
+    server.disk.max_sync_s = MAX_SYNC_S
     cluster.start(server)
 
 

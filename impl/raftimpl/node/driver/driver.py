@@ -4,6 +4,10 @@ Everything runs on one event loop. Each round passes all queued inputs to the co
 fsync, and only then sends messages, applies entries and answers clients. So no output is executed before the Persist
 outputs that precede it are durable, and many clients share an fsync (group commit).
 
+There is one exception, so that a commit waits for one fsync and not for two in a row (thesis 10.2.1). If a leader has
+only appended uncommitted entries, it sends them first, and writes while its followers do. The next round begins after
+that write, so it counts only durable entries.
+
 A large entry is applied in slices while later rounds run, so the state machine may be behind the core's commit index.
 
 It stops if an invariant is broken, or the disk or the state machine fails: `run` raises, and no client is answered.
@@ -111,7 +115,7 @@ class Driver:
         # A round
         self._inbox = Inbox(limits)
         self._wakeup = asyncio.Event()  # set whenever another round may have work
-        self._outputs: list[core.Output] = []  # of this round; they wait for its fsync
+        self._outputs: list[core.Output] = []  # of this round; most wait for its fsync
         self._timers = Timers(loop, timing, raft, self.state, self.random, self.enqueue, self.tick, self.fail)
         self.is_stopping = False  # once true, it stays so: a restart makes a new driver
         self._failure: Exception | None = None  # the first one, because later ones may only be its effects
@@ -325,7 +329,7 @@ class Driver:
             self._notify()
 
     async def _process_inputs(self) -> None:
-        """Process one round of inputs; make the records durable; then execute the other outputs."""
+        """Process one round of inputs, make the records durable, and execute the other outputs."""
         before = self.state
         records = self.disk.records
         self._step_inbox()
@@ -334,25 +338,31 @@ class Driver:
             self._on_new_leader()
         self._propose_client_requests()
         self._throttle.on_round()
-        if self._recorder:
-            self._recorder.flush()  # before the fsync, so that the trace has every step that others can see
-        if self.disk.records != records:
-            began = self._loop.time()
-            await self.disk.sync()
-            self.on_sync(self._loop.time() - began)
+        must_write = self.disk.records != records
+        writes_last = must_write and self.raft.may_write_last(core.durable(before), self.state)
+        if self._recorder:  # before any output, so that the trace has every step that others can see
+            self._recorder.flush(visible_after=records if writes_last else None)
+        if must_write and not writes_last:
+            await self._sync()
         if (before.log.changes, before.log.snapshot) != (self.state.log.changes, self.state.log.snapshot):
             self._update_membership_view(self.membership_view.configuration)
         if self.state.commit_index != before.commit_index:
             await self._record_commit()  # before any client sees these entries
         self._execute_outputs()
         if has_new_leader:
-            if self.state.leader_id not in (None, before.leader_id):
-                self.leader_changes += 1
+            self.leader_changes += self.state.leader_id not in (None, before.leader_id)
             self._notify()
+        if writes_last:
+            await self._sync()
         if compaction := self._snapshotter.next_compaction(self.state, self.replica, self._is_needed_by_follower):
             self.enqueue(compaction)
         if not self._inbox:  # the core has ignored the snapshots that are left
             self._loaded_replicas.clear()
+
+    async def _sync(self) -> None:
+        began = self._loop.time()
+        await self.disk.sync()
+        self.on_sync(self._loop.time() - began)
 
     async def _record_commit(self) -> None:
         self.disk.record_commit(self.state.commit_index)

@@ -1,10 +1,10 @@
 """A server's part of a trace: all its steps, with times of a logical clock, in a file of its own.
 
-A step is written to this file before its records are fsynced, and nothing of it is visible to other servers before that
-fsync. So the files of all servers together contain every step that others can have seen, even of killed servers. They
-may also contain steps whose records were lost in a crash. `records` identifies these: it is the number of the last
-record that a step needs, and the next start contains the number of recovered records. `raftproof.torture.trace_merge`
-removes lost steps when it merges the files.
+A step is written to this file before anything of it is visible to other servers. So the files of all servers together
+contain every step that others can have seen, even of killed servers. They may also contain steps that a crash has
+undone before that. `records` identifies these: it is the number of the last record that must be durable before the step
+is visible, and the next start contains the number of recovered records. `raftproof.torture.trace_merge` removes undone
+steps when it merges the files. It keeps those of a leader that has sent its entries before it wrote them.
 
 The clock is Lamport's: it increases with each step, and exceeds the clock of every received message.
 """
@@ -37,12 +37,14 @@ class StepRecorder:
         self._file = file
         self._names = names
         self._last = clock
-        self._unwritten: list[bytes] = []  # written once a round, to save system calls
+        self._unwritten: list[Line] = []  # written once a round, to save system calls
 
     def started(self, state: ServerState, records: int) -> int:
         """Record a start with the recovered log; return the logical clock to continue from."""
         self._last += 1
-        self._add_line(self._last, records, trace.start_record(self._names, state, Log((), state.log.snapshot)))
+        start = trace.start_record(self._names, state, Log((), state.log.snapshot))
+        start.setdefault("log", {"keep": state.log.last_index})  # a leader may have lost all entries after its snapshot
+        self._add_line(self._last, records, start)
         self.flush()
         return self._last
 
@@ -54,13 +56,17 @@ class StepRecorder:
         self._add_line(clock, records, trace.step_record(self._names, before, input, step.state, step.outputs))
 
     def _add_line(self, clock: int, records: int, step: trace.Json) -> None:
-        line = Line(clock, records, msgspec.Raw(ENCODER.encode(step)))
-        self._unwritten.append(ENCODER.encode(line) + b"\n")
+        self._unwritten.append(Line(clock, records, msgspec.Raw(ENCODER.encode(step))))
 
-    def flush(self) -> None:
-        """Write the recorded steps to the operating system, so that they survive a crash of this process."""
+    def flush(self, visible_after: int | None = None) -> None:
+        """Write the recorded steps to the operating system, so that they survive a crash of this process.
+
+        `visible_after` is the last record that they need, if they do not wait for their own records.
+        """
+        if visible_after is not None:
+            self._unwritten = [Line(line.clock, visible_after, line.step) for line in self._unwritten]
         if self._unwritten:
-            self._file.write(b"".join(self._unwritten))
+            self._file.write(ENCODER.encode_lines(self._unwritten))
             self._file.flush()
             self._unwritten.clear()
 

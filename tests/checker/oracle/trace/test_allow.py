@@ -176,7 +176,8 @@ STEPS: dict[str, tuple[list[Record], list[str]]] = {
         [*COMMITTED, step("b", "start", state(1, "a", "follower", 1, 2), log=log(1, SECOND))],
         ["longer-log-after-restart"]),
     "a restart loses an entry": (
-        [header(), *ELECTION, step("a", "start", state(1, "a", "follower", 0, 0), log=log(0))], ["Restart.log"]),
+        [header(), *ELECTION, step("a", "other", state(1, "a", "follower", 0, 1)),
+         step("a", "start", state(1, "a", "follower", 0, 0), log=log(0))], ["Restart.log"]),
     "other learners": (
         [*COMMITTED, step("b", "other", {**FOLLOWS, "configuration": {"voters": ABC, "learners": ["d"]}})],
         ["report-other-learners"]),

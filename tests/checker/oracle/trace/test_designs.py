@@ -110,6 +110,16 @@ TRACES: dict[str, tuple[list[Record], list[str]]] = {
     "a restart invents a term": (
         [header(), *STARTED, of_a("start", 2, "follower", 0, 0, voted=None)], ["Restart.term"]),
 
+    "a leader loses its uncommitted entry": (
+        [header(), *ELECTION, step("a", "start", state(1, "a", "follower", 0, 0), log=log(0))], []),
+    "a follower loses an entry": (
+        [header(), *ELECTION,
+         gets(append("ab", 1, (0, 0), [FIRST], 0), state(1, "a", "follower", 0, 1), log=log(0, FIRST)),
+         step("b", "start", state(1, "a", "follower", 0, 0), log=log(0))], ["Restart.log"]),
+    "a sole voter loses an entry, and leads its term again": (
+        [*UNCOMMITTED, step("a", "start", state(1, "a", "follower", 0, 0), log=log(0)),
+         of_a("other", 1, "leader", 0, 1, FIRST)], ["lead-without-candidacy", "lead-without-a-quorum"]),
+
     "a learner before an own commit": (
         [APPENDED, *ELECTION, of_a("propose", 1, "leader", 0, 2, members(1, "abc", "d"))], []),
     "a learner while a change is pending": (

@@ -25,6 +25,7 @@ from tests.support.marks import thorough, thorough_except
 
 UNSAFE = {
     "Start": "forget-snapshot",
+    "Writing last": "commit-unwritten-entries",
     "RequestVote": "vote-for-whoever-asks-first compare-index-only compare-term-only never-persist-vote "
     "persist-vote-later send-before-persist forget-log last-term-of-no-entry sticky-server-grants-votes "
     "never-reset-timer",
@@ -198,7 +199,7 @@ def test_a_server_uses_the_rules_only_as_the_proof_does() -> None:
     ]
     nodes = [node for tree in trees for node in ast.walk(tree)]
     used = {node.attr for node in nodes if isinstance(node, ast.Attribute) and ast.unparse(node.value).endswith("raft")}
-    assert used == {"start", "step", "first_configuration", *QUESTIONS}
+    assert used == {"start", "step", "first_configuration", "may_write_last", *QUESTIONS}
     (made,) = (node for node in nodes if isinstance(node, ast.Call) and ast.unparse(node.func) == "parts.raft")
     shape = made_with(lambda *positional, **keywords: (len(positional), list(keywords)), **OPTIONS)
     assert (len(made.args), [each.arg for each in made.keywords]) == shape

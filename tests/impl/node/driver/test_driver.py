@@ -101,6 +101,41 @@ async def test_nothing_is_sent_before_it_is_durable() -> None:
 
 
 @in_virtual_time
+async def test_a_leader_sends_before_it_writes_and_commits_afterwards() -> None:
+    await write_with_a_stalled_leader(3)
+
+
+@in_virtual_time
+async def test_a_sole_voter_writes_first() -> None:
+    await write_with_a_stalled_leader(1)
+
+
+async def write_with_a_stalled_leader(servers: int) -> None:
+    """The followers get the entry, but no server applies it before the leader's disk has it."""
+    async with nodes(servers) as world:
+        leader = await world.leader()
+        await leader.write(Put(KEY, b"old"))
+        await asyncio.sleep(TIMING.election_timeout)
+        durable = leader.state.log.last_index
+        may_finish = asyncio.Event()
+        sync = leader.disk.sync
+
+        async def stalled() -> None:
+            await may_finish.wait()
+            await sync()
+
+        with patch.object(leader.disk, "sync", stalled):
+            write = asyncio.create_task(leader.write(Put(KEY, b"new")))
+            await asyncio.sleep(TIMING.election_timeout / 2)
+            others = [disk for server, disk in world.network.disks.items() if server != leader.state.id]
+            assert [disk.durable.log.last_index for disk in others] == [durable + 1] * (servers - 1)
+            assert [value_at(world, server) for server in world.up] == [b"old"] * servers
+            may_finish.set()
+            await write
+        assert value_at(world, leader.state.id) == b"new"
+
+
+@in_virtual_time
 async def test_writes_continue_after_a_leader_crash_and_none_is_lost() -> None:
     async with nodes() as world:
         leader = await world.leader()

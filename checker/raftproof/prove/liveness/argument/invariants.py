@@ -149,11 +149,18 @@ def core_is_restricted(k: Step, p: Server) -> Claim:
         all_of(
             implies(gets(k, Append), step(source(k)).after.lists(actor(k))),
             negation(laws.appends_as_stranger(now)),
+            implies(all_of(gets(k, Restart), now.before.leads), now.after.lists(actor(k))),
             implies(is_change, laws.may_follow(now.before, now.after, p)),
         ),
         servers=[actor(k)],
         numbers=[0],
-        by=[receivers_are_listed, step_invariants_hold, laws.members_move_forward, laws.strangers_only_follow],
+        by=[
+            receivers_are_listed,
+            step_invariants_hold,
+            laws.members_move_forward,
+            laws.restarts_with_its_members,
+            laws.strangers_only_follow,
+        ],
     )
 
 

@@ -204,6 +204,12 @@ def members_move_forward(step: StepView, peer: Id) -> Term:
     return any_of(step.is_from_leader, if_else(step.appends_change, is_changed, has_same_members(before, after, peer)))
 
 
+@law(Restart)
+def restarts_with_its_members(step: StepView, peer: Id) -> Term:
+    """A leader that crashes before its last write loses no membership change."""
+    return has_same_members(step.before, step.after, peer)
+
+
 def is_no_stranger(state: ServerView) -> Term:
     return any_of(state.is_follower, state.lists(state.id))
 

@@ -18,6 +18,10 @@ that restarts from a snapshot knows that its entries are committed. Leadership t
 chosen time. A learner is a server that is not a voter of the configuration. A server that joins the cluster
 has an empty log.
 
+Each action is durable at once, with one exception: a leader may write its new entries while it replicates
+them, as long as it has not committed them (LoseEntries). A server that loses its disk is outside Raft's
+assumptions.
+
 To read the basic protocol first, think of `configuration(n)` as all servers, and skip the last section. In
 that section, log entries change the configuration. Implementations differ in when such a change takes
 effect on a server: when the entry is in its log (thesis), or when the server has applied it (etcd).
@@ -830,6 +834,27 @@ Restart(n, commit, i) ==
     /\ match_index' = [match_index EXCEPT ![n] = [p \in Server |-> 0]]
     /\ UNCHANGED <<persistent, messages, ghosts>>
 
+\* A leader may send its new entries while it writes them. If it crashes meanwhile, it loses those after some
+\* index. Restart follows. (thesis, section 10.2.1)
+LoseEntries(n, last) ==
+    \* it leads
+    /\ leader[n]
+    \* it loses the entries after this index
+    /\ 0 <= last /\ last < last_index[n]
+    \* they are of its term
+    /\ log[n][last + 1].term = current_term[n]
+    \* it has committed none of them
+    /\ commit_index[n] <= last
+    /\ leader' = [leader EXCEPT ![n] = FALSE]
+    /\ last_index' = [last_index EXCEPT ![n] = last]
+    /\ acknowledged' = [acknowledged EXCEPT ![n][current_term[n]] = last]
+    /\ UNCHANGED <<current_term, voted, voted_for, log, candidate, commit_index, applied, votes_granted,
+                   match_index, messages, elected, leader_of, voters, leader_last, leader_log, committed,
+                   committers, commit_term, commit_point, append_commit_term, append_commit_point,
+                   told_commit_term, told_commit_point, elected_then, committed_then, election_last,
+                   election_counted, election_commit_term, election_commit_point, commit_last,
+                   commit_counted, earlier_commit_term, earlier_commit_point, change_settled>>
+
 \* A leader appends an entry that changes the configuration, once the change before it is settled. (thesis,
 \* sections 4.1 and 4.3; the last guard is the correction of 2015)
 ChangeConfiguration(n, e) ==
@@ -884,6 +909,7 @@ Next ==
     \/ \E n \in Server, x \in Read, k \in Index, q \in Quorum : ConfirmRead(n, x, k, q)
     \/ \E n \in Server, x \in Read, k \in Index : AnswerRead(n, x, k)
     \/ \E n \in Server, commit, i \in Index : Restart(n, commit, i)
+    \/ \E n \in Server, last \in Index : LoseEntries(n, last)
     \/ \E n \in Server, e \in Entry : ChangeConfiguration(n, e)
 
 Spec == Init /\ [][Next]_vars
@@ -1070,6 +1096,11 @@ LeaderAcknowledgesItself == \A n \in Server : leader[n] => last_index[n] <= ackn
 \* No acknowledgement claims more than the server has acknowledged.
 AcknowledgementsAreKept ==
     \A n \in Server, t \in Term, i \in Index : <<n, t, i>> \in acknowledgement => i <= acknowledged[n][t]
+
+\* An acknowledgement is of a term that has a leader, and does not come from a server that still leads it.
+LeadersSendNoAcknowledgement ==
+    \A n \in Server, t \in Term, i \in Index :
+       <<n, t, i>> \in acknowledgement => elected[t] /\ ~(leader[n] /\ t = current_term[n])
 
 \* The follower has acknowledged all entries up to the match index.
 MatchIndexWasAcknowledged ==
@@ -1351,6 +1382,7 @@ Inv ==
     /\ AcknowledgedIsThere
     /\ LeaderAcknowledgesItself
     /\ AcknowledgementsAreKept
+    /\ LeadersSendNoAcknowledgement
     /\ MatchIndexWasAcknowledged
     /\ ServersKeepAcknowledgedEntries
     /\ CandidatesHaveTheEntriesOfTheirVoters

@@ -4,9 +4,10 @@ Most of them drop a guard that serves liveness or efficiency. If the proof fails
 """
 
 from raftspec.proof import RAFT
-from raftspec.raft import voted
+from raftspec.raft import leader, n, voted
 from tests.checker.prove.safety.controls.changing import (
     harmless,
+    with_guard,
     without_assignment,
     without_guard,
 )
@@ -30,9 +31,9 @@ HARMLESS = (
         "A term without a leader endangers nothing.",
     ),
     harmless(
-        "acknowledge-committed-while-leading",
-        without_guard(RAFT.action("AcknowledgeCommitted"), "the server is a follower"),
-        "A candidate or leader acknowledges what is committed.",
+        "acknowledge-committed-as-candidate",
+        with_guard(RAFT.action("AcknowledgeCommitted"), "the server is a follower", ~leader[n]),
+        "A candidate acknowledges what is committed.",
         "It has these entries.",
     ),
     harmless(

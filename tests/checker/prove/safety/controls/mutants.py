@@ -28,6 +28,7 @@ from raftspec.raft import (
     greater,
     i,
     k,
+    last,
     last_index,
     last_term,
     leader,
@@ -75,6 +76,7 @@ HANDLE_ACKNOWLEDGEMENT = RAFT.action("HandleAcknowledgement")
 ADVANCE_COMMIT_INDEX = RAFT.action("AdvanceCommitIndex")
 STEP_ASIDE = RAFT.action("StepAside")
 RESTART = RAFT.action("Restart")
+LOSE_ENTRIES = RAFT.action("LoseEntries")
 REFUSE_APPEND_ENTRIES = RAFT.action("RefuseAppendEntries")
 ACKNOWLEDGE_COMMITTED = RAFT.action("AcknowledgeCommitted")
 APPLY = RAFT.action("Apply")
@@ -444,6 +446,35 @@ REPLICATION = (
         "A server that restarts has lost its log.",
         ("Servers Keep Acknowledged Entries",),
         "Leader Completeness",
+    ),
+    mutant(
+        "lose-committed-entries",
+        without_guard(LOSE_ENTRIES, "it has committed none of them"),
+        "A leader commits an entry that it has not written yet, and crashes.",
+        ("Committers Acknowledged",),
+        "Leader Completeness",
+    ),
+    mutant(
+        "lose-entries-of-earlier-terms",
+        without_guard(LOSE_ENTRIES, "they are of its term"),
+        "A leader crashes, and loses an entry that it has acknowledged to an earlier one.",
+        ("Servers Keep Acknowledged Entries",),
+        "Leader Completeness",
+    ),
+    mutant(
+        "lose-entries-as-follower",
+        without_guard(LOSE_ENTRIES, "it leads"),
+        "A follower crashes, and loses an entry that it has acknowledged.",
+        ("Acknowledgements Are Kept",),
+        "Leader Completeness",
+    ),
+    mutant(
+        "gain-entries-in-a-crash",
+        with_guard(LOSE_ENTRIES, "it loses the entries after this index", last >= 0),
+        "A leader crashes, and its log is longer than before.",
+        ("Entries Come From Leaders",),
+        None,
+        "What an execution leaves behind a leader's log is of earlier terms; the induction does not know that.",
     ),
     mutant(
         "keep-only-the-snapshot-on-restart",

@@ -356,6 +356,28 @@ def restart_without_log(run: Cluster) -> None:
     run.elect(2, 1, term=2)
 
 
+def lose_a_committed_entry(run: Cluster) -> None:
+    """The leader is in the commit quorum of an entry, and loses it."""
+    commit_an_entry(run)
+    run.perform("LoseEntries", n=0, last=0)
+    run.elect(2, 0, term=2)
+
+
+def lose_an_acknowledged_entry(run: Cluster) -> None:
+    """A server in the commit quorum of an entry becomes the next leader, and loses it."""
+    commit_an_entry(run)
+    run.elect(1, 2)
+    run.perform("LoseEntries", n=1, last=0)
+    run.elect(2, 1, term=3)
+
+
+def lose_an_entry_as_follower(run: Cluster) -> None:
+    """A follower in the commit quorum of an entry loses it."""
+    commit_an_entry(run)
+    run.perform("LoseEntries", n=1, last=0)
+    run.elect(2, 1, term=2)
+
+
 def restart_from_the_snapshot(run: Cluster) -> None:
     """A server in the commit quorum of two entries keeps only the first, from its snapshot."""
     commit_an_entry(run)
@@ -874,6 +896,9 @@ SCRIPTS: Mapping[str, Script] = {
     "always-truncate": Script(heartbeat_truncates),
     "never-truncate": Script(keep_conflicting_suffix, servers=5),
     "forget-log-on-restart": Script(restart_without_log),
+    "lose-committed-entries": Script(lose_a_committed_entry),
+    "lose-entries-of-earlier-terms": Script(lose_an_acknowledged_entry),
+    "lose-entries-as-follower": Script(lose_an_entry_as_follower),
     "keep-only-the-snapshot-on-restart": Script(restart_from_the_snapshot),
     "commit-without-min": Script(commit_beyond_the_log),
     "acknowledge-the-whole-log": Script(acknowledge_a_conflict),

@@ -35,6 +35,7 @@ WEIGHTS: Mapping[str, float] = {
     "TellCommitted": 0.2,
     "StepAside": 0.05,
     "Restart": 0.05,
+    "LoseEntries": 0.05,
 }
 """Action weights in guided executions: failures are rare, and most messages arrive."""
 

@@ -1,0 +1,177 @@
+"""Pending writes: nothing is acknowledged, voted or counted that is not on the disk.
+
+A server with pending writes has two states. That in memory takes the actions of the specification as usual. That on the
+disk follows later, and a restart returns to it. This module has the guards that connect the two: each vote,
+acknowledgement and commit is a *promise*, which the disk must keep from then on.
+
+For the log, these are the guards of the *queue model*, which docs/design/disks.md derives from the specification, and
+which is proved for every size. That model writes term and vote at once, and no write fails in it. Beyond it the guards
+still name causes, but only the safety properties back the verdict.
+"""
+
+from collections.abc import Iterator
+
+import msgspec
+from msgspec.structs import replace
+
+from raftproof.oracle import steps as msg
+from raftproof.oracle.actions import StepViolation
+from raftproof.oracle.errors import MalformedStepError
+from raftproof.oracle.inference import FROM_LEADER, PRE_VOTES
+from raftproof.oracle.log import SpecLog
+from raftproof.oracle.server import SpecServer, TermIndex
+from raftproof.oracle.trace.guards import PENDING_WRITES
+from raftproof.wording import counted
+
+MAX_PAST_STATES = 3_000
+"""Three for each term that begins while one write is pending."""
+
+ANY_ROLE = ""
+
+SENDER_ROLES: dict[type, str] = {**dict.fromkeys(FROM_LEADER, "leader"), msg.RequestVote: "candidate"}
+
+
+class Promise(msgspec.Struct, frozen=True):
+    """Others rely on a server to have this term or a later one, this vote in it, and its log up to `last`."""
+
+    term: int = 0
+    vote: str | None = None
+    last: int = 0
+
+    def joined(self, other: "Promise") -> "Promise":
+        later = max(self, other, key=lambda promise: (promise.term, promise.vote is not None))
+        return Promise(later.term, later.vote, max(self.last, other.last))
+
+
+class PastState(msgspec.Struct):
+    """A state that a server has left. Up to `kept`, no leader has replaced its entries since."""
+
+    server: SpecServer
+    kept: int
+
+
+class DiskPromises:
+    """The disk of one server, its promises, and the states whose messages may still wait for a write."""
+
+    def __init__(self) -> None:
+        self._disk = SpecServer()
+        self._promised = Promise()
+        self._past: dict[tuple[int, str], PastState] = {}
+        """The last state in each term and role, since the last time that no write was pending."""
+        self._is_idle = True
+        self._has_failed = False
+
+    def begin_step(self, step: msg.TraceStep) -> None:
+        """Take the reported disk. Raises MalformedStepError."""
+        if step.event == "start" or (self._is_idle and step.event != "other"):  # "other" may end the last completion
+            self._past.clear()
+        self._is_idle = not step.pending
+        self._has_failed = step.event == "fail" or (self._has_failed and step.event != "start")
+        if step.disk is not None:
+            self._disk = SpecServer(step.disk.term, step.disk.vote, log_after(self._disk.log, step.disk.log))
+
+    def after_crash(self, server: SpecServer) -> SpecServer:
+        """Return a server with the term, the vote and the log of its disk."""
+        disk = self._disk
+        has_heard_leader = server.acknowledged.term >= disk.current_term or disk.log != server.log
+        return replace(
+            server,
+            current_term=disk.current_term,
+            voted_for=disk.voted_for,
+            log=disk.log,
+            leader=False,
+            commit_index=min(server.commit_index, disk.log.common_with(server.log)),
+            acknowledged=TermIndex(disk.current_term if has_heard_leader else 0),
+            leader_commit=TermIndex(),
+        )
+
+    def leave(self, before: SpecServer, after: SpecServer) -> None:
+        """Note that the state in memory changes. A promise ends where a later leader replaces the entries."""
+        if (before.current_term, before.role) != (after.current_term, after.role):
+            for role in (before.role, ANY_ROLE):
+                self._past[before.current_term, role] = PastState(before, before.log.last)
+            while len(self._past) > MAX_PAST_STATES:
+                del self._past[next(iter(self._past))]
+        if after.log is not before.log and (kept := after.log.common_with(before.log)) < before.log.last:
+            self._promised = replace(self._promised, last=min(self._promised.last, kept))
+            for past in self._past.values():
+                past.kept = min(past.kept, kept)
+
+    def origin_of(self, message: msg.Message, now: SpecServer) -> PastState:
+        """Return the state in which a message was made. It may have waited for a write, as it may in a network."""
+        term = message.term - (type(message) is msg.PreVote)
+        role = SENDER_ROLES.get(type(message), ANY_ROLE)
+        is_new = term == now.current_term and role in (now.role, ANY_ROLE)
+        present = PastState(now, now.log.last)
+        return present if is_new else self._past.get((term, role), present)
+
+    def is_within_queue_model(self, step: msg.TraceStep) -> bool:
+        """Return whether the proved model has a step: term and vote are on the disk, and no write has failed."""
+        state = step.state
+        is_written = (state.term, state.vote) == (self._disk.current_term, self._disk.voted_for)
+        is_late = any(0 < sent.term < state.term and not isinstance(sent, PRE_VOTES) for sent in step.sends)
+        return is_written and not (is_late or self._has_failed)
+
+    # The guards
+
+    def broken_promises(self, step: msg.TraceStep, now: SpecServer, counted_itself: int) -> Iterator[StepViolation]:
+        """Yield a violation for each promise that the disk does not keep after a step.
+
+        `counted_itself` is the index that the server has committed with itself in the quorum, or 0.
+        """
+        if step.disk is not None and (lack := self._lack(self._promised, now)):
+            yield StepViolation(PENDING_WRITES, f"a write takes back a promise: {lack}", "taken back")
+            self._promised = Promise()
+        promises = [each for message in step.sends for each in self._promises_in(message, now)]
+        if counted_itself:
+            promise = Promise(now.current_term, last=counted_itself)
+            promises.append(("commit", f"it counts itself to commit entry {counted_itself}", promise))
+        for guard, deed, promise in promises:
+            if lack := self._lack(promise, now):
+                yield StepViolation(PENDING_WRITES, f"{deed}, but {lack}", guard)
+            else:
+                self._promised = self._promised.joined(promise)
+
+    def _promises_in(self, message: msg.Message, now: SpecServer) -> Iterator[tuple[str, str, Promise]]:
+        """Yield the key of the guard, the deed in words, and the promise, if a message makes one."""
+        term = message.term
+        origin = self.origin_of(message, now)
+        match message:
+            case msg.AppendEntriesResponse(success=True, index=index) if index:
+                promise = Promise(term, last=min(index, origin.kept))
+                yield "acknowledgement", f"it acknowledges entry {index} in term {term}", promise
+            case msg.RequestVoteResponse(granted=True):
+                yield "vote", f"it votes for {message.to} in term {term}", Promise(term, message.to)
+            case msg.RequestVote():
+                yield "campaign", f"it asks for votes in term {term}", Promise(term, origin.server.voted_for)
+            case msg.AppendEntries() | msg.Heartbeat() | msg.InstallSnapshot():
+                yield "lead", f"it acts as the leader of term {term}", Promise(term, origin.server.voted_for)
+
+    def _lack(self, promise: Promise, now: SpecServer) -> str:
+        """Return what the disk lacks of a promise; "" if nothing."""
+        disk = self._disk
+        if disk.current_term < promise.term:
+            return f"its disk has term {disk.current_term}"
+        if disk.current_term == promise.term and promise.vote not in (None, disk.voted_for):
+            return f"its disk has {f'a vote for {disk.voted_for}' if disk.voted_for else 'no vote'}"
+        if disk.log.common_with(now.log) < promise.last:
+            return f"its disk has the log {disk.log}, not {now.log.cut(promise.last)}"
+        return ""
+
+
+def log_after(log: SpecLog, change: msg.LogChange | None) -> SpecLog:
+    if change is None:
+        return log
+    if change.keep > log.last:
+        kept = counted(change.keep, "entry", "entries")
+        raise MalformedStepError(f"a disk keeps {kept} of a log that ends at {log.last}")
+    return log.cut(change.keep).followed_by(map(msg.term_and_change, change.entries))
+
+
+def own_count(name: str, before: SpecServer, leader: SpecServer) -> int:
+    """Return the new commit index of a leader if its followers alone are no quorum for it; otherwise 0."""
+    others = leader.matching(leader.commit_index) - {name}
+    configurations = (before.configuration, leader.configuration)
+    needs_itself = not any(members.is_quorum(others) for members in configurations)
+    is_enough = any(members.is_quorum(others | {name}) for members in configurations)
+    return leader.commit_index if leader.commit_index > before.commit_index and needs_itself and is_enough else 0

@@ -1,0 +1,1 @@
+../../../../adapters/templates/java/pom.xml

@@ -1,0 +1,86 @@
+"""etcd's raft with AsyncStorageWrites, and raft-rs with its asynchronous Ready: see docs/findings/README.md."""
+
+import pytest
+
+from raftproof.adapter import ScriptedCluster, judge_adapter, scripted
+from tests.support.toolchains import adapter
+
+ETCD = ("-async-writes", "-check-quorum", "-step-down-on-removal")
+WORKAROUNDS = ("-hold-vote-requests", "-refuse-early-reads")
+RAFT_RS = ("--async-ready", "--check-quorum", "--step-down-on-removal")
+
+
+def lead_a_term_twice(cluster: ScriptedCluster, first: str, second: str) -> None:
+    """Server 1 leads without its disk, and reaches the group `first`. After a crash it reaches `second`, then all."""
+    cluster.stalled.add("1")
+    if cluster.campaign("1", cluster.setup.members):
+        cluster.replicate("1", first, "a")
+    cluster.reboot("1")
+    cluster.stalled.clear()
+    cluster.waiting.clear()
+    cluster.elect("1", second)
+    cluster.replicate("1", second, "b")
+    cluster.replicate("1", cluster.servers, "c")
+
+
+def applied_values(cluster: ScriptedCluster, server: str) -> list[str | None]:
+    return [value for value in cluster.values(server)[: cluster.applied[server]] if value in ("a", "b", "c")]
+
+
+@pytest.mark.parametrize(("options", "at_server_2"), [((), ["a", "c"]), (WORKAROUNDS, ["b", "c"])])
+def test_etcd_applies_different_commands_if_a_leader_forgets_its_term(
+    options: tuple[str, ...], at_server_2: list[str]
+) -> None:
+    with scripted(adapter("etcd_raft", *ETCD, *options), judged=False, pending_writes=True) as cluster:
+        lead_a_term_twice(cluster, first="12", second="13")
+        assert [applied_values(cluster, server) for server in "12"] == [["b", "c"], at_server_2]
+
+
+@pytest.mark.parametrize(("options", "is_stale"), [((), True), (WORKAROUNDS, False)])
+def test_a_sole_voter_of_etcd_answers_a_stale_read_after_a_crash(options: tuple[str, ...], is_stale: bool) -> None:
+    with scripted(adapter("etcd_raft", *ETCD, *options), "1", judged=False, pending_writes=True) as cluster:
+        cluster.elect("1", "1")
+        cluster.ask("propose", "1", value="a")
+        while not applied_values(cluster, "1"):
+            cluster.ask("complete", "1")
+        cluster.reboot("1")  # the commit index is still pending
+        cluster.elect("1", "1")
+        cluster.ask("read", "1", read="r1")
+        has_a = cluster.values("1").index("a") + 1
+        stale = [answer.applied for step in cluster.steps for answer in step.answers if answer.applied < has_a]
+        assert bool(stale) == is_stale
+
+
+def test_a_learner_of_raft_rs_applies_another_command_if_a_sole_voter_forgets_its_term() -> None:
+    with scripted(adapter("raft_rs", *RAFT_RS), "1", "2", judged=False, pending_writes=True) as cluster:
+        cluster.elect("1", "1")
+        cluster.replicate("1", "1")
+        cluster.ask("change", "1", member="2", to="learner")
+        cluster.replicate("1", "12", "before")
+        cluster.reboot("1")
+        cluster.settle("1")
+        lead_a_term_twice(cluster, first="12", second="1")
+        assert [applied_values(cluster, server) for server in "12"] == [["b", "c"], ["a", "c"]]
+
+
+@pytest.mark.parametrize(("library", "options"), [("etcd_raft", ETCD), ("raft_rs", RAFT_RS)])
+def test_the_scripts_find_the_forgotten_term(library: str, options: tuple[str, ...]) -> None:
+    [finding] = judge_adapter(adapter(library, *options), only=["scripts"], workers=1).findings
+    assert finding.rule == "Log Matching"
+    assert "lead-before-the-write" in finding.main.guards
+
+
+@pytest.mark.thorough
+def test_etcd_is_accepted_with_the_workarounds() -> None:
+    judgement = judge_adapter(adapter("etcd_raft", *ETCD, *WORKAROUNDS), effort=0.2)
+    assert judgement.is_accepted, str(judgement)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    "fault", ["acknowledge-before-the-write", "count-pending-entries", "trust-old-completions", "ignore-failed-writes"]
+)
+def test_a_fault_of_the_writes_in_the_adapter_of_etcd_is_found(fault: str) -> None:
+    judgement = judge_adapter(adapter("etcd_raft", *ETCD, *WORKAROUNDS, "-fault", fault), fail_fast=True)
+    assert judgement.verdict == "reject"
+    assert judgement.findings[0].main.saved.options.pending_writes
