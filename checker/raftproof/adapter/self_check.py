@@ -207,7 +207,13 @@ class QuestionScripts:
     def pending(self) -> None:
         expect("pending_writes" in self.begin().can, "the writes complete at once", NotApplicableError)
         cluster = self.begin(self.setup._replace(options=ClusterOptions(pending_writes=True)))
+        cluster.stalled.add("1")
+        steps = cluster.steps_of("timeout", "1")
+        if cluster.states["1"].term:  # a library may ask for pre-votes first
+            expect(any(step.pending for step in steps), '1 begins a term, but reports no "pending" write')
+        cluster.stalled.clear()
         cluster.expect_recovery("with pending writes")
+        expect(any(step.disk for step in cluster.steps), 'writes have completed, but no step reports its "disk"')
         cluster.stalled.update(cluster.servers)
         cluster.steps_of("propose", cluster.running_leaders()[0])
         complete(deliver_until_quiet(cluster, cluster.servers))
@@ -341,7 +347,7 @@ QUESTIONS = (
     Question(
         QuestionScripts.pending,
         "Does a crash lose the pending writes?",
-        "change the disk only when a write is stored, and start from that disk, not from the library's cache",
+        'report "pending" and "disk"; change the disk only when a write is stored, and start from that disk alone',
     ),
     Question(
         QuestionScripts.spare,

@@ -7,7 +7,7 @@ message in a trace. They are separate classes so that a change of the core canno
 """
 
 from operator import attrgetter
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, get_args
 
 import msgspec
 
@@ -18,6 +18,7 @@ FORMAT = "raftproof/trace/1"
 
 Role = Literal["follower", "pre-candidate", "candidate", "leader"]
 WriteEvent = Literal["sync", "complete", "fail"]
+WRITE_EVENTS = frozenset(get_args(WriteEvent))
 StepEvent = Literal[
     "start", "timeout", "heartbeat", "propose", "read", "compact", "transfer", "check_quorum", "receive", "other",
     WriteEvent,

@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import durable
@@ -130,6 +131,32 @@ def test_a_write_that_removes_an_acknowledged_entry_deviates() -> None:
     cluster.stalled.add("1")
     cluster.replicate("1", "12", "b")
     assert "overwrite-a-promise" in cluster.validator.deviations
+
+
+class NeverTruncates(QueuedServer):
+    def store(self, write: QueuedWrite) -> None:
+        old = self.disk.log.entries
+        super().store(write)
+        new = self.disk.log.entries
+        self.disk = replace(self.disk, log=replace(self.disk.log, entries=(*new, *tuple(old)[len(new) :])))
+
+
+def test_a_disk_that_keeps_the_end_of_a_replaced_log_deviates() -> None:
+    cluster = cluster_of(NeverTruncates)
+    cluster.replicate("1", "1", "a", "b")
+    cluster.elect("2", "23")
+    cluster.replicate("2", "21")
+    assert "write-what-memory-never-had" in cluster.validator.deviations
+
+
+class HidesItsDisk(QueuedServer):
+    def disk_state(self) -> dict[str, Any]:
+        return {"term": 0, "vote": None, "log": []}
+
+
+def test_the_self_check_notices_an_adapter_that_reports_no_disk() -> None:
+    judgement = judge_adapter(Cluster("test", partial(HidesItsDisk, Raft)), only=["self-check"])
+    assert [each.name for each in judgement.questions if each.answer == "no"] == ["pending"]
 
 
 class WritesAtOnce(QueuedServer):

@@ -132,6 +132,7 @@ NEEDED = {
         "lead-before-the-write": "lead",
         "count-pending-entries": "commit",
         "overwrite-a-promise": "taken back",
+        "write-what-memory-never-had": "invented",
     },
     UNCHANGED: {"vote-changes-without-a-request": "vote", "log-changes-without-entries": "log"},
     "Network": {"receive-what-nobody-sent": "never sent"},

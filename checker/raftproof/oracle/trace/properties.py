@@ -187,11 +187,17 @@ class SafetyProperties:
         self._last_sent[message.term] = max(last, self._last_sent.get(message.term, 0))
 
     def _forget_unsent(self, server: str, after_term: int) -> None:
-        """A server may lead a forgotten term again. Its entries of that term bind it only if another can have them."""
+        """A server may lead a forgotten term again. Its entries of that term bind it only if another can have them.
+
+        If it has sent none, another server may lead that term, too.
+        """
         for known in (self._data, self._members):
             for entry in [each for each in known if each.term > after_term]:
                 if self._leaders.get(entry.term) == server and entry.at > self._last_sent.get(entry.term, 0):
                     del known[entry]
+        for term in [each for each, leader in self._leaders.items() if leader == server and each > after_term]:
+            if term not in self._last_sent:
+                del self._leaders[term]
 
     def log_of_leader(self, term: int) -> SpecLog | None:
         """Return the log of the leader of a term, None if it is unknown or has led a later term."""

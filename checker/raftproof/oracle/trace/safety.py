@@ -82,8 +82,10 @@ class SafetyValidator:
     def _judge(self, step: msg.TraceStep, before: SpecServer | None) -> None:
         """Judge a step of a server; `before` is None for its first one. Raises StepViolation."""
         require_fields(step)
-        if (step.disk or step.pending) and not self._has_pending_writes:
-            raise MalformedStepError('a step has "disk" or "pending": expected "pending_writes" in the header')
+        if (step.disk or step.pending or step.event in msg.WRITE_EVENTS) and not self._has_pending_writes:
+            raise MalformedStepError(
+                'a step has "disk" or "pending", or ends a write: expected "pending_writes" in the header'
+            )
         if before is None:
             self._require_empty_start(step)
         known = before or self._initial
@@ -113,6 +115,8 @@ class SafetyValidator:
         A candidate may ask before its own vote is durable. A response may have waited since an earlier term.
         """
         starts = step.event == "start"
+        if step.disk and step.disk.log:
+            self._properties.check_entries(step.disk.log.keep, step.disk.log.entries)
         if starts:
             before = self._properties.lose_pending_writes(step.server, before, after)
         binding = []

@@ -182,14 +182,24 @@ class TraceValidator(SafetyValidator):
     ) -> ObservedStep:
         """Explain the change in memory, each message by the state that has made it, and each promise by the disk."""
         writes = self._writes[step.server]
-        start = self._actions.configured(writes.after_crash(before)) if step.event == "start" else before
         writes.begin_step(step)
+        start = before
+        if step.event == "start":
+            for violation in writes.invented_state(before):
+                self._note_deviation(violation)
+            start = self._actions.configured(writes.after_crash(before))
+        elif step.event == "fail":
+            start = self._actions.configured(writes.after_rollback(before, log))
         sequence = self._explained(replace(step, sends=()), start, content, log)  # they may answer earlier messages
         if type(content) is Append:
             sequence.note_matching_entries(content)
         now = sequence.now
         writes.leave(before, sequence.led or now)
         writes.leave(sequence.led or now, now)
+        if step.event == "start":
+            writes.forget_past()
+        for violation in writes.invented_state(start, before, now):
+            self._note_deviation(violation)
         for message in step.sends:
             origin = writes.origin_of(message, now).server
             self._check_sent(ActionSequence(self._actions, step.server, origin, self._note_unless_pre_vote), message)

@@ -2,7 +2,8 @@
 
 A server with pending writes has two states. That in memory takes the actions of the specification as usual. That on the
 disk follows later, and a restart returns to it. This module has the guards that connect the two: each vote,
-acknowledgement and commit is a *promise*, which the disk must keep from then on.
+acknowledgement and commit is a *promise*, which the disk must keep from then on. And the disk has nothing
+that was not in memory before.
 
 For the log, these are the guards of the *queue model*, which docs/design/disks.md derives from the specification, and
 which is proved for every size. That model writes term and vote at once, and no write fails in it. Beyond it the guards
@@ -55,16 +56,24 @@ class DiskPromises:
 
     def __init__(self) -> None:
         self._disk = SpecServer()
+        self._old_disk = self._disk
+        """That before the present step."""
         self._promised = Promise()
         self._past: dict[tuple[int, str], PastState] = {}
         """The last state in each term and role, since the last time that no write was pending."""
+        self._replaced: list[SpecLog] = []
+        """The logs from which it has deleted entries since then. A pending write may have one of them."""
         self._is_idle = True
         self._has_failed = False
 
     def begin_step(self, step: msg.TraceStep) -> None:
         """Take the reported disk. Raises MalformedStepError."""
-        if step.event == "start" or (self._is_idle and step.event != "other"):  # "other" may end the last completion
+        if self._is_idle and step.event in msg.WRITE_EVENTS:
+            raise MalformedStepError(f'the event "{step.event}" ends a write: expected "pending" in the step before')
+        if self._is_idle and step.event != "other":  # "other" may end the last completion
             self._past.clear()
+            self._replaced.clear()
+        self._old_disk = self._disk
         self._is_idle = not step.pending
         self._has_failed = step.event == "fail" or (self._has_failed and step.event != "start")
         if step.disk is not None:
@@ -85,6 +94,19 @@ class DiskPromises:
             leader_commit=TermIndex(),
         )
 
+    def forget_past(self) -> None:
+        """After a crash, no message waits, and no write."""
+        self._past.clear()
+        self._replaced.clear()
+
+    def after_rollback(self, server: SpecServer, log: SpecLog) -> SpecServer:
+        """Return a server after a failed write. A follower may delete its last entries, unless its disk has them."""
+        must_keep = max(server.commit_index, self._disk.log.common_with(server.log))
+        if server.role != "follower" or not must_keep <= log.last == log.common_with(server.log):
+            return server
+        acknowledged = TermIndex(server.acknowledged.term, min(server.acknowledged.index, log.last))
+        return replace(server, log=log, acknowledged=acknowledged)
+
     def leave(self, before: SpecServer, after: SpecServer) -> None:
         """Note that the state in memory changes. A promise ends where a later leader replaces the entries."""
         if (before.current_term, before.role) != (after.current_term, after.role):
@@ -94,6 +116,7 @@ class DiskPromises:
                 del self._past[next(iter(self._past))]
         if after.log is not before.log and (kept := after.log.common_with(before.log)) < before.log.last:
             self._promised = replace(self._promised, last=min(self._promised.last, kept))
+            self._replaced = [*self._replaced[-MAX_PAST_STATES:], before.log]
             for past in self._past.values():
                 past.kept = min(past.kept, kept)
 
@@ -113,6 +136,21 @@ class DiskPromises:
         return is_written and not (is_late or self._has_failed)
 
     # The guards
+
+    def invented_state(self, *in_memory: SpecServer) -> Iterator[StepViolation]:
+        """Yield a violation unless the disk has a vote and a beginning of a log that the server has had in memory."""
+        disk = self._disk
+        if disk is self._old_disk:
+            return
+        states = (*in_memory, self._old_disk, *(past.server for past in self._past.values()))
+        logs = (*(each.log for each in states), *self._replaced)
+        terms = [each for each in states if each.current_term == disk.current_term]
+        if not any(disk.log.common_with(log) == disk.log.last for log in logs):
+            yield StepViolation(PENDING_WRITES, f"its disk has the log {disk.log}, which it never had", "invented")
+        elif not any(disk.voted_for in (None, each.voted_for) for each in terms):
+            vote = f"a vote for {disk.voted_for}" if disk.voted_for else "no vote"
+            reason = f"its disk has term {disk.current_term} and {vote}, which it never had"
+            yield StepViolation(PENDING_WRITES, reason, "invented")
 
     def broken_promises(self, step: msg.TraceStep, now: SpecServer, counted_itself: int) -> Iterator[StepViolation]:
         """Yield a violation for each promise that the disk does not keep after a step.

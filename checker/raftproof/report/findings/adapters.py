@@ -38,6 +38,8 @@ def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
         "questions": judgement.questions,
         "explorations": [asdict(each) | {"bounds": each.bounds.to_dict()} for each in judgement.explorations],
         "sampled": [part._asdict() for part in judgement.sampled],
+        "steps_within_queue_model": judgement.queue_steps[True],
+        "steps_beyond_queue_model": judgement.queue_steps[False],
         "deviation_kinds": [kind._asdict() | {"count": count} for kind, count in judgement.deviation_counts.items()],
     }
     return FindingsReport(

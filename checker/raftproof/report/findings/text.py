@@ -14,7 +14,7 @@ SHOWN_FIRST = 10
 SHOWN_LAST = 40
 """The numbers of steps at the two ends of a long schedule."""
 
-MAX_LABEL_WIDTH = 52
+MAX_LABEL_WIDTH = 62
 
 
 def report_text(report: FindingsReport, directory: Path | None = None) -> str:
