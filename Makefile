@@ -9,6 +9,7 @@
 # make bench  measure the explorers, also against Stateright if Rust is installed
 # make docs   build the documentation as a site, in site/
 # make wheel  build the wheel, install it without extras, and try it
+# make library   install the library alone, and run its tutorial and its examples there
 # make lock   choose the newest versions of the dependencies, in constraints.txt
 # make proto  generate the messages of the API from their .proto files
 
@@ -22,7 +23,7 @@ PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check --constr
 # Without cached bytecode, each of the many processes of the tests would compile the sources again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: run install test thorough thorough-list coverage kubernetes lint lint-pages bench docs wheel lock proto clean
+.PHONY: run install test thorough thorough-list coverage kubernetes lint lint-pages bench docs wheel library lock proto clean
 
 run: install
 	@$(BIN)/raftproof demo
@@ -48,6 +49,7 @@ lint: $(VENV)/installed-dev
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
+	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin --package raftimpl
 	$(BIN)/lint-imports
 
 lint-pages:
@@ -68,6 +70,12 @@ wheel:
 	build/wheel/bin/pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir build/wheel .
 	build/wheel/bin/pip install --quiet --disable-pip-version-check build/wheel/*.whl
 	build/wheel/bin/python -I tests/system/bare_wheel.py
+
+library: $(VENV)/installed-dev
+	rm -rf build/library
+	$(PYTHON) -m venv --without-pip build/library
+	$(BIN)/python -m pip --python build/library/bin/python install --quiet --disable-pip-version-check ./impl
+	LIBRARY_PYTHON=$(CURDIR)/build/library/bin/python $(BIN)/python -m pytest --quiet tests/system/library -m "not thorough"
 
 lock: | $(VENV)/python-is-new-enough
 	$(PIP) uv

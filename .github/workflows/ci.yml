@@ -59,3 +59,17 @@ jobs:
         with:
           python-version: ${{ matrix.python }}
       - run: make wheel
+
+  macos:
+    name: The library on macOS
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      - run: make library
+      - run: >-
+          .venv/bin/python -m pytest tests/checker/torture/state_machine
+          tests/impl/node/test_{api,blocking,disk_machine,operations}.py -m "not thorough"

@@ -2,7 +2,7 @@
 
 import logging
 import sys
-from collections.abc import MutableMapping
+from collections.abc import Callable, MutableMapping
 from typing import Any
 
 import structlog
@@ -30,8 +30,8 @@ class Stderr:
     error = msg
 
 
-def configure(level: str, **fields: str) -> None:
-    """Log events of this level (see LEVELS) and above. `fields` are added to every line."""
+def configure(level: str, reword: Callable[[str], str] = str, **fields: str) -> None:
+    """Log events of this level (see LEVELS) and above. `reword` changes each line; `fields` are added to it."""
     structlog.configure(
         processors=[
             structlog.contextvars.merge_contextvars,
@@ -40,6 +40,7 @@ def configure(level: str, **fields: str) -> None:
             structlog.processors.EventRenamer("msg"),
             order_fields,
             structlog.processors.JSONRenderer(ensure_ascii=False),
+            lambda _logger, _level, line: reword(str(line)),
         ],
         wrapper_class=structlog.make_filtering_bound_logger(LEVELS[level]),
         logger_factory=lambda *_: Stderr(),

@@ -1,12 +1,13 @@
 """Long work as a generator, so that an event loop can serve others between its steps."""
 
-from collections.abc import Generator
-from typing import TypeVar
+from collections.abc import Generator, Iterable, Iterator
+from itertools import chain
+from typing import Any, TypeVar
 
 Result = TypeVar("Result")
 
-Steps = Generator[None, None, Result]
-"""Work that can be interrupted at each yield."""
+Steps = Generator[Any, None, Result]
+"""Work that can be interrupted at each yield. It yields None, or a future that its next step would wait for."""
 
 
 def result_of(work: Steps[Result]) -> Result:
@@ -16,3 +17,12 @@ def result_of(work: Steps[Result]) -> Result:
             next(work)
         except StopIteration as end:
             return end.value  # type: ignore[no-any-return]
+
+
+def split(pieces: Iterable[bytes], length: int) -> tuple[bytes, Iterator[bytes]]:
+    """Return the first bytes of a stream, fewer only if it ends before; and the rest, which is not read yet."""
+    rest = iter(pieces)
+    start = bytearray()
+    while len(start) < length and (piece := next(rest, None)) is not None:
+        start += piece
+    return bytes(start[:length]), chain((bytes(start[length:]),), rest)

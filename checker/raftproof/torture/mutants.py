@@ -1,7 +1,7 @@
 """Broken servers that `raftproof torture` must catch: a wrong rule in the core, or a wrong order around it."""
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import nullcontext
 from functools import partial
 from typing import Any, NamedTuple
@@ -157,17 +157,19 @@ class AcknowledgesProposals(Driver):
 class KeepsStoreAtSnapshot(Driver):
     """A server that receives a snapshot keeps its old store."""
 
-    def _restore(self, snapshot: Snapshot, replica: Replica) -> Steps[None]:
-        replica.machine.store = self.replica.machine.store
-        yield from super()._restore(snapshot, replica)
+    def _restore(self, snapshot: Snapshot, source: Replica | Iterable[bytes]) -> Steps[None]:
+        old = self.replica.machine.store
+        for step in super()._restore(snapshot, source):
+            self.replica.machine.store = old
+            yield step
 
 
 class ForgetsSessionsAtSnapshot(Driver):
     """A server that receives a snapshot forgets which batches are already applied."""
 
-    def _restore(self, snapshot: Snapshot, replica: Replica) -> Steps[None]:
-        yield from super()._restore(snapshot, replica)
-        replica.sessions.clear()
+    def _restore(self, snapshot: Snapshot, source: Replica | Iterable[bytes]) -> Steps[None]:
+        yield from super()._restore(snapshot, source)
+        self.replica.sessions.clear()
 
 
 class NeverEndsLeases(NodeBackend):

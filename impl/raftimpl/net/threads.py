@@ -3,7 +3,9 @@
 import asyncio
 import threading
 from collections.abc import Callable
-from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from concurrent.futures import Executor, Future
+from functools import partial
+from queue import SimpleQueue
 from typing import Any, TypeVar
 
 T = TypeVar("T")
@@ -14,22 +16,55 @@ MAX_THREADS = 64
 """For calls of `to_thread`. While a name server is down, lookups may be started faster than they end."""
 
 
-def started_pool(count: int, name: str) -> Executor:
-    """Return a pool whose threads all run already, because later the process may be unable to start any.
+class ThreadPool(Executor):
+    """A pool whose threads all run already, because later the process may be unable to start any.
 
-    Raises RuntimeError if it is unable now.
+    Unlike a ThreadPoolExecutor, it still works in a function of `atexit`, where programs stop their node. Raises
+    RuntimeError if a thread cannot be started.
     """
-    pool = ThreadPoolExecutor(count, name)
-    all_started = threading.Event()
-    try:
-        for _ in range(count):
-            pool.submit(all_started.wait)
-    except RuntimeError:
-        pool.shutdown(wait=False)
-        raise
-    finally:
-        all_started.set()
-    return pool
+
+    def __init__(self, count: int, name: str) -> None:
+        self._calls: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
+        self._lock = threading.Lock()  # no call may follow the end of the queue
+        self._threads: list[threading.Thread] = []
+        self._is_shut_down = False
+        try:
+            for _ in range(count):
+                thread = threading.Thread(target=self._serve, name=f"raftimpl {name}", daemon=True)
+                thread.start()
+                self._threads.append(thread)
+        except RuntimeError:
+            self.shutdown()
+            raise
+
+    def _serve(self) -> None:
+        while call := self._calls.get():
+            call()
+            del call  # its arguments may be large
+        self._calls.put(None)  # for the next thread
+
+    def submit(self, function: Callable[..., T], /, *arguments: Any, **options: Any) -> Future[T]:
+        future: Future[T] = Future()
+        with self._lock:
+            if self._is_shut_down:
+                raise RuntimeError("the threads have ended")
+            self._calls.put(partial(resolve, future, partial(function, *arguments, **options)))
+        return future
+
+    def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
+        with self._lock:
+            self._is_shut_down = True
+            self._calls.put(None)
+        for thread in self._threads if wait else ():
+            thread.join()
+
+
+def resolve(future: Future[T], work: Callable[[], T]) -> None:
+    if future.set_running_or_notify_cancel():
+        try:
+            future.set_result(work())
+        except BaseException as error:
+            future.set_exception(error)
 
 
 class ThreadPerCall(Executor):
@@ -39,14 +74,7 @@ class ThreadPerCall(Executor):
         if sum(thread.name == THREAD_NAME for thread in threading.enumerate()) >= MAX_THREADS:
             raise BlockingIOError(f"{MAX_THREADS} earlier lookups of host names or reads of snapshots have not ended")
         future: Future[T] = Future()
-        future.set_running_or_notify_cancel()
-
-        def call() -> None:
-            try:
-                future.set_result(function(*arguments, **options))
-            except Exception as error:
-                future.set_exception(error)
-
+        call = partial(resolve, future, partial(function, *arguments, **options))
         try:
             threading.Thread(target=call, name=THREAD_NAME, daemon=True).start()
         except RuntimeError:

@@ -2,18 +2,24 @@
 
 The names in `__all__` are public. The layers behind them, from the top; each imports only from those below it:
 
+    blocking, metrics        `BlockingNode`, for threads; the collector for Prometheus
     api                      `Node`: start, requests and shutdown
+    backups, status          backup and restore; the figures of a node
     bootstrap, changes       the first start of a member; membership changes
     transport/               TCP and TLS between nodes, and the admission of peers
     driver/                  runs the core; `driver.interfaces` defines its disk and its transport
     configuration            the options, and the members of a new cluster
     storage/, membership     the data directory, with the log and the snapshots; the rules for membership changes
     replica                  applies each batch of commands once to the state machine
+    disk_machine             a state machine in files, and its thread
     machine, request_ids, records, errors, limits
 """
 
 from raftimpl.net.tls import TlsFiles
-from raftimpl.node.api import Leadership, Node, NodeStatus
+from raftimpl.node.api import Leadership, Node
+from raftimpl.node.backups import restore_backup
+from raftimpl.node.blocking import BlockingNode
+from raftimpl.node.disk_machine import DiskMachine
 from raftimpl.node.errors import (
     AlreadyAppliedError,
     ConfigurationError,
@@ -28,17 +34,21 @@ from raftimpl.node.errors import (
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.machine import StateMachine, SteppedMachine
 from raftimpl.node.records import Member
+from raftimpl.node.status import NodeStatus, PeerStatus
 
 __all__ = [
     "AlreadyAppliedError",
+    "BlockingNode",
     "ConfigurationError",
     "DiskError",
+    "DiskMachine",
     "Leadership",
     "Limits",
     "Member",
     "Node",
     "NodeStatus",
     "OutcomeUnknownError",
+    "PeerStatus",
     "Reason",
     "RemovedError",
     "RequestFailedError",
@@ -48,4 +58,5 @@ __all__ = [
     "SteppedMachine",
     "Timing",
     "TlsFiles",
+    "restore_backup",
 ]

@@ -4,7 +4,8 @@ import asyncio
 import os
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from contextlib import AsyncExitStack, closing, suppress
-from typing import Any, Generic, NamedTuple, Self, TypeVar
+from pathlib import Path
+from typing import Any, Generic, NamedTuple, Self, TypeVar, overload
 
 from msgspec.structs import replace
 
@@ -14,6 +15,7 @@ from raftimpl.logs import logger
 from raftimpl.net.listener import Listener
 from raftimpl.net.tls import TlsFiles
 from raftimpl.node import bootstrap, membership
+from raftimpl.node.backups import back_up
 from raftimpl.node.changes import MemberChanges, valid_urls
 from raftimpl.node.configuration import NodeConfiguration
 from raftimpl.node.driver.driver import Driver
@@ -26,8 +28,10 @@ from raftimpl.node.errors import (
     RequestRefusedError,
 )
 from raftimpl.node.limits import Limits, Timing
+from raftimpl.node.machine import copied
 from raftimpl.node.membership import MembershipView
 from raftimpl.node.records import Member
+from raftimpl.node.status import NodeStatus, status_of
 from raftimpl.node.storage.data_dir import DataDir, Members
 from raftimpl.node.storage.files import SYSTEM_CALLS, SystemCalls
 from raftimpl.node.transport.dialer import Dialer
@@ -35,6 +39,7 @@ from raftimpl.node.transport.tcp import TcpTransport
 from raftimpl.node.transport.tls import client_context
 
 Machine = TypeVar("Machine")
+T = TypeVar("T")
 
 
 class Parts(NamedTuple):
@@ -55,17 +60,6 @@ class Leadership(NamedTuple):
     term: int
     leader: Member | None
     is_leader: bool
-
-
-class NodeStatus(NamedTuple):
-    """The role of a node, three indexes in its log, its commands that wait, and the new leaders since its start."""
-
-    role: str
-    last_index: int
-    commit_index: int
-    applied_index: int
-    pending_commands: int
-    leader_changes: int
 
 
 class Node(Generic[Machine]):
@@ -95,7 +89,7 @@ class Node(Generic[Machine]):
     @classmethod
     async def start(
         cls,
-        machine: Callable[[], Machine],
+        machine: Callable[[], Machine] | Callable[[Path], Machine],
         name: str,
         peers: Mapping[str, str],
         data_dir: str | os.PathLike[str],
@@ -111,7 +105,8 @@ class Node(Generic[Machine]):
         """Start a node, with the state in its data directory. It does not wait for a leader.
 
         Args:
-            machine: The class of your `StateMachine`, or any function that returns a new one.
+            machine: The class of your `StateMachine`, or any function that returns a new one. That of a `DiskMachine`
+                takes one argument: a directory within `data_dir`.
             name: The name of this node.
             peers: The URL of each initial member by its name, with this one: "http://host:port", with `tls` "https://".
                 Once the data directory exists, it has the members, and these only tell where they are. If this node's
@@ -144,10 +139,11 @@ class Node(Generic[Machine]):
 
     @classmethod
     async def open(
-        cls, machine: Callable[[], Machine], configuration: NodeConfiguration, parts: Parts
+        cls, machine: Callable[..., Machine], configuration: NodeConfiguration, parts: Parts
     ) -> "Node[Machine]":
         """Like `start`, for a program that makes the configuration itself, as the etcd server does."""
         system = parts.system
+        machine = bootstrap.valid_machine(machine)
         members, is_new = await bootstrap.identity(machine, configuration, parts.directory, system)
         configuration = configuration._replace(members=members)
         async with AsyncExitStack() as stack:
@@ -155,6 +151,7 @@ class Node(Generic[Machine]):
                 closing(parts.directory.create_or_open(configuration.data_dir, members, system))
             )
             bootstrap.log_opened(directory, configuration.data_dir, is_new)
+            new_machine = stack.enter_context(bootstrap.opened_machine(machine, directory, system))
             tls = configuration.tls
             dialer = Dialer(
                 members,
@@ -184,7 +181,7 @@ class Node(Generic[Machine]):
             driver = parts.driver(
                 raft,
                 members.number,
-                machine,
+                new_machine,
                 directory,
                 transport,
                 timing,
@@ -225,6 +222,7 @@ class Node(Generic[Machine]):
 
         It has no timeout. Raises RequestRefusedError if the node stops.
         """
+        self.driver.require_own_loop()
         me = self.configuration.me
         while self.is_learner:
             self.driver.require_running()
@@ -238,6 +236,7 @@ class Node(Generic[Machine]):
 
         With `transfer`, a leader first lets another node lead, so that clients need not wait for an election.
         """
+        self.driver.require_own_loop()
         try:
             if transfer:
                 await self.resign()
@@ -250,6 +249,7 @@ class Node(Generic[Machine]):
 
         Raises the error that has stopped it, if any: StateMachineError, DiskError or RemovedError.
         """
+        self.driver.require_own_loop()
         await asyncio.wait([self._running])  # unlike a plain await, a cancelled caller does not cancel the node
         self._running.result()
 
@@ -280,22 +280,60 @@ class Node(Generic[Machine]):
         """
         return await self.driver.propose(command, request_id)
 
-    async def read(self) -> Machine:
-        """Return the state machine, once it has all commands that were committed before the call (thesis 6.4).
+    @overload
+    async def read(self) -> Machine: ...
+
+    @overload
+    async def read(self, function: Callable[[Machine], T]) -> T: ...
+
+    async def read(self, function: Callable[[Machine], T] | None = None) -> Machine | T:
+        """Read the state machine, once it has all commands that were committed before the call (thesis 6.4).
 
         So the read is linearizable. It also decides each command that has timed out or was cancelled at this node
         before, even before a restart: the machine has the command, or never will.
 
-        Do not change the machine, and do not keep it: a snapshot replaces the object.
+        Args:
+            function: It gets the machine, in the machine's thread, and no command is applied meanwhile. It must not
+                change the machine. An exception of it goes to the caller.
+
+        Returns:
+            A deep copy of the function's result. Without a function, the machine itself: use it before your next
+            `await`, because commands change it, and a snapshot replaces it.
+
+        Raises:
+            RequestFailedError: No quorum has answered in time, or the node has stopped.
+            TypeError: There is no function, and the machine is a `DiskMachine`.
         """
         await self.driver.confirm_read()
         self.driver.require_running()  # a later command may have left the machine half changed
-        return self.machine
+        if function is None:
+            return self.machine
+        replica = self.driver.replica
+        if replica.on_disk is None:
+            return copied(function(replica.machine))
+        try:
+            return await asyncio.wrap_future(replica.on_disk.thread.submit(lambda: copied(function(replica.machine))))
+        finally:
+            self.driver.require_running()  # the same, for a command that was before it in the thread
 
     @property
     def machine(self) -> Machine:
         """The state machine as it is now. It may lack committed commands: see `read`."""
+        if self.driver.replica.on_disk:
+            raise TypeError("a disk machine belongs to its own thread: use read(function)")
         return self.driver.replica.machine  # type: ignore[no-any-return]
+
+    async def backup(self, file: str | os.PathLike[str]) -> None:
+        """Write the state to a file, with all commands that were committed before the call. Commands continue.
+
+        `restore_backup` begins a new cluster with the file.
+
+        Raises:
+            RequestFailedError: No quorum has answered in time, or the node has stopped.
+            DiskError: The file cannot be written. The node continues, and an earlier file of this name is intact.
+            StateMachineError: The machine has failed to make a snapshot.
+        """
+        await back_up(self.driver, Path(file).absolute())
 
     async def wait_for_change(self) -> None:
         """Wait until this node applies an entry, learns of a change of the leader, or stops."""
@@ -305,13 +343,8 @@ class Node(Generic[Machine]):
             await self.driver.wait_for_change()
 
     def status(self) -> NodeStatus:
-        """Return statistics for logs and metrics."""
-        driver = self.driver
-        state = driver.state
-        applied = driver.replica.applied_index
-        return NodeStatus(
-            state.role.value, state.log.last_index, state.commit_index, applied, driver.pending, driver.leader_changes
-        )
+        """Return the figures for health checks, logs and metrics. Any thread may call this, also after a stop."""
+        return status_of(self.driver)
 
     # Leadership
 
@@ -324,7 +357,7 @@ class Node(Generic[Machine]):
     def leadership(self) -> Leadership:
         """The leader as this node knows it. That is no lock: another one may have been elected just now."""
         state = self.driver.state
-        if self.driver.is_stopping:
+        if not self.driver.is_running:
             return Leadership(state.current_term, None, False)
         leader = None if state.leader_id is None else self.driver.membership_view.members.get(state.leader_id)
         return Leadership(state.current_term, leader, self.driver.is_leader)
@@ -348,6 +381,7 @@ class Node(Generic[Machine]):
 
     async def resign(self) -> None:
         """If this node leads, try to let the voter with the longest log lead."""
+        self.driver.require_own_loop()
         state = self.driver.state
         others = self.driver.raft.configuration(state).voters - {state.id}
         if self.driver.is_leader and others and not self.driver.is_stopping:
@@ -358,6 +392,7 @@ class Node(Generic[Machine]):
 
     async def ask_leader(self, question: int) -> float:
         """Return what the leader's function `answer` gives for a question, such as a time that only it measures."""
+        self.driver.require_own_loop()
         try:
             async with asyncio.timeout(self.driver.timing.request_timeout):
                 while True:

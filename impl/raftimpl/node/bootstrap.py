@@ -1,23 +1,25 @@
 """The ways in which a server becomes a member at its start: it bootstraps a cluster, joins one, or survives one."""
 
 import asyncio
-import inspect
 import os
-from collections.abc import Mapping
-from contextlib import closing, suppress
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import closing, contextmanager
+from functools import partial
 from pathlib import Path
 from types import UnionType
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
 from raftimpl.core.types import Configuration, Persist, Snapshot
 from raftimpl.logs import logger
 from raftimpl.net.tls import TlsFiles
-from raftimpl.node.configuration import NodeConfiguration, at_new_urls, initial_members, parse_url, urls_by_name
+from raftimpl.node.configuration import NodeConfiguration, Url, at_new_urls, initial_members, parse_url, urls_by_name
+from raftimpl.node.disk_machine import MachineThread, OnDisk
 from raftimpl.node.driver.snapshotter import replica_from_disk
 from raftimpl.node.errors import ConfigurationError
 from raftimpl.node.limits import Limits, Timing
+from raftimpl.node.machine import takes
 from raftimpl.node.replica import NewMachine, Replica
 from raftimpl.node.storage.data_dir import DataDir, Members, is_new_directory, recorded_members, require_not_salvaged
 from raftimpl.node.storage.files import SYSTEM_CALLS, SystemCalls
@@ -44,15 +46,11 @@ def configuration_for(
     system: SystemCalls = SYSTEM_CALLS,
 ) -> NodeConfiguration:
     """Return the configuration for the arguments of `Node.start` and its data directory. Raises ConfigurationError."""
-    if not (isinstance(peers, Mapping) and all(isinstance(text, str) and text for text in (*peers, *peers.values()))):
-        raise ConfigurationError(f"invalid peers {peers!r}: expected URLs by name, such as {{'a': 'http://host:2380'}}")
-    if name not in peers:
-        raise ConfigurationError(f"invalid name {name!r}: expected one of the peers, {', '.join(peers)}")
+    urls = peer_urls(name, peers)
     require_type("data_dir", data_dir, str | os.PathLike, "a path")
     require_type("token", token, str, "a string")
     require_type("tls", tls, TlsFiles | None, "TlsFiles(cert, key, trusted_ca)")
     data_dir = Path(data_dir)
-    urls = {each: [parse_url(f"URL of {each}", url)] for each, url in peers.items()}
     listen_url = parse_url("listen", listen or peers[name])
     scheme = "https" if tls else "http"
     for url in (listen_url, *(each[0] for each in urls.values())):
@@ -73,6 +71,15 @@ def configuration_for(
     )
 
 
+def peer_urls(name: str, peers: Mapping[str, str]) -> dict[str, list[Url]]:
+    """Return the URLs in the argument `peers`. Raises ConfigurationError."""
+    if not (isinstance(peers, Mapping) and all(isinstance(text, str) and text for text in (*peers, *peers.values()))):
+        raise ConfigurationError(f"invalid peers {peers!r}: expected URLs by name, such as {{'a': 'http://host:2380'}}")
+    if name not in peers:
+        raise ConfigurationError(f"invalid name {name!r}: expected one of the peers, {', '.join(peers)}")
+    return {each: [parse_url(f"URL of {each}", url)] for each, url in peers.items()}
+
+
 def require_type(name: str, value: object, kind: type | UnionType, expected: str) -> None:
     if not isinstance(value, kind):
         raise ConfigurationError(f"invalid {name} {value!r}: expected {expected}")
@@ -91,23 +98,51 @@ def valid(numbers: Numbers, kind: type[Numbers]) -> Numbers:
     return numbers
 
 
+def is_disk_machine(machine: Callable[..., Any]) -> bool:
+    """Return whether a class or function makes a `DiskMachine`: it needs one argument, the directory."""
+    may_be_one = hasattr(machine, "applied_index") or not isinstance(machine, type)
+    return may_be_one and takes(machine, 1) and not takes(machine, 0)
+
+
+def valid_machine(machine: Callable[..., Any]) -> Callable[..., Any]:
+    """Return the class or function that makes the machines. Raises ConfigurationError.
+
+    A wrong machine must not bootstrap or join a cluster. So one is made now, and is the first to be used.
+    """
+    if not callable(machine):
+        raise ConfigurationError(f"invalid machine {machine!r}: expected its class, not an instance")
+    if is_disk_machine(machine):
+        return machine
+    if not takes(machine, 0):
+        raise ConfigurationError(
+            f"invalid machine {machine!r}: expected a class or function without arguments, or a `DiskMachine`"
+        )
+    unused = [Replica(machine).machine]
+    return lambda: unused.pop() if unused else machine()
+
+
+@contextmanager
+def opened_machine(machine: Callable[..., Any], directory: DataDir, system: SystemCalls) -> Iterator[NewMachine]:
+    """Open a `DiskMachine` while its data directory is locked. Others need nothing."""
+    if is_disk_machine(machine):
+        with closing(MachineThread(machine, directory.machine_directory(), system.threads(1, "machine"))) as thread:
+            yield partial(OnDisk, thread)
+    else:
+        yield machine
+
+
 async def identity(
-    new_machine: NewMachine, configuration: NodeConfiguration, directory_class: type[DataDir], system: SystemCalls
+    machine: Callable[..., Any], configuration: NodeConfiguration, directory_class: type[DataDir], system: SystemCalls
 ) -> tuple[Members, bool]:
     """Return the identity with which a server opens its data directory, and whether that is a new one."""
-    if not callable(new_machine):
-        raise ConfigurationError(f"invalid machine {new_machine!r}: expected its class, not an instance")
-    try:
-        with suppress(ValueError):  # a built-in class has no signature
-            inspect.signature(new_machine).bind()
-    except TypeError as error:
-        raise ConfigurationError(f"invalid machine: {error}: expected a class or function without arguments") from None
-    Replica(new_machine)  # a wrong machine must not bootstrap or join a cluster
     members = configuration.members
     if is_new_directory(configuration.data_dir, system):
         return await first_identity(configuration), True
     if configuration.force_new_cluster:
-        with closing(directory_class.create_or_open(configuration.data_dir, members, system)) as directory:
+        with (
+            closing(directory_class.create_or_open(configuration.data_dir, members, system)) as directory,
+            opened_machine(machine, directory, system) as new_machine,
+        ):
             members = await force_new_cluster(directory, members, new_machine, has_moved(configuration, system))
     require_not_salvaged(configuration.data_dir, system)
     return members, False
@@ -117,8 +152,8 @@ async def first_identity(configuration: NodeConfiguration) -> Members:
     """Return the identity for a new data directory, after asking the other servers. Raises ConfigurationError."""
     if configuration.force_new_cluster:
         raise ConfigurationError(
-            f"--force-new-cluster: {configuration.data_dir} has no data: expected the data directory of a surviving"
-            " server"
+            f"`force_new_cluster=True`: {configuration.data_dir} has no data: expected the data directory of a"
+            " surviving server"
         )
     return await (join(configuration) if configuration.joins else bootstrap(configuration))
 
@@ -179,8 +214,8 @@ async def force_new_cluster(
     was_member = own.number in last.members | last.removed or directory.is_salvaged  # it may have lost its own addition
     if not (log.last_index and was_member):
         raise ConfigurationError(
-            f"--force-new-cluster: {directory.path} has never caught up: expected the data directory of a surviving"
-            " server"
+            f"`force_new_cluster=True`: {directory.path} has never caught up: expected the data directory of a"
+            " surviving server"
         )
     me = frozenset({own.number})
     replica = replica_from_disk(directory, log.last_index, new_machine)
@@ -201,7 +236,8 @@ async def force_new_cluster(
     directory.record_commit(replica.applied_index)
     directory.end_salvage()
     logger.warning(
-        "forced a new cluster with this server as its only member; leave out --force-new-cluster at the next start",
+        "forced a new cluster with this server as its only member;"
+        " leave out `force_new_cluster=True` at the next start",
         removed_members=len(last.members - me),
         applied=replica.applied_index,
     )

@@ -3,15 +3,17 @@
 import inspect
 import reprlib
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from copy import deepcopy
-from typing import Any, Protocol, get_type_hints, runtime_checkable
+from typing import Any, Protocol, TypeVar, get_type_hints, runtime_checkable
 
 import msgspec
 
 from raftimpl.codec import ENCODER
 from raftimpl.node.errors import ConfigurationError, Reason, RequestRefusedError, StateMachineError
 from raftimpl.steps import Steps
+
+T = TypeVar("T")
 
 MAX_COMMAND_BYTES = 12 << 20
 """With the rest of its batch, such a command fits into one message."""
@@ -26,6 +28,8 @@ MAX_PLAINLY_FLAT_BYTES = 64
 
 class StateMachine(Protocol):
     """The state that every node has a copy of. A new instance has the initial state.
+
+    All calls come from the node's event loop. For a state that does not fit into memory, see `DiskMachine`.
 
     Examples:
         >>> class Counter:
@@ -53,7 +57,7 @@ class StateMachine(Protocol):
         """Return the whole state. Equal states need not have equal bytes."""
 
     def restore(self, snapshot: bytes, /) -> None:
-        """Take the state in a result of `snapshot`. It is called on a new instance, perhaps in another thread."""
+        """Take the state in a result of `snapshot`. It is called on a new instance."""
 
 
 @runtime_checkable
@@ -86,7 +90,10 @@ class SteppedMachine(Protocol):
         """Return the current state. Another thread reads the pieces, while the machine changes."""
 
     def restore_from_pieces(self, pieces: Iterable[bytes]) -> None:
-        """Like `StateMachine.restore`; the pieces have any size. Raises MalformedInputError for an invalid snapshot."""
+        """Like `StateMachine.restore`, but the instance is made and restored in another thread.
+
+        The pieces have any size. Raises MalformedInputError for an invalid snapshot.
+        """
 
 
 class InOneStep:
@@ -95,6 +102,11 @@ class InOneStep:
     skips_invalid_commands = False
 
     def __init__(self, machine: StateMachine) -> None:
+        if hasattr(machine, "applied_index") and hasattr(machine, "close") and takes(machine.apply, 2):
+            raise ConfigurationError(
+                f"{name_of(machine)} is a disk machine: expected a class or a function that takes its directory"
+            )
+        require_methods(machine, ("apply", "snapshot", "restore"), "state machine")
         self.command_type = command_type_of(machine)
         self.size = 0
         self._machine = machine
@@ -102,10 +114,7 @@ class InOneStep:
     def apply_in_steps(self, command: Any, is_awaited: bool) -> Steps[Any]:
         yield
         result = self._machine.apply(command)
-        try:
-            return deepcopy(result) if is_awaited else result  # it may be a part of the state, which changes
-        except Exception:  # only this node would stop
-            return result
+        return copied(result) if is_awaited else result
 
     def tidy_in_steps(self) -> None:
         return None
@@ -129,6 +138,45 @@ class InOneStep:
             raise failure(self._machine, "restore", error) from error
 
 
+class UnknownMachine:
+    """A `SteppedMachine` that ignores all commands. Its replica still has the members and the numbers of batches."""
+
+    command_type: Any = msgspec.Raw
+    skips_invalid_commands = True
+    size = 0
+
+    def apply_in_steps(self, command: object, is_awaited: bool) -> Steps[None]:
+        yield
+
+    def tidy_in_steps(self) -> None:
+        return None
+
+    def snapshot_in_pieces(self) -> Iterator[bytes]:
+        return iter(())
+
+    def restore_from_pieces(self, pieces: Iterable[bytes]) -> None:
+        return None
+
+
+def copied(result: T) -> T:
+    """Return a result for a client. It may be a part of the state, which changes."""
+    try:
+        return deepcopy(result)
+    except Exception:  # only this node would stop
+        return result
+
+
+def takes(function: Callable[..., object], arguments: int) -> bool:
+    """Return whether a function can be called with a number of arguments."""
+    try:
+        inspect.signature(function).bind(*range(arguments))
+    except TypeError:
+        return False
+    except ValueError:  # a built-in class has no signature
+        pass
+    return True
+
+
 def name_of(value: object) -> str:
     return type(value).__name__
 
@@ -140,21 +188,25 @@ def failure(machine: object, doing: str, error: BaseException) -> StateMachineEr
     )
 
 
-def command_type_of(machine: object) -> Any:
-    """Return the annotation of the parameter of `apply`; Any if there is none. Raises ConfigurationError."""
-    for name in ("apply", "snapshot", "restore"):
+def require_methods(machine: object, names: Iterable[str], kind: str) -> None:
+    for name in names:
         method = getattr(machine, name, None)
         if not callable(method) or inspect.iscoroutinefunction(method):
-            raise ConfigurationError(f"{name_of(machine)} is no state machine: expected a method {name}, without async")
+            raise ConfigurationError(f"{name_of(machine)} is no {kind}: expected a method {name}, without async")
+
+
+def command_type_of(machine: object, parameters: int = 1) -> Any:
+    """Return the annotation of the first parameter of `apply`; Any if there is none. Raises ConfigurationError."""
     apply = machine.apply  # type: ignore[attr-defined]
     try:
         signature = inspect.signature(apply)
-        (parameter,) = signature.bind(None).arguments
+        parameter, *_ = signature.bind(*range(parameters)).arguments
         command_type = get_type_hints(apply, include_extras=True).get(parameter, Any)
         msgspec.msgpack.Decoder(command_type)
     except (TypeError, NameError) as error:
+        expected = "one parameter," if parameters == 1 else "a command and an index, the command"
         raise ConfigurationError(
-            f"{name_of(machine)}.apply: expected one parameter, of a type that msgspec can decode: {error}"
+            f"{name_of(machine)}.apply: expected {expected} of a type that msgspec can decode: {error}"
         ) from error
     return command_type
 

@@ -7,15 +7,15 @@ that a client has sent twice is recognized by its request id, if it has one.
 
 import reprlib
 from asyncio import CancelledError
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import suppress
-from itertools import chain
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
 from raftimpl.codec import ENCODER, decoder
 from raftimpl.core.types import Configuration, InvariantViolationError, MalformedInputError
+from raftimpl.node.disk_machine import OnDisk
 from raftimpl.node.errors import StateMachineError
 from raftimpl.node.machine import InOneStep, SteppedMachine, dropped_field, failure, name_of, result_type_of
 from raftimpl.node.records import (
@@ -28,7 +28,7 @@ from raftimpl.node.records import (
     decode_sessions,
 )
 from raftimpl.node.request_ids import AppliedRequests
-from raftimpl.steps import Steps, result_of
+from raftimpl.steps import Steps, result_of, split
 
 MAX_INCARNATION_INCREASE = 2**32
 """The largest increase of a server's incarnation between two batches. Other batches are ignored, because an invalid one
@@ -61,8 +61,11 @@ class Replica:
     """All servers that have applied the same log have equal replicas. Raises ConfigurationError for a wrong machine."""
 
     def __init__(self, new_machine: NewMachine) -> None:
-        self.machine = new_machine()
-        self.stepped = self.machine if isinstance(self.machine, SteppedMachine) else InOneStep(self.machine)
+        made = new_machine()
+        self.stepped = made if isinstance(made, SteppedMachine) else InOneStep(made)
+        self.on_disk = made if isinstance(made, OnDisk) else None
+        self.machine: Any = self.on_disk.thread.machine if self.on_disk else made
+        """The object of the user."""
         self.sessions: dict[int, BatchNumber] = {}
         """The last applied batch of each server."""
         self.applied_index = 0
@@ -82,6 +85,15 @@ class Replica:
         So a snapshot of an earlier version, which drops the id, cannot lead to a second one.
         """
         return self.cluster_id is None and not self.sessions
+
+    @property
+    def is_replaced_in_any_thread(self) -> bool:
+        """Whether any thread may load a snapshot into a new machine. Only a user's own `SteppedMachine` allows that."""
+        return self.stepped is self.machine
+
+    @property
+    def may_snapshot(self) -> bool:
+        return not self.on_disk or (self.on_disk.thread.streamed.done() and not self.on_disk.is_ahead)
 
     def apply(
         self, index: int, content: bytes | None, is_awaited: bool = True, configuration: Configuration | None = None
@@ -144,6 +156,11 @@ class Replica:
         if last and number <= last:
             return Applied(batch.origin, *number, (), is_repeated=True)
         self.sessions[batch.origin] = number
+        work = self._apply_commands(batch, is_awaited)
+        results = yield from (self.on_disk.thread.in_steps(result_of, work) if self.on_disk else work)
+        return Applied(batch.origin, *number, results, is_repeated=False)
+
+    def _apply_commands(self, batch: BatchWithIds[Any], is_awaited: bool) -> Steps[tuple[Any, ...]]:
         results = []
         for position, command in enumerate(batch.commands):
             request_id = batch.request_ids.get(position)
@@ -159,7 +176,7 @@ class Replica:
             if request_id is not None:
                 self.requests.add(request_id, result, batch.window)
             results.append(result)
-        return Applied(batch.origin, *number, tuple(results), is_repeated=False)
+        return tuple(results)
 
     def _change_members(self, index: int, content: bytes | None, configuration: Configuration) -> None:
         """Update the data of the members. Of two concurrent updates, the second has no effect."""
@@ -175,15 +192,36 @@ class Replica:
         }
         self.last_change = index
 
-    def to_snapshot(self) -> Iterator[bytes]:
-        """Return the encoded state, in pieces. The replica may change before they are read."""
+    def to_snapshot(self) -> Generator[bytes, None, None]:
+        """Return the encoded state, in pieces, if it `may_snapshot`. The replica may change before they are read."""
         sessions = tuple((origin, *number) for origin, number in self.sessions.items())
         members = tuple(self.members.values())
         requests = tuple(self.requests.results.items())
-        first = ENCODER.encode(
-            Sessions(self.applied_index, sessions, members, self.last_change, self.cluster_id, requests)
-        )
-        return chain((len(first).to_bytes(LENGTH_BYTES) + first,), self.stepped.snapshot_in_pieces())
+        header = Sessions(self.applied_index, sessions, members, self.last_change, self.cluster_id, requests)
+        return joined(encoded_header(header), self.stepped.snapshot_in_pieces())
+
+
+def joined(header: bytes, pieces: Iterator[bytes]) -> Generator[bytes, None, None]:
+    try:
+        yield header
+        yield from pieces
+    finally:
+        if isinstance(pieces, Generator):  # a disk machine must learn that its reader has given up
+            pieces.close()
+
+
+def encoded_header(header: Sessions) -> bytes:
+    record = ENCODER.encode(header)
+    return len(record).to_bytes(LENGTH_BYTES) + record
+
+
+def split_snapshot(pieces: Iterable[bytes]) -> tuple[Sessions, Iterator[bytes]]:
+    """Return the header of a snapshot, and the pieces of its state machine. Raises MalformedInputError."""
+    length, rest = split(pieces, LENGTH_BYTES)
+    record, rest = split(rest, int.from_bytes(length))
+    if len(length) < LENGTH_BYTES or len(record) < int.from_bytes(length):
+        raise MalformedInputError(f"invalid snapshot: incomplete record of {len(length + record)} bytes at the end")
+    return decode_sessions(record), rest
 
 
 def is_batch(content: bytes | None) -> bool:
@@ -196,16 +234,9 @@ def is_batch(content: bytes | None) -> bool:
 
 def from_snapshot(pieces: Iterable[bytes], new_machine: NewMachine) -> Replica:
     """Return the replica in a snapshot, whose pieces have any size. Raises MalformedInputError, StateMachineError."""
-    rest = iter(pieces)
-    start = bytearray()
-    while len(start) < (end := LENGTH_BYTES + int.from_bytes(start[:LENGTH_BYTES])):
-        piece = next(rest, None)
-        if piece is None:
-            raise MalformedInputError(f"invalid snapshot: incomplete record of {len(start)} bytes at the end")
-        start += piece
-    first = decode_sessions(start[LENGTH_BYTES:end])
+    first, state = split_snapshot(pieces)
     replica = Replica(new_machine)
-    replica.stepped.restore_from_pieces(chain((bytes(start[end:]),), rest))
+    replica.stepped.restore_from_pieces(state)
     replica.applied_index = first.applied_index
     replica.sessions = {origin: (incarnation, sequence) for origin, incarnation, sequence in first.sessions}
     replica.members = {member.number: member for member in first.members}

@@ -4,44 +4,21 @@ The copy may lack votes and entries that other servers rely on. So it has the fi
 start with it, except to force a new cluster. The state machine is not needed: commands and snapshots stay bytes.
 """
 
-from collections.abc import Iterable, Iterator
 from contextlib import closing
 from pathlib import Path
-from typing import Any
 
-import msgspec
 from msgspec.structs import replace
 
 from raftimpl.core.types import Configuration, Log, MalformedInputError, Persist
 from raftimpl.node.driver.snapshotter import load_replica
 from raftimpl.node.errors import ConfigurationError, DiskError
+from raftimpl.node.machine import UnknownMachine
 from raftimpl.node.records import Member
 from raftimpl.node.replica import NewMachine, Replica
 from raftimpl.node.storage import data_dir, wal
 from raftimpl.node.storage.files import CHUNK_BYTES, SYSTEM_CALLS, Files, SystemCalls
 from raftimpl.node.storage.inspection import Inspection
 from raftimpl.node.storage.snapshots import Snapshots
-from raftimpl.steps import Steps
-
-
-class UnknownMachine:
-    """A `SteppedMachine` that ignores all commands. Its replica still has the members and the numbers of batches."""
-
-    command_type: Any = msgspec.Raw
-    skips_invalid_commands = True
-    size = 0
-
-    def apply_in_steps(self, command: object, is_awaited: bool) -> Steps[None]:
-        yield
-
-    def tidy_in_steps(self) -> None:
-        return None
-
-    def snapshot_in_pieces(self) -> Iterator[bytes]:
-        return iter(())
-
-    def restore_from_pieces(self, pieces: Iterable[bytes]) -> None:
-        return None
 
 
 def salvaged_replica(found: Inspection, new_machine: NewMachine) -> Replica:

@@ -40,6 +40,15 @@ SHUTDOWN_TIMEOUT_S = 2.0
 
 STATUS_INTERVAL_S = 60.0
 
+ETCD_WORDS = {
+    "`add_member`": "`etcdctl member add`",
+    "`remove_member`": "`etcdctl member remove`",
+    "`join=True`": "--initial-cluster-state existing",
+    "`force_new_cluster=True`": "--force-new-cluster",
+    "`token`": "--initial-cluster-token",
+}
+"""The errors of a node name the calls of the library. An operator of this server has these instead."""
+
 SWITCH_INTERVAL_S = 0.0001
 """How long a thread waits for the interpreter while another one computes.
 
@@ -80,12 +89,19 @@ class StartedServer(NamedTuple):
         return self.node.driver
 
 
+def in_etcd_words(text: str) -> str:
+    """Return a text of the library with the commands and options of this server in place of the library's calls."""
+    for call, command in ETCD_WORDS.items():
+        text = text.replace(call, command)
+    return text
+
+
 def run(configuration: ServerConfiguration, build: Build | None = None) -> int:
     """Run a server until SIGTERM or SIGINT, and log errors. Return the exit code.
 
     It is EXIT_UNUSABLE for unusable options, disks or addresses, and EXIT_CONTRADICTION for a broken invariant.
     """
-    configure(configuration.options.log_level, server=configuration.me.name)
+    configure(configuration.options.log_level, in_etcd_words, server=configuration.me.name)
     try:
         asyncio.run(serve(configuration, build or Build()))
     except RemovedError as error:  # as in etcd, this is no failure: a supervisor should not start it again

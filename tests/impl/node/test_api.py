@@ -398,7 +398,7 @@ WRONG_STARTS = [
     ({"peers": {"a": "https://localhost:1"}, "tls": TlsFiles(Path("no.pem"), Path("no.key"))}, "No such file"),
     ({"timing": Timing(heartbeat_interval=0)}, "invalid heartbeat_interval 0"),
     ({"timing": {"heartbeat_interval": 1}}, "expected Timing(...)"),
-    ({"machine": lambda size: Counter()}, "missing a required argument: 'size'"),
+    ({"machine": Add}, "expected a class or function without arguments, or a `DiskMachine`"),
     ({"token": None}, "invalid token None"),
     ({"data_dir": None}, "invalid data_dir None"),
     ({"listen": 5}, "invalid listen 5"),

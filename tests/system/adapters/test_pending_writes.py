@@ -1,5 +1,7 @@
 """etcd's raft with AsyncStorageWrites, and raft-rs with its asynchronous Ready: see docs/findings/README.md."""
 
+from contextlib import nullcontext
+
 import pytest
 
 from raftproof.adapter import ScriptedCluster, judge_adapter, scripted
@@ -61,6 +63,25 @@ def test_a_learner_of_raft_rs_applies_another_command_if_a_sole_voter_forgets_it
         cluster.settle("1")
         lead_a_term_twice(cluster, first="12", second="1")
         assert [applied_values(cluster, server) for server in "12"] == [["b", "c"], ["a", "c"]]
+
+
+@pytest.mark.parametrize("is_pending", [True, False])
+def test_raft_rs_panics_at_an_election_timeout_while_it_writes_a_snapshot(is_pending: bool) -> None:
+    with scripted(adapter("raft_rs", *RAFT_RS), judged=False, pending_writes=True) as cluster:
+        cluster.elect("1", "12")
+        cluster.replicate("1", "12", "a")
+        cluster.ask("compact", "1")
+        cluster.stalled.add("3")
+        for _ in range(10):
+            if cluster.states["3"].commit == 0:  # the snapshot has not arrived
+                while cluster.pending["3"]:
+                    cluster.ask("complete", "3")
+                cluster.replicate("1", "13")
+        assert cluster.states["3"].commit == 2
+        while cluster.pending["3"] and not is_pending:
+            cluster.ask("complete", "3")
+        with pytest.raises(Exception, match="error getting unapplied entries") if is_pending else nullcontext():
+            cluster.ask("timeout", "3")
 
 
 @pytest.mark.parametrize(("library", "options"), [("etcd_raft", ETCD), ("raft_rs", RAFT_RS)])

@@ -11,6 +11,7 @@ from functools import partial
 from random import Random
 from typing import Any, TypeVar, cast
 
+from raftimpl.net.threads import resolve
 from raftimpl.node.storage.data_dir import DataDir
 from raftproof.torture.simulated.file_system import Inode, MemoryFileSystem, error
 from raftproof.torture.simulated.virtual_time import ProcessLoop
@@ -87,6 +88,19 @@ class SimulatedDataDir(DataDir):
         return await super().receive_snapshot(name, then_wait(), load)
 
 
+class VirtualFuture(Future[Any]):
+    """To wait for it takes no virtual time: its thread runs up to there."""
+
+    def __init__(self, run_next: Callable[[], None]) -> None:
+        super().__init__()
+        self._run_next = run_next
+
+    def result(self, timeout: float | None = None) -> Any:
+        while not self.done():
+            self._run_next()
+        return super().result()
+
+
 class VirtualThread(Executor):
     """Runs functions in order, each after a delay. The timing of a real thread would not repeat."""
 
@@ -96,7 +110,7 @@ class VirtualThread(Executor):
         self._waiting: deque[tuple[Future[Any], Callable[[], Any]]] = deque()
 
     def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
-        future: Future[Any] = Future()
+        future = VirtualFuture(self._run_next)
         self._waiting.append((future, partial(fn, *args, **kwargs)))
         self._process.call_later(self._delay_s(), self._run_next)
         return future
@@ -108,7 +122,4 @@ class VirtualThread(Executor):
     def _run_next(self) -> None:
         if self._waiting:
             future, work = self._waiting.popleft()
-            try:
-                future.set_result(work())
-            except Exception as failure:
-                future.set_exception(failure)
+            resolve(future, work)

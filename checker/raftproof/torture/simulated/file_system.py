@@ -233,10 +233,10 @@ class MemoryFileSystem(SystemCalls):
         with self._call("ftruncate"):
             self._change(self._open[descriptor], truncated(size))
 
-    def fdatasync(self, descriptor: int) -> None:  # type: ignore[override]
+    def fdatasync(self, descriptor: int) -> None:
         self._sync("fdatasync", self._open[descriptor])
 
-    def fsync(self, descriptor: int) -> None:  # type: ignore[override]
+    def fsync(self, descriptor: int) -> None:
         self._sync("fsync", self._open[descriptor])
 
     def rename(self, old: str, new: str) -> None:  # type: ignore[override]

@@ -1,7 +1,8 @@
 """Test a state machine of your own in a simulated cluster of real nodes: `torture_machine`.
 
 `cluster` runs the nodes, their clients and the faults. `replica_checker` compares all copies of the machine.
-`subprocess_replay` repeats the commands in another process.
+`on_disk` adds the files and the crashes of a machine on disk. `subprocess_replay` repeats the commands in another
+process.
 """
 
 from raftproof.torture.state_machine.api import MachineResult, torture_machine

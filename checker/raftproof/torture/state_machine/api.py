@@ -9,12 +9,13 @@ from random import Random
 from typing import Any
 
 from raftimpl.core.raft import MAX_SERVERS
-from raftimpl.node import ConfigurationError
+from raftimpl.node import ConfigurationError, StateMachineError
 from raftproof.errors import UsageError
 from raftproof.torture.checks import TortureViolation
 from raftproof.torture.simulated import virtual_time
 from raftproof.torture.simulated.server import logging_to
 from raftproof.torture.state_machine.cluster import MachineCluster
+from raftproof.torture.state_machine.on_disk import DiskChecker, checker_for
 from raftproof.torture.state_machine.replica_checker import ReplicaChecker
 from raftproof.torture.state_machine.subprocess_replay import pickled, replay_in_subprocess
 from raftproof.verdict import Verdict
@@ -62,11 +63,12 @@ class MachineResult:
 
 
 def torture_machine(
-    machine: Callable[[], Any],
+    machine: Callable[[], Any] | Callable[[Path], Any],
     commands: Callable[[Random], Any] | Sequence[Any],
     *,
     invariant: Callable[[Any], object] = lambda _: True,
     left_out: Collection[str] = (),
+    state: Callable[[Any], object] | None = None,
     runs: int = 5,
     seed: int = 1,
     servers: int = 3,
@@ -77,11 +79,16 @@ def torture_machine(
     After the same commands, all copies must have equal results and equal attributes; a dict must also keep its order.
     So must a copy that is restored from the snapshot of any state, and a copy in another process.
 
+    A `DiskMachine` runs on real files, and also crashes between any two of its own writes. Its files must then have
+    the state at the index that it reports.
+
     Args:
-        machine: The class of your `raftimpl.node.StateMachine`.
+        machine: The class of your `raftimpl.node.StateMachine` or `DiskMachine`.
         commands: A function that draws a command from a `random.Random`, or the commands to choose from.
         invariant: It gets the machine after each command, and may fail an assertion or return False.
         left_out: The attributes that may differ, such as a cache, each as "Class.attribute".
+        state: A function that returns the state of a machine, to compare in place of its attributes. A `DiskMachine`
+            needs it, unless its state is in the SQLite connections among its attributes.
         runs: The number of runs, of about 200 commands each.
         seed: That of the first run. The same seed gives the same commands and faults.
         servers: The number of nodes.
@@ -96,12 +103,12 @@ def torture_machine(
     if runs < 1 or not 1 <= servers <= MAX_SERVERS or not commands:
         raise UsageError(f"expected at least one run and one command, and 1 to {MAX_SERVERS} servers")
     new_command = commands if callable(commands) else lambda random: random.choice(commands)
-    importable = pickled(machine) if other_process else None
+    importable = pickled(machine, state) if other_process else None
     counts: Counter[str] = Counter()
     for each in range(seed, seed + runs):
         try:
-            checker = ReplicaChecker(machine, left_out, invariant)
-        except ConfigurationError as error:
+            checker = checker_for(machine, left_out, invariant, state)
+        except (ConfigurationError, StateMachineError) as error:
             raise UsageError(str(error)) from None
         violation = virtual_time.run(simulate(checker, new_command, servers, each, counts))
         if violation is None and importable:
@@ -121,4 +128,6 @@ async def simulate(
         violation = await cluster.run()
     counts.update(runs=1, commands=len(checker.outcomes) - 1, faults=cluster.counts["faults"])
     counts.update({"crashes": cluster.counts["crashes"], "restored snapshots": checker.restores})
+    if isinstance(checker, DiskChecker):
+        counts["crashes between its writes"] += checker.crash_points
     return violation

@@ -1,8 +1,10 @@
 """Nodes with any state machine on simulated machines, with clients and faults."""
 
 import asyncio
+import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -18,6 +20,7 @@ from raftproof.torture.simulated.disk import ProcessSystem
 from raftproof.torture.simulated.faults import BASIC_FAULT_KINDS
 from raftproof.torture.simulated.network import SimulatedTransport, VirtualListener, VirtualNetwork
 from raftproof.torture.simulated.server import LIMITS, TIMING, VirtualHost
+from raftproof.torture.state_machine.on_disk import DiskChecker, NodeFiles, ObservedDiskMachine
 from raftproof.torture.state_machine.replica_checker import ObservedMachine, ReplicaChecker
 
 KINDS = {
@@ -40,20 +43,27 @@ READ_PROBABILITY = 0.2
 class NodeHost(VirtualHost):
     """A machine that runs a node. `node` is that of the last process."""
 
-    node: Node[ObservedMachine]
+    node: Node[Any]
 
     def __init__(
         self, name: str, peers: Mapping[str, str], checker: ReplicaChecker, network: VirtualNetwork, seed: str
     ) -> None:
         super().__init__(name, name, network, seed)
         self._peers = peers
-        self._checker = checker
+        self._new_machine: Callable[..., Any] = partial(ObservedMachine, checker)
+        if isinstance(checker, DiskChecker):
+            self._new_machine = partial(ObservedDiskMachine, checker, NodeFiles(Random(f"{seed}/{name}/files")))
+
+    @property
+    def applied(self) -> int:
+        """The number of commands that its machine has."""
+        return self.node.driver.replica.machine.count  # type: ignore[no-any-return]
 
     async def serve(self, system: ProcessSystem) -> None:
         configuration = configuration_for(self.name, self._peers, Path("/data"), system=system)
         configuration = configuration._replace(timing=TIMING, limits=LIMITS)
         parts = Parts(transport=SimulatedTransport, listener=VirtualListener, system=system)
-        async with await Node.open(lambda: ObservedMachine(self._checker), configuration, parts) as self.node:
+        async with await Node.open(self._new_machine, configuration, parts) as self.node:
             self.is_serving = True
             stopping = asyncio.create_task(self._stop_requested.wait())
             while not (stopping.done() or self.node.driver.is_stopping):
@@ -111,7 +121,8 @@ class MachineCluster(SimulatedCluster):
             error = error.__cause__
         if isinstance(error, UsageError):
             raise error
-        return TortureViolation("exception", str(error).replace("ObservedMachine", "the machine")) if error else None
+        text = re.sub(r"Observed\w*Machine", "the machine", str(error))
+        return TortureViolation("exception", text) if error else None
 
     async def _inject(self, fault: Fault) -> None:
         await asyncio.sleep(fault.at)
@@ -128,11 +139,11 @@ class MachineCluster(SimulatedCluster):
                 with suppress(ConnectionResetError, RequestFailedError):
                     await host.process.call(self._request(host.node, random))
 
-    async def _request(self, node: Node[ObservedMachine], random: Random) -> None:
+    async def _request(self, node: Node[Any], random: Random) -> None:
         """Read or write; either must see all commands that were acknowledged before."""
         before = self._last_acknowledged
         if random.random() < READ_PROBABILITY:
-            seen = (await node.read()).count
+            seen = await node.read(lambda machine: machine.count)
         else:
             self.counts["proposed"] += 1
             try:
@@ -150,7 +161,7 @@ class MachineCluster(SimulatedCluster):
 
         async def lagging() -> list[str]:
             last = len(self._checker.outcomes) - 1
-            behind = [host.name for host in self.active if not host.is_serving or host.node.machine.count < last]
+            behind = [host.name for host in self.active if not host.is_serving or host.applied < last]
             return [] if self._has_failed else behind
 
         behind = await poll_until_gone(lagging, RECOVERY_TIMEOUT_S)

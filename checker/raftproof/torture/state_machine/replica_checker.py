@@ -4,13 +4,16 @@ States are read by reflection, not by `snapshot`: a snapshot that lacks a field 
 """
 
 import json
+import sqlite3
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from itertools import chain
 from typing import Any, NamedTuple
 
+import msgspec
+
 from raftimpl.codec import ENCODER
-from raftimpl.node.replica import NewMachine, Replica
+from raftimpl.node.replica import Replica
 from raftimpl.steps import Steps
 from raftproof.adapter.explore.dumps import differing_fields
 from raftproof.errors import UsageError
@@ -30,6 +33,15 @@ class CommandOutcome(NamedTuple):
     state: bytes
 
 
+class StateDumper(Dumper):
+    """Also reads SQLite databases, as the statements that would create them."""
+
+    def _parts(self, value: Any) -> Any:
+        if isinstance(value, sqlite3.Connection):
+            return [*value.iterdump(), f"user_version {value.execute('pragma user_version').fetchone()[0]}"]
+        return super()._parts(value)
+
+
 def class_attributes(machine: object, dumper: Dumper) -> dict[str, bytes]:
     """Return the data in the classes of a machine, as far as it can be read."""
     attributes = {}
@@ -45,16 +57,37 @@ def class_attributes(machine: object, dumper: Dumper) -> dict[str, bytes]:
 class ReplicaChecker:
     """The outcome of each command, as the first copy to apply it has seen it. `violation` is the first mismatch."""
 
-    def __init__(self, new_machine: NewMachine, left_out: Collection[str], invariant: Callable[[Any], object]) -> None:
+    def __init__(
+        self,
+        new_machine: Callable[..., Any],
+        left_out: Collection[str],
+        invariant: Callable[[Any], object],
+        state: Callable[[Any], object] | None,
+    ) -> None:
         self.new_machine = new_machine
+        self.state = state
         self.violation: TortureViolation | None = None
         self.found_after: int | None = None
         self.restores = 0
-        self._dumper = Dumper(left_out)
+        self._dumper = StateDumper(left_out)
         self._invariant = invariant
-        machine = Replica(new_machine).machine
+        self.outcomes = [self.first_outcome()]
+
+    def first_outcome(self) -> CommandOutcome:
+        replica = Replica(self.new_machine)
+        self.command_type = replica.stepped.command_type
+        return self.outcome_at_start(replica.machine)
+
+    def outcome_at_start(self, machine: object) -> CommandOutcome:
         self._class_attributes = class_attributes(machine, self._dumper)
-        self.outcomes = [CommandOutcome(b"", "the start", b"null", self.dump(machine))]
+        return CommandOutcome(b"", "the start", b"null", self.state_of(machine))
+
+    def state_of(self, machine: object) -> bytes:
+        return self.dump(self.state(machine) if self.state else machine)
+
+    def decoded(self, count: int) -> Any:
+        """Return a new copy of a command."""
+        return msgspec.msgpack.decode(self.outcomes[count].command, type=self.command_type)
 
     def dump(self, value: object) -> bytes:
         try:
@@ -69,12 +102,11 @@ class ReplicaChecker:
             where = f"command {count}, {self.outcomes[count].text}" if count else "the start"
             self.violation = TortureViolation(check, f"after {where}: {text}")
 
-    def on_applied(self, count: int, outcome: CommandOutcome, copy: Replica) -> None:
+    def on_applied(self, count: int, outcome: CommandOutcome, machine: object) -> None:
         if count == len(self.outcomes):
             self.outcomes.append(outcome)
-            self._check_class(count, copy.machine)
-            self._check_invariant(count, copy.machine)
-            self._check_snapshot(count, copy)
+            self._check_class(count, machine)
+            self._check_invariant(count, machine)
         self.compare_outcome(count, outcome, "another copy")
 
     def compare_outcome(self, count: int, outcome: CommandOutcome, where: str) -> None:
@@ -103,12 +135,12 @@ class ReplicaChecker:
         except Exception as error:
             self.report("invariant", count, f"it raises {type(error).__name__}: {error}")
 
-    def _check_snapshot(self, count: int, copy: Replica) -> None:
+    def check_snapshot(self, count: int, copy: Replica) -> None:
         """Nodes save few states, so a field that is rarely set could go unnoticed."""
         restored = Replica(self.new_machine)
         restored.stepped.restore_from_pieces(copy.stepped.snapshot_in_pieces())
-        self.compare(count, self.dump(copy.machine), "snapshot changes the state", "the same copy after `snapshot`")
-        self.compare(count, self.dump(restored.machine), "incomplete snapshot", "a copy from its snapshot")
+        self.compare(count, self.state_of(copy.machine), "snapshot changes the state", "the same copy after `snapshot`")
+        self.compare(count, self.state_of(restored.machine), "incomplete snapshot", "a copy from its snapshot")
 
 
 def difference(what: str, first: bytes, other: bytes, where: str) -> str:
@@ -131,7 +163,7 @@ class ObservedMachine:
         self._checker = checker
         self._copy = Replica(checker.new_machine)
         self.command_type = self._copy.stepped.command_type
-        checker.compare(0, checker.dump(self._copy.machine), "nondeterministic start", "another new instance")
+        checker.compare(0, checker.state_of(self._copy.machine), "nondeterministic start", "another new instance")
 
     def outcome_of(self, command: object, is_awaited: bool = True) -> Steps[CommandOutcome]:
         encoded = ENCODER.encode(command)  # first, because the machine may change the command
@@ -140,12 +172,15 @@ class ObservedMachine:
         dumped_result = self._checker.dump(result)
         yield from self._copy.stepped.tidy_in_steps() or ()
         self.count += 1
-        return CommandOutcome(encoded, text, dumped_result, self._checker.dump(self._copy.machine))
+        return CommandOutcome(encoded, text, dumped_result, self._checker.state_of(self._copy.machine))
 
     def apply_in_steps(self, command: object, is_awaited: bool) -> Steps[int]:
         """Return the number of commands so far."""
         outcome = yield from self.outcome_of(command)
-        self._checker.on_applied(self.count, outcome, self._copy)
+        is_new = self.count == len(self._checker.outcomes)
+        self._checker.on_applied(self.count, outcome, self._copy.machine)
+        if is_new:
+            self._checker.check_snapshot(self.count, self._copy)
         return self.count
 
     def tidy_in_steps(self) -> None:
@@ -159,5 +194,5 @@ class ObservedMachine:
         self.count = int.from_bytes(whole[:COUNT_BYTES])
         self._copy.stepped.restore_from_pieces([whole[COUNT_BYTES:]])
         self._checker.restores += 1
-        state = self._checker.dump(self._copy.machine)
+        state = self._checker.state_of(self._copy.machine)
         self._checker.compare(self.count, state, "incomplete snapshot", "a node that has restored a snapshot")

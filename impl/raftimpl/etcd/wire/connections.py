@@ -5,6 +5,7 @@ import re
 import resource
 import socket
 import ssl
+import sys
 from collections.abc import Iterable
 from functools import partial
 from typing import Any, cast
@@ -80,7 +81,8 @@ class Connections:
             self._warn_refused(most=self.max_connections, refused=self.refused)
             return
         connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_IDLE_S)
+        if sys.platform == "linux":
+            connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_IDLE_S)
         sniffer = ProtocolSniffer(self)
         loop = asyncio.get_running_loop()
         task = loop.create_task(loop.connect_accepted_socket(lambda: sniffer, connected, ssl=self._tls))

@@ -14,6 +14,7 @@ It stops if an invariant is broken, or the disk or the state machine fails: `run
 """
 
 import asyncio
+import os
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from random import Random
@@ -32,7 +33,7 @@ from raftimpl.node.driver.pacing import BatchRetry, BatchTimer, CatchUpThrottle
 from raftimpl.node.driver.pending_changes import PendingChanges, change_in, request_for
 from raftimpl.node.driver.pending_requests import PendingReads, PendingWrites, first_read_id
 from raftimpl.node.driver.recorder import StepRecorder
-from raftimpl.node.driver.snapshotter import Snapshotter, load_replica, replica_from_disk
+from raftimpl.node.driver.snapshotter import Snapshotter, load_in_steps, replica_from_disk
 from raftimpl.node.driver.timers import Timers
 from raftimpl.node.driver.work_queue import WorkQueue
 from raftimpl.node.errors import (
@@ -59,7 +60,9 @@ REMOVED = (
     " To let it join again, add it as a new member, with a new data directory"
 )
 
-WRONG_LOOP_ADVICE = "in another thread, use asyncio.run_coroutine_threadsafe; a forked process cannot use the node"
+WRONG_LOOP_ADVICE = "in other threads, use `BlockingNode` or asyncio.run_coroutine_threadsafe"
+
+FORKED = "a forked process cannot use the node of its parent: start the node after the fork"
 
 
 def state_from_disk(raft: Raft, server: int, disk: Disk) -> core.ServerState:
@@ -97,8 +100,8 @@ class Driver:
         recorder: StepRecorder | None = None,
         members: Iterable[Member] = (),
     ) -> None:
-        loop = asyncio.get_running_loop()
-        self._loop = loop  # nothing here has a lock, so `require_running` refuses calls from other loops
+        self._loop = loop = asyncio.get_running_loop()  # nothing here has a lock, so other loops are refused
+        self._process = os.getpid()
         self.raft = raft
         self.disk = disk
         self.transport = transport
@@ -168,17 +171,35 @@ class Driver:
         self._wakeup.set()
         await self._reads.add()
 
-    def require_running(self) -> None:
+    def require_own_loop(self) -> None:
+        if os.getpid() != self._process:
+            raise RequestRefusedError(Reason.WRONG_LOOP, FORKED)
         if asyncio.get_running_loop() is not self._loop:
             raise RequestRefusedError(Reason.WRONG_LOOP, WRONG_LOOP_ADVICE)
+
+    def require_running(self) -> None:
+        self.require_own_loop()
         if self.is_stopping:
-            raise RequestRefusedError(Reason.STOPPED, str(self._failure or ""))
+            raise RequestRefusedError(Reason.STOPPED, self.reason_to_stop)
+
+    @property
+    def is_running(self) -> bool:
+        return not self.is_stopping and os.getpid() == self._process
+
+    @property
+    def reason_to_stop(self) -> str:
+        """Empty while it runs, and after `stop`."""
+        return str(self._failure or "") if os.getpid() == self._process else FORKED
+
+    def run_between_entries(self, job: Steps[None]) -> None:
+        self._applying.run(job)
 
     async def move_leader(self, target: int) -> None:
         """Transfer leadership; return when another server leads (thesis 3.10).
 
         Writes of clients and forwarded writes wait meanwhile: the next leader must first receive the whole log.
         """
+        self.require_running()
         if not self.is_leader:
             raise RequestRefusedError(Reason.NOT_LEADER)
         if target == self.state.id:
@@ -224,6 +245,7 @@ class Driver:
 
     async def wait_for_change(self) -> None:
         """Wait until an entry is applied or the leader changes."""
+        self.require_own_loop()
         await self._changed.wait()
 
     @property
@@ -249,6 +271,9 @@ class Driver:
     @property
     def is_leaderless(self) -> bool:
         return self._timers.is_leaderless
+
+    def has_answered(self, peer: int) -> bool:
+        return self._timers.has_answered(peer)
 
     def heard_from(self, sender: int) -> None:
         self._timers.heard_from(sender)
@@ -499,10 +524,9 @@ class Driver:
                 case core.Apply():
                     jobs.append(self._apply(output))
                 case core.Restore(snapshot):
-                    name = snapshot.content  # loaded now, because a later snapshot may replace its file
-                    replica = self._loaded_replicas.pop(name, None)
-                    replica = replica or load_replica(name, self.disk.read_snapshot(name), self.new_machine)
-                    jobs.append(self._restore(snapshot, replica))
+                    name = snapshot.content  # opened now, because a later snapshot may replace its file
+                    source = self._loaded_replicas.pop(name, None) or self.disk.open_snapshot(name)
+                    jobs.append(self._restore(snapshot, source))
                 case core.ReadReady(request_id):
                     jobs.append(self._answer_reads(request_id))
         if jobs:
@@ -523,7 +547,8 @@ class Driver:
         self._writes.when_outcomes_are_final(partial(self._reads.on_confirmed, request_id))
         yield
 
-    def _restore(self, snapshot: core.Snapshot, replica: Replica) -> Steps[None]:
+    def _restore(self, snapshot: core.Snapshot, source: Replica | Iterable[bytes]) -> Steps[None]:
+        replica = yield from load_in_steps(snapshot.content, source, self.replica, self.new_machine)
         if replica.last_change != self.replica.last_change:
             self._changes.abandon()  # the snapshot does not tell whose changes it contains
         self.replica = replica

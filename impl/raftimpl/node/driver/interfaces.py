@@ -59,6 +59,9 @@ class Disk(Protocol):
         Raises DiskError if it is damaged, MissingSnapshotError if there is no such snapshot.
         """
 
+    def open_snapshot(self, name: bytes) -> Iterable[bytes]:
+        """Like `read_snapshot`, but it returns at once: damage shows when the first piece is taken."""
+
     def discard_before(self, snapshot: bytes) -> None:
         """Remove the records and snapshots that this snapshot, now part of the durable state, replaces."""
 

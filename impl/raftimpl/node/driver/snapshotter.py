@@ -2,14 +2,21 @@
 
 import asyncio
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 
-from raftimpl.core.types import Compact, Entry, MalformedInputError, ServerState, Snapshot
+from raftimpl.core.types import Compact, Entry, Log, MalformedInputError, ServerState, Snapshot
 from raftimpl.logs import logger
+from raftimpl.node.disk_machine import OnDisk
 from raftimpl.node.driver.interfaces import Disk
 from raftimpl.node.errors import DiskError
 from raftimpl.node.limits import Limits
+from raftimpl.node.records import decode_envelope
 from raftimpl.node.replica import NewMachine, Replica, from_snapshot
 from raftimpl.node.storage.snapshots import snapshot_index
+from raftimpl.steps import Steps
+
+COPIED_BYTES_PER_ENTRY = 16 << 10
+"""A large machine on disk gets fewer snapshots. The log that waits meanwhile takes about 2% of its size in memory."""
 
 
 class Snapshotter:
@@ -34,10 +41,9 @@ class Snapshotter:
     def on_applied(self, entry: Entry, replica: Replica) -> None:
         """Start a snapshot if it is time. At other moments, the machine may be in the middle of an entry."""
         self._bytes += len(entry.command or b"")
-        limits = self._limits
         is_large = self._bytes >= self._bytes_between_snapshots(replica)
-        is_long = replica.applied_index - self._saved_index >= limits.snapshot_entries
-        if self._task is None and self._ready is None and (is_large or is_long):
+        is_long = replica.applied_index - self._saved_index >= self._entries_between_snapshots(replica)
+        if self._task is None and self._ready is None and (is_large or is_long) and replica.may_snapshot:
             self._task_index = replica.applied_index
             self._earlier_bytes = self._bytes
             self._bytes = 0
@@ -46,6 +52,10 @@ class Snapshotter:
     def _bytes_between_snapshots(self, replica: Replica) -> int:
         # A snapshot copies the whole state. At fixed distances, filling a machine would take quadratic time.
         return max(self._limits.snapshot_bytes, replica.stepped.size // 4)
+
+    def _entries_between_snapshots(self, replica: Replica) -> int:
+        size = replica.on_disk.size_on_disk if replica.on_disk else 0
+        return max(self._limits.snapshot_entries, size // COPIED_BYTES_PER_ENTRY)
 
     def on_restored(self, snapshot: Snapshot) -> None:
         self._saved_index = snapshot.last_included_index
@@ -81,7 +91,7 @@ class Snapshotter:
 
     def _may_retain(self, state: ServerState, replica: Replica) -> bool:
         limits = self._limits
-        extra_entries = len(state.log.entries) - limits.snapshot_entries
+        extra_entries = len(state.log.entries) - self._entries_between_snapshots(replica)
         extra_bytes = self._earlier_bytes + self._bytes - self._bytes_between_snapshots(replica)
         # Up to the size of the state, entries are cheaper to send than another snapshot.
         max_bytes = max(limits.retained_bytes, replica.stepped.size)
@@ -106,7 +116,34 @@ def replica_from_disk(disk: Disk, index: int, new_machine: NewMachine) -> Replic
     for at in range(log.first_index, index + 1):
         entry = log.entry_at(at)
         replica.apply(at, entry.command, is_awaited=False, configuration=entry.configuration)
+    if replica.on_disk and replica.on_disk.is_ahead:
+        require_own_files(replica.on_disk, log, index)
     return replica
+
+
+def require_own_files(on_disk: OnDisk, log: Log, index: int) -> None:
+    """Raise DiskError if a machine has more commands than the log, so that it would skip some that it lacks."""
+    most = on_disk.index
+    for at in range(index + 1, log.last_index + 1):
+        with suppress(MalformedInputError):
+            most += len(decode_envelope(log.entry_at(at).command or b"").commands)
+    if on_disk.thread.applied > most:
+        raise DiskError(
+            f"the machine has applied {on_disk.thread.applied} commands, but the log has only {most}: its files belong"
+            f" to another data directory. Keep them in {on_disk.thread.directory}; delete them, and start again"
+        )
+
+
+def load_in_steps(
+    name: bytes, source: Replica | Iterable[bytes], old: Replica, new_machine: NewMachine
+) -> Steps[Replica]:
+    """Return the replica that replaces an old one. Unless it is loaded already, the thread of the machine loads it."""
+    if isinstance(source, Replica):
+        return source
+    if old.on_disk is None:
+        return load_replica(name, source, new_machine)
+    yield old.on_disk.thread.streamed
+    return (yield from old.on_disk.thread.in_steps(load_replica, name, source, new_machine))
 
 
 def load_replica(name: bytes, chunks: Iterable[bytes], new_machine: NewMachine) -> Replica:

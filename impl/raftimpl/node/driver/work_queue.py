@@ -1,6 +1,6 @@
 """Work of the state machine that may take long, in slices, so that heartbeats and reads continue."""
 
-from asyncio import AbstractEventLoop, TimerHandle
+from asyncio import AbstractEventLoop
 from collections import deque
 from collections.abc import Callable
 
@@ -9,7 +9,8 @@ from raftimpl.steps import Steps
 
 
 class WorkQueue:
-    """Runs jobs in order. Short ones end within the call of `run`; the others continue after pauses.
+    """Runs jobs in order. Short ones end within the call of `run`; the others continue after pauses, or when
+    another thread has done its part.
 
     An exception of a job is passed to `fail`, and ends all work.
     """
@@ -19,7 +20,7 @@ class WorkQueue:
         self._timing = timing
         self._fail = fail
         self._jobs: deque[Steps[None]] = deque()  # only the first one has begun
-        self._pause: TimerHandle | None = None  # while it is set, new jobs wait for it
+        self._is_paused = False  # new jobs wait for the end of a pause
         self._is_stopped = False
 
     def __len__(self) -> int:
@@ -27,20 +28,25 @@ class WorkQueue:
 
     def run(self, job: Steps[None]) -> None:
         self._jobs.append(job)
-        if self._pause is None:
+        if not self._is_paused:
             self._run_slice()
 
     def stop(self) -> None:
         self._is_stopped = True
 
     def _run_slice(self) -> None:
-        self._pause = None
+        self._is_paused = False
         end = self._loop.time() + self._timing.work_slice
         try:
             while self._jobs and not self._is_stopped:
-                for _ in self._jobs[0]:
+                for awaited in self._jobs[0]:
+                    if awaited is not None and not awaited.done():
+                        self._is_paused = True
+                        awaited.add_done_callback(lambda _: self._loop.call_soon_threadsafe(self._run_slice))
+                        return
                     if self._loop.time() >= end:
-                        self._pause = self._loop.call_later(self._timing.work_pause, self._run_slice)
+                        self._is_paused = True
+                        self._loop.call_later(self._timing.work_pause, self._run_slice)
                         return
                 self._jobs.popleft()
         except Exception as error:  # the event loop would only log it

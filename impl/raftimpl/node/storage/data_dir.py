@@ -8,6 +8,7 @@
     synced         the position up to which the log is durable
     committed      the index up to which the log is known to be committed
     snapshots/     snapshots of the state machine
+    machine/       the files of a state machine on disk
     salvaged       only in a copy of a damaged directory, until it has begun a new cluster
 
 `identity` is written last; a directory without it was never fully created.
@@ -55,8 +56,9 @@ WAL = "wal"
 SYNCED = "synced"
 COMMITTED = "committed"
 SNAPSHOTS = "snapshots"
+MACHINE = "machine"
 SALVAGED = "salvaged"
-NAMES = (LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS, SALVAGED)
+NAMES = (LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS, MACHINE, SALVAGED)
 
 LOST_AND_FOUND = "lost+found"
 """A new file system has this directory in its root, which operators use as the data directory."""
@@ -78,7 +80,7 @@ class Members(
     """The members of a cluster when this server's data directory was created, and this server's number.
 
     The cluster began with the servers 0 to `initial_size` - 1. `generation` counts its recoveries by
-    --force-new-cluster, which remove all other members, also those that the survivor has never heard of.
+    `force_new_cluster`, which remove all other members, also those that the survivor has never heard of.
 
     `cluster_id` derives from the options, so other clusters may have it, too. The `unique_id` is random, and is in the
     log. It is here only for a server that has joined, which needs it before it has the log.
@@ -331,6 +333,14 @@ class DataDir:
     def read_snapshot(self, name: bytes) -> Iterator[bytes]:
         return self._snapshots.read(name)
 
+    def open_snapshot(self, name: bytes) -> Iterator[bytes]:
+        return self._snapshots.open(name)
+
+    def machine_directory(self) -> Path:
+        """Return the directory for a state machine on disk; create it if it is missing. Raises DiskError."""
+        self._files.make_directory(self.path / MACHINE)
+        return self.path / MACHINE
+
     def discard_before(self, snapshot: bytes) -> None:
         self._require_usable()
         if self._log.hard.snapshot.content != snapshot:
@@ -462,7 +472,7 @@ def require_no_data(files: Files, path: Path) -> None:
         raise DamageError(
             f"{path / IDENTITY} is missing, but the directory contains data: restore the file; do not start the server"
             " without it",
-            "If a salvage or `raftproof snapshot restore` was interrupted, remove the directory and repeat the command",
+            "If a salvage or a restore was interrupted, remove the directory and repeat that",
         )
     files.sync_parents(path / WAL)
 
@@ -521,7 +531,7 @@ def require_not_salvaged(path: Path, system: SystemCalls) -> None:
     if SALVAGED in Files(system).names(path):
         raise DiskError(
             f"{path} is a salvaged copy, which may lack votes and entries, so it must not join its old cluster: start"
-            " it once with --force-new-cluster (force_new_cluster=True), then add the other servers as new members"
+            " it once with `force_new_cluster=True`, then add the other servers as new members"
         )
 
 
@@ -543,5 +553,5 @@ def check_owner(files: Files, path: Path, identity: wal.Identity) -> None:
         if found != expected:
             raise DiskError(
                 f"{path.parent} belongs to {kind} {found}, but this server to {kind} {expected}:"
-                " use a separate data directory for each server, and always the same --initial-cluster-token"
+                " use a separate data directory for each server, and always the same `token`"
             )

@@ -21,7 +21,7 @@ import msgspec
 
 from raftimpl.net.failures import RateLimitedWarning
 from raftimpl.net.forks import close_private, open_private
-from raftimpl.net.threads import started_pool
+from raftimpl.net.threads import ThreadPool
 from raftimpl.node.errors import DamageError, DiskError
 
 T = TypeVar("T")
@@ -43,6 +43,9 @@ TEMPORARY_SUFFIX = ".new"
 
 DESCRIPTOR_RETRY_S = 0.05
 """The pause between two attempts to open a file while no descriptor is free."""
+
+UNSUPPORTED = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL)
+"""The errors of a file system without F_FULLFSYNC, such as a network drive. After any other, data may be lost."""
 
 ADVICE = {
     errno.ENOSPC: "free some space on this disk, then start again; no acknowledged write is lost",
@@ -67,7 +70,7 @@ class SystemCalls:
     def threads(self, count: int, name: str) -> Executor:
         """Return a pool of running threads. Raises DiskError."""
         try:
-            return started_pool(count, name)
+            return ThreadPool(count, name)
         except RuntimeError as error:
             raise DiskError(f"cannot start the threads of the data directory: {error}; see ulimit -u") from error
 
@@ -80,13 +83,28 @@ class SystemCalls:
     pread = staticmethod(os.pread)
     pwrite = staticmethod(os.pwrite)
     ftruncate = staticmethod(os.ftruncate)
-    fdatasync = staticmethod(os.fdatasync)
-    fsync = staticmethod(os.fsync)
     rename = staticmethod(os.rename)
     unlink = staticmethod(os.unlink)
     mkdir = staticmethod(os.mkdir)
     listdir = staticmethod(os.listdir)
     isdir = staticmethod(os.path.isdir)
+
+    def fsync(self, descriptor: int) -> None:
+        """On macOS, fsync leaves the data in the drive's cache. Only F_FULLFSYNC survives a power failure."""
+        if hasattr(fcntl, "F_FULLFSYNC"):
+            try:
+                fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
+                return
+            except OSError as error:
+                if error.errno not in UNSUPPORTED:
+                    raise
+        os.fsync(descriptor)
+
+    def fdatasync(self, descriptor: int) -> None:
+        if hasattr(os, "fdatasync") and not hasattr(fcntl, "F_FULLFSYNC"):
+            os.fdatasync(descriptor)
+        else:
+            self.fsync(descriptor)
 
     def is_regular(self, descriptor: int) -> bool:
         """Return whether an open file is a regular file: not a directory, FIFO, socket or device."""

@@ -81,6 +81,12 @@ class Snapshots:
         The whole file is verified first, and then read again, so no data of a damaged snapshot is ever used. A snapshot
         that is removed meanwhile can still be read to its end.
         """
+        chunks = self.open(name)
+        next(chunks)
+        return chunks
+
+    def open(self, name: bytes) -> Generator[bytes, None, None]:
+        """Like `read`, but the file is verified only when the first piece is taken."""
         chunks = self._verified(name)
         next(chunks)
         return chunks
@@ -89,11 +95,11 @@ class Snapshots:
         """Raise DiskError if a snapshot of the durable state is missing or damaged."""
         if name not in self.names:
             raise DamageError(f"{self.path(name)} is missing, but the log needs it", DAMAGED_SNAPSHOT_ADVICE)
-        with contextlib.closing(self._verified(name)) as chunks:
+        with contextlib.closing(self.open(name)) as chunks:
             next(chunks)
 
     def _verified(self, name: bytes) -> Generator[bytes, None, None]:
-        """Yield b"" when the snapshot is verified, then its content."""
+        """Yield b"" when the snapshot is open, and again when it is verified; then its content."""
         self._being_read.append(name)
         try:
             yield from self._verify_and_read(name)
@@ -104,6 +110,7 @@ class Snapshots:
         if name not in self.names:
             raise MissingSnapshotError(f"there is no snapshot {name!r} in {self.directory}")
         with self.files.open(self.path(name), os.O_RDONLY, "read") as file:
+            yield b""
             found = hashlib.sha256()
             for chunk in file.chunks():
                 found.update(chunk)

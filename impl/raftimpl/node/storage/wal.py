@@ -42,7 +42,7 @@ LOST_STATE_ADVICE = (
     "This data was fsynced, so other servers may rely on votes and entries that are now lost. The cluster works without"
     " this server while a majority runs. Do not restart this server with a truncated, empty or older data directory:"
     " acknowledged writes could be lost. Restore an undamaged copy of exactly this file if there is one; otherwise"
-    " leave this server off, remove it from the cluster, and add a new member"
+    " replace this server (`remove_member`, `add_member`, `join=True`)"
 )
 """What to do with a server that has lost a part of its durable state; this follows from Raft."""
 

@@ -19,8 +19,6 @@ from raftimpl.node.records import Member
 from raftimpl.node.storage.data_dir import Members
 from raftimpl.node.transport.protocol import DistrustedError, EpochProof, Handshake, PeerError, RemovedPeerError
 
-HOW_TO_ADD = "with `etcdctl member add` or `Node.add_member`"
-
 MAX_ANNOUNCED_URLS = 4
 """URLs in a handshake that this server tries. It connects to each of them."""
 
@@ -40,14 +38,14 @@ def require_same_cluster(handshake: Handshake, own: Members, view: MembershipVie
     if handshake.cluster_id != own.cluster_id:
         raise PeerError(
             f"this server belongs to cluster {own.cluster_id:x}, not {handshake.cluster_id:x}: all servers need the"
-            " same --initial-cluster-token, and must be restored from the same backup or all be new"
+            " same `token`, and must be restored from the same backup or all be new"
         )
     if own.unique_id and handshake.unique_id and handshake.unique_id != own.unique_id:
         raise PeerError(  # without its own id, which a guest must know
             f"this server does not belong to cluster {handshake.unique_id:x}, but to another one with the same names"
         )
     if handshake.generation > own.generation:
-        raise PeerError(f"{own.me.name} belongs to the cluster before --force-new-cluster")
+        raise PeerError(f"{own.me.name} belongs to the cluster before `force_new_cluster=True`")
     if handshake.generation < own.generation or handshake.sender in view.configuration.removed:
         raise RemovedPeerError(f"server {handshake.sender} was removed from the cluster")
     if handshake.to != own.number:
@@ -111,7 +109,7 @@ def admit_joiner(urls: tuple[str, ...], own: Members, view: MembershipView, seen
                 raise lost_directory(member)
             return replace(own, number=member.number, servers=view.listed())
     # Not final: this server may belong to another cluster, and have the former address of a member.
-    raise PeerError(f"no member has the peer URLs {','.join(urls)}: add it first, {HOW_TO_ADD}")
+    raise PeerError(f"no member has the peer URLs {','.join(urls)}: add it first, with `add_member`")
 
 
 def require_new_initial_member(
@@ -139,6 +137,6 @@ def has_started(member: Member, own: Members, seen: Collection[int]) -> bool:
 def lost_directory(member: Member) -> PeerError:
     return DistrustedError(
         f"{name_of(member)} has already been bootstrapped, so it must not start with an empty data directory: restore"
-        " its directory, or replace it (`etcdctl member remove`, `etcdctl member add`, --initial-cluster-state"
-        " existing). If a majority is lost, first restart a surviving server with --force-new-cluster"
+        " its directory, or replace it (`remove_member`, `add_member`, `join=True`). If a majority is lost, first"
+        " restart a surviving server with `force_new_cluster=True`"
     )

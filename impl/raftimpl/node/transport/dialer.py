@@ -37,14 +37,14 @@ REPEATED_LOG_INTERVAL_S = 60.0
 MAX_BUFFERED_BYTES = 2 * WINDOW * MAX_APPEND_BYTES
 """Bytes waiting to be sent to one server. Beyond it, messages are dropped; flow control keeps entries below it."""
 
-SOCKET_OPTIONS = (
-    (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 2),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 1),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3),
-    (socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 5_000),
-)
-"""Detect a broken network within seconds; the defaults of TCP take minutes."""
+TCP_OPTIONS = {
+    "TCP_KEEPIDLE": 2,
+    "TCP_KEEPALIVE": 2,  # the same on macOS
+    "TCP_KEEPINTVL": 1,
+    "TCP_KEEPCNT": 3,
+    "TCP_USER_TIMEOUT": 5_000,  # milliseconds for unacknowledged data; only on Linux
+}
+"""Detect a broken network within seconds; the defaults of TCP take minutes. Each system has some of these."""
 
 
 def detect_broken_network(writer: asyncio.StreamWriter) -> None:
@@ -52,8 +52,10 @@ def detect_broken_network(writer: asyncio.StreamWriter) -> None:
     connection: socket.socket | None = writer.get_extra_info("socket")
     if connection is None or writer.is_closing():
         raise ConnectionResetError("the connection has ended")
-    for option in SOCKET_OPTIONS:
-        connection.setsockopt(*option)
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    for name, value in TCP_OPTIONS.items():
+        if hasattr(socket, name):
+            connection.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
 
 
 class AppliedClusterId(NamedTuple):

@@ -15,6 +15,7 @@ from raftimpl.codec import ENCODER
 from raftimpl.core.types import InstallSnapshot, MalformedInputError
 from raftimpl.node.driver.interfaces import Receiver
 from raftimpl.node.driver.snapshotter import load_replica
+from raftimpl.node.machine import UnknownMachine
 from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.storage.files import CHUNK_BYTES
 from raftimpl.node.storage.snapshots import snapshot_index
@@ -70,8 +71,10 @@ class SnapshotReceiver:
     ) -> None:
         """Store a snapshot, then deliver its InstallSnapshot message.
 
-        The state machine is loaded before the snapshot becomes durable: a server could not restart from an invalid
-        snapshot. Raises MalformedInputError for such a snapshot, and the errors of the connection and the disk.
+        It is loaded before it becomes durable: a server could not restart from an invalid snapshot. A machine that
+        belongs to one thread gets its part later, from the driver.
+
+        Raises MalformedInputError for such a snapshot, and the errors of the connection and the disk.
         """
         last: protocol.ClockedMessage | None = None
 
@@ -89,12 +92,14 @@ class SnapshotReceiver:
             loading.callback(self._keepalives.remove, keepalive)
             loading.callback(keepalive.cancel)
 
+        loads_machine = driver.replica.is_replaced_in_any_thread
+        new_machine = driver.new_machine if loads_machine else UnknownMachine
         with ExitStack() as loading:
             replica = await self._directory.receive_snapshot(
-                name, chunks(), lambda pieces: load_replica(name, pieces, driver.new_machine)
+                name, chunks(), lambda pieces: load_replica(name, pieces, new_machine)
             )
             assert last is not None
-            driver.receive(sender, last.message, last.clock, replica)
+            driver.receive(sender, last.message, last.clock, replica if loads_machine else None)
             # The response leaves after an fsync, on another connection. Until it arrives, the sender would try again.
             await asyncio.sleep(driver.timing.election_timeout)
 

@@ -95,6 +95,9 @@ class MemoryDisk:
     def store_snapshot(self, name: bytes, content: bytes) -> None:
         self._snapshots[name] = content
 
+    def open_snapshot(self, name: bytes) -> Iterable[bytes]:
+        return self.read_snapshot(name)
+
     def read_snapshot(self, name: bytes) -> Iterable[bytes]:
         if name not in self._snapshots:
             raise MissingSnapshotError(f"there is no snapshot {name!r}")

@@ -371,6 +371,6 @@ def test_the_error_for_lost_state_warns_against_a_restart() -> None:
     for words in (
         "truncated, empty or older data directory",
         "acknowledged writes could be lost",
-        "leave this server off",
+        "replace this server",
     ):
         assert words in text

@@ -1,0 +1,63 @@
+"""The job queue behind FastAPI. One process is one node:
+
+NODE=a PEERS='{"a": "http://127.0.0.1:7121"}' uvicorn examples.with_fastapi:app
+"""
+
+import json
+import os
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+from examples.job_queue import JobQueue
+from fastapi import FastAPI, Request, Response
+from prometheus_client import CONTENT_TYPE_LATEST, REGISTRY, generate_latest
+
+from raftimpl.node import Node, RequestFailedError
+from raftimpl.node.metrics import NodeCollector
+
+
+@asynccontextmanager
+async def lifespan(app: FastAPI) -> AsyncIterator[None]:
+    name = os.environ["NODE"]
+    async with await Node.start(JobQueue, name, json.loads(os.environ["PEERS"]), f"{name}.data") as node:
+        app.state.node = node
+        REGISTRY.register(NodeCollector(node.status))
+        yield
+
+
+app = FastAPI(lifespan=lifespan)
+
+
+# The handlers are async, so they run in the node's event loop.
+@app.post("/jobs/{job}")
+async def put(job: str) -> str:
+    return await app.state.node.propose(job)
+
+
+@app.get("/jobs")
+async def show() -> list[str]:
+    return await app.state.node.read(lambda queue: queue.jobs)
+
+
+@app.exception_handler(RequestFailedError)
+async def unavailable(request: Request, error: RequestFailedError) -> Response:
+    return Response(str(error), 503)
+
+
+@app.get("/live")
+async def live() -> Response:
+    """A node that has stopped needs a new process."""
+    status = app.state.node.status()
+    return Response(status.error or status.role, 500 if status.is_stopped else 200)
+
+
+@app.get("/ready")
+async def ready() -> Response:
+    """Without a leader, requests would only wait. A restart does not help."""
+    status = app.state.node.status()
+    return Response(status.role, 200 if status.has_leader else 503)
+
+
+@app.get("/metrics")
+async def metrics() -> Response:
+    return Response(generate_latest(), media_type=CONTENT_TYPE_LATEST)

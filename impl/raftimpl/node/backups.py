@@ -1,0 +1,131 @@
+"""Backups of the replicated state, and new clusters that begin with one.
+
+A backup is a line with the format, a snapshot, and the SHA-256 of both.
+"""
+
+import asyncio
+import hashlib
+import os
+from collections.abc import Generator, Iterator, Mapping
+from contextlib import closing, suppress
+from itertools import chain
+from pathlib import Path
+
+from raftimpl.core.types import MalformedInputError
+from raftimpl.net.threads import to_thread
+from raftimpl.node.bootstrap import peer_urls
+from raftimpl.node.configuration import initial_members
+from raftimpl.node.driver.driver import Driver
+from raftimpl.node.errors import DiskError
+from raftimpl.node.records import Sessions
+from raftimpl.node.replica import encoded_header, split_snapshot
+from raftimpl.node.storage.data_dir import RESTORED_INDEX, Members, restore_directory
+from raftimpl.node.storage.files import TEMPORARY_SUFFIX, File, Files
+from raftimpl.node.storage.snapshots import SYNC_BYTES
+from raftimpl.steps import Steps, split
+
+FORMAT = b"raftimpl backup 1\n"
+
+HASH_BYTES = hashlib.sha256().digest_size
+
+
+async def back_up(driver: Driver, path: Path) -> None:
+    """Write a backup with all commands that are committed now: see `Node.backup`."""
+    await driver.confirm_read()
+    snapshot: asyncio.Future[Generator[bytes, None, None]] = asyncio.get_running_loop().create_future()
+
+    def attempt() -> Steps[None]:
+        yield
+        if driver.replica.may_snapshot and not snapshot.done():
+            snapshot.set_result(driver.replica.to_snapshot())
+
+    try:
+        while not snapshot.done():
+            driver.require_running()
+            driver.run_between_entries(attempt())
+            await asyncio.wait([snapshot], timeout=driver.timing.heartbeat_interval)
+    finally:
+        snapshot.cancel()
+    await to_thread(write_backup, path, snapshot.result())
+
+
+def write_backup(path: Path, snapshot: Generator[bytes, None, None]) -> None:
+    """Write a backup durably. After an error, an earlier file of this name is intact. Raises DiskError."""
+    files = Files()
+    unfinished = path.parent / f"{path.name}.{os.urandom(4).hex()}{TEMPORARY_SUFFIX}"  # others may write it, too
+    header = next(snapshot)  # only a generator that has begun passes `close` on
+    checksum = hashlib.sha256()
+    size = 0
+    try:
+        with closing(snapshot), files.create(unfinished) as file:
+            for piece in chain((FORMAT, header), snapshot):
+                file.write(piece, size)
+                checksum.update(piece)
+                size += len(piece)
+                if size % SYNC_BYTES < len(piece):
+                    file.sync_data()
+            file.write(checksum.digest(), size)
+            file.sync()
+        files.rename(unfinished, path)
+    except BaseException:
+        with suppress(DiskError):
+            files.remove(unfinished)
+        raise
+    files.sync_directory(path.parent)
+
+
+def restore_backup(
+    file: str | os.PathLike[str],
+    name: str,
+    peers: Mapping[str, str],
+    data_dir: str | os.PathLike[str],
+    *,
+    token: str = "",
+) -> None:
+    """Create the data directory of one node of a new cluster, which begins with the state in a file of `Node.backup`.
+
+    Restore every node of the new cluster from the same file, and then start them. They refuse the nodes of the old
+    one. The request ids of the backup are still known.
+
+    Args:
+        file: The backup.
+        name: As for `Node.start`.
+        peers: The members of the new cluster. They need not be those of the old one.
+        data_dir: A new or empty directory.
+        token: As for `Node.start`. Give a new one each time that you restore the same file.
+
+    Raises:
+        ConfigurationError: An argument is invalid.
+        DiskError: The file is no backup, or is damaged; or the directory has data.
+    """
+    urls = peer_urls(name, peers)
+
+    def members_of(checksum: str) -> Members:
+        return initial_members("peers", urls, name, f"{token}{checksum}")
+
+    members_of("")  # an invalid argument must not leave a half-made directory
+    with Files().open(Path(file), os.O_RDONLY, "read") as backup:
+        for _ in verified_snapshot(backup):
+            pass
+        try:
+            header, state = split_snapshot(verified_snapshot(backup))
+        except MalformedInputError as error:
+            raise DiskError(f"{file} is damaged: {error}") from error
+        new_header = encoded_header(Sessions(RESTORED_INDEX, (), requests=header.requests))
+        restore_directory(Path(data_dir), chain((new_header,), state), members_of)
+
+
+def verified_snapshot(backup: File) -> Iterator[bytes]:
+    """Yield the snapshot in a backup. Raises DiskError: at its end, if the file is damaged."""
+    start, chunks = split(backup.chunks(), len(FORMAT))
+    if start != FORMAT:
+        raise DiskError(f"{backup.path} is no backup: expected a file of `Node.backup`")
+    checksum = hashlib.sha256(FORMAT)
+    end = b""
+    for chunk in chunks:
+        joined = end + chunk
+        piece, end = joined[:-HASH_BYTES], joined[-HASH_BYTES:]
+        checksum.update(piece)
+        yield piece
+    if end != checksum.digest():
+        raise DiskError(f"{backup.path} is damaged or incomplete: its content does not match the SHA-256 at its end")

@@ -1,0 +1,250 @@
+"""A state machine that keeps its state in files (thesis 5.2), and so has it after a restart.
+
+The node numbers the commands. The machine stores the index of the last one with its effects, and the node skips the
+commands up to there. The log and the snapshots remain the truth: the node restores a machine that is behind them.
+"""
+
+import threading
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Executor, Future
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Protocol, TypeVar
+
+from raftimpl.node.errors import AlreadyAppliedError, ConfigurationError, DiskError, Reason, StateMachineError
+from raftimpl.node.machine import command_type_of, copied, failure, name_of, require_methods
+from raftimpl.steps import Steps, split
+
+T = TypeVar("T")
+
+METHODS = ("applied_index", "apply", "snapshot", "restore", "close")
+
+MARK = b"on disk:"
+"""A snapshot has this mark, the index of its last command, and then the pieces of the machine."""
+
+INDEX_BYTES = 8
+
+
+class DiskMachine(Protocol):
+    """A state machine in files, such as a database. The node makes it from one argument: the `Path` of its directory.
+
+    All calls, also that of the constructor, come from one thread of its own. They may take long.
+
+    It need not fsync each command. After a crash it may have any earlier state, if its index is that of this state.
+    """
+
+    def applied_index(self) -> int:
+        """Return the index of the last command in the files; 0 in an empty directory."""
+
+    def apply(self, command: Any, index: int, /) -> Any:
+        """Like `StateMachine.apply`. Store the index and the effects of the command in one atomic write.
+
+        Commands have the indexes 1, 2, 3 and so on. They are not those of the log, whose entries are batches.
+        """
+
+    def snapshot(self) -> Iterator[bytes]:
+        """Yield the state and its index in pieces, of about a megabyte each.
+
+        Commands are applied between the pieces, but all must be of the state at the first one. No other snapshot
+        and no `restore` begins before the iterator has ended.
+        """
+
+    def restore(self, pieces: Iterator[bytes], /) -> None:
+        """Replace the state by that in a snapshot, atomically. The pieces have any size."""
+
+    def close(self) -> None:
+        """Close the files. This is the last call."""
+
+
+class MachineThread:
+    """A `DiskMachine` in its thread. Raises ConfigurationError if it is none, and StateMachineError.
+
+    Attributes:
+        applied: The index of the last command that the machine has.
+        streamed: Done unless a snapshot is being read.
+    """
+
+    def __init__(self, new_machine: Callable[[Path], DiskMachine], directory: Path, thread: Executor) -> None:
+        self.directory = directory
+        self.applied = 0
+        self.streamed: Future[None] = Future()
+        self.streamed.set_result(None)
+        self._thread = thread
+        self._caller = threading.local()
+        self._pieces: Iterator[bytes] = iter(())
+        self._is_open = False
+        try:
+            self.call(self._open, new_machine)
+        except BaseException:
+            self.close()
+            raise
+
+    def submit(self, work: Callable[..., T], *arguments: object) -> Future[T]:
+        """Run a function in the thread, after all earlier ones."""
+        return self._thread.submit(self._run, work, *arguments)
+
+    def call(self, work: Callable[..., T], *arguments: object) -> T:
+        """Like `submit`, but wait for the result. The caller may be the thread itself."""
+        return work(*arguments) if self.is_current else self.submit(work, *arguments).result()
+
+    @property
+    def is_current(self) -> bool:
+        return getattr(self._caller, "is_inside", False)
+
+    def in_steps(self, work: Callable[..., T], *arguments: object) -> Steps[T]:
+        done = self.submit(work, *arguments)
+        yield done
+        return done.result()
+
+    def _run(self, work: Callable[..., T], *arguments: object) -> T:
+        self._caller.is_inside = True
+        try:
+            return work(*arguments)
+        finally:
+            self._caller.is_inside = False
+
+    def close(self) -> None:
+        """Finish the submitted work, and close the machine. Raises StateMachineError."""
+        was_open, self._is_open = self._is_open, False  # a restore ends at its next piece
+        try:
+            if was_open:
+                self.call(self._close)
+        finally:
+            self._thread.shutdown()
+
+    # In the thread
+
+    def _open(self, new_machine: Callable[[Path], DiskMachine]) -> None:
+        try:
+            self.machine = new_machine(self.directory)
+        except Exception as error:
+            raise StateMachineError(
+                f"the machine has failed to open {self.directory}: {name_of(error)}: {error}. If its files are damaged,"
+                " delete that directory: the node fills it again"
+            ) from error
+        require_methods(self.machine, METHODS, "disk machine")
+        self._is_open = True
+        self.command_type = getattr(self.machine, "command_type", None) or command_type_of(self.machine, parameters=2)
+        self.applied = self._reported_index()
+
+    def _close(self) -> None:
+        self.end_snapshot()
+        self._guarded("close", self.machine.close)
+
+    def _guarded(self, doing: str, work: Callable[..., T], *arguments: object) -> T:
+        try:
+            return work(*arguments)
+        except DiskError:  # of the snapshot that it reads
+            raise
+        except Exception as error:
+            raise failure(self.machine, doing, error) from error
+
+    def _reported_index(self) -> int:
+        index: object = self._guarded("tell its index", self.machine.applied_index)
+        if not (isinstance(index, int) and index >= 0):
+            raise StateMachineError(f"{name_of(self.machine)}.applied_index returns {index!r}: expected 0 or more")
+        return index
+
+    def restore(self, index: int, pieces: Iterable[bytes]) -> None:
+        self._guarded("restore", self.machine.restore, self._while_open(pieces))
+        if (reported := self._reported_index()) > index:
+            raise StateMachineError(
+                f"{name_of(self.machine)} has index {reported} after it has restored the snapshot of index {index}:"
+                " all pieces of a snapshot must be of the state at the first one"
+            )
+        self.applied = index
+
+    def _while_open(self, pieces: Iterable[bytes]) -> Iterator[bytes]:
+        for piece in pieces:
+            if not self._is_open:
+                raise DiskError("the node has stopped")
+            yield piece
+
+    def first_piece(self) -> bytes | None:
+        self._pieces = self._guarded("snapshot", lambda: iter(self.machine.snapshot()))
+        return self.next_piece()
+
+    def next_piece(self) -> bytes | None:
+        """Return None at the end of the snapshot."""
+        if not self._is_open:
+            raise DiskError("the node has stopped")
+        piece: object = self._guarded("snapshot", next, self._pieces, None)
+        if not isinstance(piece, bytes | None):
+            raise StateMachineError(f"{name_of(self.machine)}.snapshot yields {name_of(piece)}: expected bytes")
+        return piece
+
+    def end_snapshot(self) -> None:
+        try:
+            self._guarded("snapshot", getattr(self._pieces, "close", lambda: None))
+        finally:
+            if not self.streamed.done():
+                self.streamed.set_result(None)
+
+
+class OnDisk:
+    """The machine in a `MachineThread` as a `SteppedMachine`. Successive replicas share that machine.
+
+    Attributes:
+        index: That of the last command that this replica has passed.
+        size_on_disk: The bytes of its last snapshot since the start.
+    """
+
+    skips_invalid_commands = False
+    size = 0  # the log is in memory, so it must not grow with a state that is not
+
+    def __init__(self, thread: MachineThread) -> None:
+        self.thread = thread
+        self.command_type = thread.command_type
+        self.index = 0
+        self.size_on_disk = 0
+
+    @property
+    def is_ahead(self) -> bool:
+        """Whether the machine has later commands. After a power failure, a node may not know them to be committed."""
+        return self.thread.applied > self.index
+
+    def apply_in_steps(self, command: Any, is_awaited: bool) -> Steps[Any]:
+        yield
+        return self.thread.call(self._apply, command, is_awaited)
+
+    def _apply(self, command: Any, is_awaited: bool) -> Any:
+        is_applied = self.is_ahead
+        self.index += 1
+        if is_applied:
+            return AlreadyAppliedError(Reason.ALREADY_APPLIED)
+        result = self.thread.machine.apply(command, self.index)
+        self.thread.applied = self.index
+        return copied(result) if is_awaited else result
+
+    def tidy_in_steps(self) -> None:
+        return None
+
+    def snapshot_in_pieces(self) -> Iterator[bytes]:
+        self.thread.streamed = Future()
+        pieces = self._pieces(self.index, self.thread.submit(self.thread.first_piece))  # before any later command
+        next(pieces)  # from here on, closing the generator ends the snapshot
+        return pieces
+
+    def _pieces(self, index: int, first: Future[bytes | None]) -> Iterator[bytes]:
+        size = 0
+        try:
+            yield b""
+            yield MARK + index.to_bytes(INDEX_BYTES)
+            piece = first.result()
+            while piece is not None:
+                size += len(piece)
+                yield piece
+                piece = self.thread.call(self.thread.next_piece)
+            self.size_on_disk = size
+        finally:
+            with suppress(RuntimeError):  # the thread has ended, and so has the snapshot
+                self.thread.call(self.thread.end_snapshot)
+
+    def restore_from_pieces(self, pieces: Iterable[bytes]) -> None:
+        """Take the index of a snapshot. The machine gets its state only if it is behind."""
+        start, rest = split(pieces, len(MARK) + INDEX_BYTES)
+        if not start.startswith(MARK):
+            raise ConfigurationError("the snapshot is of a machine in memory: expected one of a disk machine")
+        self.index = int.from_bytes(start[len(MARK) :])
+        if self.thread.applied < self.index:
+            self.thread.call(self.thread.restore, self.index, rest)

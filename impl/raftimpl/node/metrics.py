@@ -1,0 +1,41 @@
+"""The status of a node as Prometheus metrics."""
+
+from collections.abc import Callable, Iterator
+
+from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.registry import Collector
+
+from raftimpl.node.status import NodeStatus
+
+
+class NodeCollector(Collector):
+    """The figures of `status` for prometheus_client: `REGISTRY.register(NodeCollector(node.status))`."""
+
+    def __init__(self, status: Callable[[], NodeStatus]) -> None:
+        self._status = status
+
+    def collect(self) -> Iterator[Metric]:
+        """Yield the metrics. Their names begin with `raft_`."""
+        status = self._status()
+        for name, text, value in (
+            ("raft_is_running", "Whether the node has not stopped.", not status.is_stopped),
+            ("raft_is_leader", "Whether it is the leader.", status.role == "leader"),
+            ("raft_has_leader", "Whether it knows a leader.", status.has_leader),
+            ("raft_term", "The latest term that it knows.", status.term),
+            ("raft_last_index", "The last entry of its log.", status.last_index),
+            ("raft_commit_index", "The last entry that it knows to be committed.", status.commit_index),
+            ("raft_applied_index", "The last entry that its state machine has.", status.applied_index),
+            ("raft_pending_commands", "Its commands that wait for their result.", status.pending_commands),
+        ):
+            yield GaugeMetricFamily(name, text, int(value))
+        yield CounterMetricFamily("raft_leader_changes", "The new leaders since its start.", status.leader_changes)
+        reachable = GaugeMetricFamily("raft_peer_is_reachable", "Whether it reaches a member.", labels=["peer", "id"])
+        lag = GaugeMetricFamily(
+            "raft_peer_lag_entries", "At the leader: the entries that a member lacks.", labels=["peer", "id"]
+        )
+        for peer in status.peers:
+            labels = [peer.name, f"{peer.id:x}"]
+            reachable.add_metric(labels, int(peer.is_reachable))
+            if peer.lag is not None:
+                lag.add_metric(labels, peer.lag)
+        yield from (reachable, lag)

@@ -1,0 +1,28 @@
+"""The distribution raftimpl has the library, and nothing else."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from raftproof.version import __version__
+from tests.system.library.programs import PYTHON
+
+LISTING = """
+import importlib.metadata, importlib.util, json, sysconfig
+import raftimpl.node, raftimpl.node.metrics, raftimpl.node.salvage
+versions = {each.name.replace("_", "-"): each.version for each in importlib.metadata.distributions()}
+found = [name for name in ("raftproof", "raftimpl.etcd", "raftimpl.server") if importlib.util.find_spec(name)]
+print(json.dumps([versions, found, sysconfig.get_path("purelib")]))
+"""
+
+
+@pytest.mark.skipif(sys.executable == PYTHON, reason="needs the environment of `make library`")
+def test_it_has_three_dependencies_and_less_than_10_mb() -> None:
+    versions, found, directory = json.loads(subprocess.check_output([PYTHON, "-I", "-c", LISTING]))
+    assert versions.keys() == {"raftimpl", "msgspec", "prometheus-client", "structlog"}
+    assert versions["raftimpl"] == __version__
+    assert not found
+    assert sum(file.stat().st_size for file in Path(directory).rglob("*")) < 10_000_000
