@@ -14,8 +14,8 @@ from raftproof.cli.main import main, parser_of
 
 PICTURE = re.compile(r'<picture>\s*<source [^>]* srcset="(.*?)">\s*<img src="(.*?)"(.*?)>\s*</picture>')
 STORY = re.compile(r"```sh\nraftproof (explorer [^`]*--html) (\S+)\n```\n\n```text\n[^`]*```")
-ADAPTER_FILE = re.compile(r"\]\(\.\./\.\./(adapters/[^)]+)\)")
-LINK_TO_ADAPTERS = ("guides/adapter.md", "guides/threads.md", "findings/README.md")
+SOURCE_FILE = re.compile(r"\]\(\.\./\.\./((?:adapters|examples)/[^)]+)\)")
+LINK_TO_SOURCES = ("guides/adapter.md", "guides/library.md", "guides/threads.md", "findings/README.md")
 FRAME = '<iframe class="story" src="{0}" title="{0}"></iframe>\n<p><a href="{0}">Open it in the whole window</a></p>'
 WORKER_SHIM = "search/worker_from_disk.js"
 WORKER_FROM_TEXT = """if (location.protocol === "file:") {
@@ -30,9 +30,9 @@ def on_config(config: Any) -> None:
 
 
 def on_files(files: Any, config: Any) -> None:
-    """Add the linked files of adapters, as text files that a browser shows."""
-    pages = "".join(Path(config.docs_dir, page).read_text(encoding="utf-8") for page in LINK_TO_ADAPTERS)
-    for path in sorted(set(ADAPTER_FILE.findall(pages))):
+    """Add the linked files of adapters and examples, as text files that a browser shows."""
+    pages = "".join(Path(config.docs_dir, page).read_text(encoding="utf-8") for page in LINK_TO_SOURCES)
+    for path in sorted(set(SOURCE_FILE.findall(pages))):
         files.append(File.generated(config, f"{path}.txt", abs_src_path=str(Path(config.docs_dir).parent / path)))
 
 
@@ -66,8 +66,8 @@ def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
         case "design/stories.md":
             page.meta["hide"] = ["navigation", "toc"]
             return STORY.sub(lambda found: f"{FRAME.format(found[2])}\n\n{found[0].partition('```text')[0]}", markdown)
-        case name if name in LINK_TO_ADAPTERS:
-            return ADAPTER_FILE.sub(r"](../\1.txt)", markdown)
+        case name if name in LINK_TO_SOURCES:
+            return SOURCE_FILE.sub(r"](../\1.txt)", markdown)
         case "design/claims.md":
             return re.sub(r"`([^`\n]+)`(, )?", lambda found: short(found[1]) + ("<br>" if found[2] else ""), markdown)
         case "reference/python.md":
