@@ -183,6 +183,11 @@ class RaftProcess:
             if self.raft.may_write_last(without_last(node.disk, lost), node.server):
                 yield lost
 
+    def _disk_after_crash(self, node: ModelNode, lost_entries: int) -> core.DurableState:
+        """The rule decides whether entries can be lost. It is asked within the step, whose coverage is measured."""
+        shorter = without_last(node.disk, lost_entries)
+        return shorter if self.bounds.lost_entries and self.raft.may_write_last(shorter, node.server) else node.disk
+
     def _reacts(self, node: ModelNode, input: core.Input) -> bool:
         """Return whether an input has an effect. A change that has been made already is like any other entry."""
         try:
@@ -201,7 +206,7 @@ class RaftProcess:
                 if (node.server.id, input.sender) in self._cut:
                     return DEFER
             case Crash(commit_index, lost_entries):
-                return self._restart(node.server.id, without_last(node.disk, lost_entries), commit_index)
+                return self._restart(node.server.id, self._disk_after_crash(node, lost_entries), commit_index)
             case CrashWithin(outputs):
                 return Step(replace(node, crash_after=outputs))
             case HearsLeader():
