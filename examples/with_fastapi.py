@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager
 
 from examples.job_queue import JobQueue
 from fastapi import FastAPI, Request, Response
-from prometheus_client import CONTENT_TYPE_LATEST, REGISTRY, generate_latest
+from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_latest
 
 from raftimpl.node import Node, RequestFailedError
 from raftimpl.node.metrics import NodeCollector
@@ -21,7 +21,8 @@ async def lifespan(app: FastAPI) -> AsyncIterator[None]:
     name = os.environ["NODE"]
     async with await Node.start(JobQueue, name, json.loads(os.environ["PEERS"]), f"{name}.data") as node:
         app.state.node = node
-        REGISTRY.register(NodeCollector(node.status))
+        app.state.metrics = CollectorRegistry()
+        app.state.metrics.register(NodeCollector(node.status))
         yield
 
 
@@ -60,4 +61,4 @@ async def ready() -> Response:
 
 @app.get("/metrics")
 async def metrics() -> Response:
-    return Response(generate_latest(), media_type=CONTENT_TYPE_LATEST)
+    return Response(generate_latest(app.state.metrics), media_type=CONTENT_TYPE_LATEST)

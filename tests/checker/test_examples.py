@@ -61,6 +61,9 @@ def test_paxos_with_three_clients_has_the_states_of_stateright() -> None:
 
 def test_every_example_is_short_and_in_the_guide() -> None:
     guide = (ROOT / "docs/guides/protocols.md").read_text(encoding="utf-8")
-    for path in {*(ROOT / "examples").glob("*.py")} - {ROOT / "examples/job_queue.py"}:  # that is no model
-        assert len(path.read_text(encoding="utf-8").splitlines()) <= 100
+    for path in (ROOT / "examples").glob("*.py"):
+        source = path.read_text(encoding="utf-8")
+        if "raftimpl.node" in source:
+            continue  # an example of the library
+        assert len(source.splitlines()) <= 100
         assert f"| `{path.name}` | {EXAMPLES[path.stem][0]:,} |" in guide

@@ -28,7 +28,7 @@ from raftimpl.node.errors import (
     RequestRefusedError,
 )
 from raftimpl.node.limits import Limits, Timing
-from raftimpl.node.machine import copied
+from raftimpl.node.machine import result_of_read
 from raftimpl.node.membership import MembershipView
 from raftimpl.node.records import Member
 from raftimpl.node.status import NodeStatus, status_of
@@ -200,7 +200,11 @@ class Node(Generic[Machine]):
     async def _run(self, resources: AsyncExitStack) -> None:
         async with resources:
             resources.callback(asyncio.create_task(self._complete_join()).cancel)
-            await self.driver.run()
+            try:
+                await self.driver.run()
+            finally:
+                if on_disk := self.driver.replica.on_disk:  # `close` would wait for its last call, and block the loop
+                    await asyncio.wrap_future(on_disk.thread.finish())
 
     async def _complete_join(self) -> None:
         """Publish the name of a new server. Then request its promotion, unless it was added to remain a learner."""
@@ -302,7 +306,7 @@ class Node(Generic[Machine]):
 
         Raises:
             RequestFailedError: No quorum has answered in time, or the node has stopped.
-            TypeError: There is no function, and the machine is a `DiskMachine`.
+            TypeError: There is no function, and the machine is a `DiskMachine`; or its result cannot be copied.
         """
         await self.driver.confirm_read()
         self.driver.require_running()  # a later command may have left the machine half changed
@@ -310,9 +314,9 @@ class Node(Generic[Machine]):
             return self.machine
         replica = self.driver.replica
         if replica.on_disk is None:
-            return copied(function(replica.machine))
+            return result_of_read(function, replica.machine)
         try:
-            return await asyncio.wrap_future(replica.on_disk.thread.submit(lambda: copied(function(replica.machine))))
+            return await asyncio.wrap_future(replica.on_disk.thread.submit(result_of_read, function, replica.machine))
         finally:
             self.driver.require_running()  # the same, for a command that was before it in the thread
 

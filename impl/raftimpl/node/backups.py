@@ -46,7 +46,11 @@ async def back_up(driver: Driver, path: Path) -> None:
             await asyncio.wait([snapshot], timeout=driver.timing.heartbeat_interval)
     finally:
         snapshot.cancel()
-    await to_thread(write_backup, path, snapshot.result())
+    try:
+        await to_thread(write_backup, path, snapshot.result())
+    except DiskError:
+        driver.require_running()  # a disk machine ends its snapshot when the node stops
+        raise
 
 
 def write_backup(path: Path, snapshot: Generator[bytes, None, None]) -> None:

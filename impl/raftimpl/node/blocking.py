@@ -7,6 +7,7 @@ from collections.abc import Callable, Coroutine, Mapping
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import wraps
+from queue import SimpleQueue
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
 from raftimpl.node.api import Leadership, Node
@@ -18,6 +19,9 @@ from raftimpl.node.status import NodeStatus
 Machine = TypeVar("Machine")
 T = TypeVar("T")
 P = ParamSpec("P")
+
+Reply = SimpleQueue[asyncio.Task[Any] | None]
+"""Gets the finished task of a call; None if the node has stopped before that began."""
 
 
 def blocking(
@@ -35,22 +39,28 @@ def blocking(
 class BlockingNode(Generic[Machine]):
     """A `Node` with an event loop in a thread of its own. `start` returns one, and `with` stops it.
 
-    It has the methods of `Node`, without `await`. Any thread may call them, except a state machine and a function of
-    `read`: the node would wait for itself. A forked process is refused.
+    It has the methods of `Node`, without `await`; in place of `watch_leadership`, call `wait_for_change` in a loop. Any
+    thread may call them, and so may a signal handler. A state machine and a function of `read` may not: the node would
+    wait for itself. A forked process is refused.
     """
+
+    # There is no lock here: a signal handler that stops the node may interrupt any call.
 
     def __init__(self, start: Callable[[], Coroutine[Any, Any, Node[Machine]]]) -> None:
         self._process = os.getpid()
-        self._lock = threading.Lock()  # so that no call is passed to a loop that has ended
-        self._calls: set[Future[Any]] = set()
+        self._waiting: set[Reply] = set()
+        self._tasks: dict[Reply, asyncio.Task[Any]] = {}
         self._has_ended = False
-        self._failure: Exception | None = None
+        self._failure: BaseException | None = None
         started: Future[None] = Future()
-        self._thread = threading.Thread(
-            target=lambda: asyncio.run(self._serve(start, started)), name="raftimpl node", daemon=True
-        )
+        self._thread = threading.Thread(target=self._run, args=(start, started), name="raftimpl node", daemon=True)
         self._thread.start()
-        started.result()
+        try:
+            started.result()
+        except KeyboardInterrupt:  # nobody will have this node
+            if started.exception() is None:
+                self.stop(transfer=False)
+            raise
 
     @classmethod
     def start(
@@ -64,44 +74,72 @@ class BlockingNode(Generic[Machine]):
         """Start a node. The arguments and the errors are those of `Node.start`."""
         return BlockingNode(lambda: Node.start(machine, name, peers, data_dir, **options))
 
+    # In the node's thread
+
+    def _run(self, start: Callable[[], Coroutine[Any, Any, Node[Machine]]], started: Future[None]) -> None:
+        try:
+            asyncio.run(self._serve(start, started))
+        except BaseException as error:
+            self._failure = error
+            if not started.done():
+                started.set_exception(error)
+        finally:
+            self._has_ended = True  # first: a caller sees this, or is waiting already
+            for reply in list(self._waiting):
+                reply.put(None)
+
     async def _serve(self, start: Callable[[], Coroutine[Any, Any, Node[Machine]]], started: Future[None]) -> None:
         self._loop = asyncio.get_running_loop()
-        try:
-            self._node = await start()
-        except BaseException as error:
-            started.set_exception(error)
-            return
+        self._node = await start()
         started.set_result(None)
         try:
             await self._node.wait_stopped()
-        except Exception as error:
-            self._failure = error
-        with self._lock:
+        finally:
             self._has_ended = True
-            calls = list(self._calls)
-        await asyncio.gather(*map(asyncio.wrap_future, calls), return_exceptions=True)
+            await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+
+    def _begin(self, request: Callable[[], Coroutine[Any, Any, Any]], reply: Reply) -> None:
+        async def answer() -> Any:
+            return await request()  # within the task, so that wrong arguments are the caller's error
+
+        if not self._has_ended:
+            self._tasks[reply] = self._loop.create_task(answer())
+            self._tasks[reply].add_done_callback(lambda _: reply.put(self._tasks.pop(reply)))
+
+    def _cancel(self, reply: Reply) -> None:
+        if reply in self._tasks:
+            self._tasks[reply].cancel()
+
+    # In the caller's thread
 
     def _require_other_thread(self) -> None:
-        if os.getpid() != self._process:  # before the lock, which a thread of the parent may have held
+        if os.getpid() != self._process:
             raise RequestRefusedError(Reason.WRONG_LOOP, FORKED)
         on_disk = self._node.driver.replica.on_disk
         if threading.current_thread() is self._thread or (on_disk and on_disk.thread.is_current):
             raise RequestRefusedError(Reason.WRONG_LOOP, "a state machine or a function of read cannot call its node")
 
+    def _post(self, *work: Any) -> None:
+        with suppress(RuntimeError):  # the loop has ended, and `_run` answers
+            self._loop.call_soon_threadsafe(*work)
+
     def _call(self, request: Callable[[], Coroutine[Any, Any, T]]) -> T:
         self._require_other_thread()
-        with self._lock:
-            if self._has_ended:
-                raise RequestRefusedError(Reason.STOPPED, str(self._failure or ""))
-            call = asyncio.run_coroutine_threadsafe(request(), self._loop)
-            self._calls.add(call)
+        reply: Reply = SimpleQueue()
+        self._waiting.add(reply)
+        task = None
         try:
-            return call.result()
+            if not self._has_ended:
+                self._post(self._begin, request, reply)
+                task = reply.get()
+        except BaseException:  # after a KeyboardInterrupt, the node must not send the command again
+            self._post(self._cancel, reply)
+            raise
         finally:
-            with self._lock:
-                self._calls.remove(call)
-                if not self._has_ended:
-                    call.cancel()  # after a KeyboardInterrupt, the node must not send the command again
+            self._waiting.remove(reply)
+        if task is None:
+            raise RequestRefusedError(Reason.STOPPED, str(self._failure or self._node.driver.reason_to_stop))
+        return task.result()  # type: ignore[no-any-return]
 
     def stop(self, transfer: bool = True) -> None:
         """Like `Node.stop`."""
@@ -126,7 +164,18 @@ class BlockingNode(Generic[Machine]):
         """Like `Node.read`. The function is required, because the machine changes while the caller runs."""
         if not callable(function):
             raise TypeError(f"expected a function of the machine, got {function!r}")
-        return self._call(lambda: self._node.read(function))
+        raised: list[BaseException] = []
+
+        def guarded(machine: Machine) -> Any:
+            try:
+                return function(machine)
+            except BaseException as error:  # SystemExit would end the node's loop
+                raised.append(error)
+
+        result: T = self._call(lambda: self._node.read(guarded))
+        if raised:
+            raise raised.pop()
+        return result
 
     def status(self) -> NodeStatus:
         """Like `Node.status`. It does not wait for the node's thread."""
@@ -137,6 +186,21 @@ class BlockingNode(Generic[Machine]):
         """Like `Node.leadership`."""
         return self._node.leadership
 
+    @property
+    def term(self) -> int:
+        """Like `Node.term`."""
+        return self._node.term
+
+    @property
+    def cluster_id(self) -> int:
+        """Like `Node.cluster_id`."""
+        return self._node.cluster_id
+
+    @property
+    def is_learner(self) -> bool:
+        """Like `Node.is_learner`."""
+        return self._node.is_learner
+
     def members(self) -> tuple[Member, ...]:
         """Like `Node.members`."""
         return self._node.members()
@@ -144,6 +208,8 @@ class BlockingNode(Generic[Machine]):
     propose = blocking(Node.propose)
     backup = blocking(Node.backup)
     wait_joined = blocking(Node.wait_joined)
+    wait_for_change = blocking(Node.wait_for_change)
+    resign = blocking(Node.resign)
     transfer_leadership = blocking(Node.transfer_leadership)
     add_member = blocking(Node.add_member)
     promote_member = blocking(Node.promote_member)

@@ -73,6 +73,7 @@ class MachineThread:
         self._caller = threading.local()
         self._pieces: Iterator[bytes] = iter(())
         self._is_open = False
+        self._is_ending = False
         try:
             self.call(self._open, new_machine)
         except BaseException:
@@ -103,11 +104,16 @@ class MachineThread:
         finally:
             self._caller.is_inside = False
 
+    def finish(self) -> Future[None]:
+        """Let a restore or a snapshot end at its next piece. The result is done when the submitted work is."""
+        self._is_ending = True
+        return self.submit(lambda: None)
+
     def close(self) -> None:
         """Finish the submitted work, and close the machine. Raises StateMachineError."""
-        was_open, self._is_open = self._is_open, False  # a restore ends at its next piece
+        self._is_ending = True
         try:
-            if was_open:
+            if self._is_open:
                 self.call(self._close)
         finally:
             self._thread.shutdown()
@@ -147,16 +153,16 @@ class MachineThread:
 
     def restore(self, index: int, pieces: Iterable[bytes]) -> None:
         self._guarded("restore", self.machine.restore, self._while_open(pieces))
-        if (reported := self._reported_index()) > index:
+        if (reported := self._reported_index()) != index:
             raise StateMachineError(
                 f"{name_of(self.machine)} has index {reported} after it has restored the snapshot of index {index}:"
-                " all pieces of a snapshot must be of the state at the first one"
+                " a snapshot must have the index, and all its pieces must be of the state at the first one"
             )
         self.applied = index
 
     def _while_open(self, pieces: Iterable[bytes]) -> Iterator[bytes]:
         for piece in pieces:
-            if not self._is_open:
+            if self._is_ending:
                 raise DiskError("the node has stopped")
             yield piece
 
@@ -166,7 +172,7 @@ class MachineThread:
 
     def next_piece(self) -> bytes | None:
         """Return None at the end of the snapshot."""
-        if not self._is_open:
+        if self._is_ending:
             raise DiskError("the node has stopped")
         piece: object = self._guarded("snapshot", next, self._pieces, None)
         if not isinstance(piece, bytes | None):

@@ -166,6 +166,18 @@ def copied(result: T) -> T:
         return result
 
 
+def result_of_read(function: Callable[[Any], T], machine: object) -> T:
+    """Return a deep copy of what a function reads. Raises TypeError if there is none, and what the function raises."""
+    try:
+        result = function(machine)
+    except StopIteration as error:  # a future cannot carry it
+        raise RuntimeError("the function of read has raised StopIteration") from error
+    try:
+        return deepcopy(result)
+    except Exception as error:
+        raise TypeError(f"cannot copy the {name_of(result)} that read returns: expected plain data") from error
+
+
 def takes(function: Callable[..., object], arguments: int) -> bool:
     """Return whether a function can be called with a number of arguments."""
     try:

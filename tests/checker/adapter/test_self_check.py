@@ -1,6 +1,7 @@
 """Each question of the self-check finds an adapter with its mistake."""
 
 import json
+from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
@@ -160,6 +161,7 @@ def test_the_command(capsys: pytest.CaptureFixture[str]) -> None:
     command = ["judge", "adapter", "--only", "self-check"]
     assert main([*command, REFERENCE, "--json", "-"]) == 0
     results = json.loads(capsys.readouterr().out)["details"]["questions"]
-    assert [(each["question"], each["answer"]) for each in results] == [(each.text, "yes") for each in QUESTIONS]
+    assert [each["question"] for each in results] == [each.text for each in QUESTIONS]
+    assert Counter(each["answer"] for each in results) == {"yes": len(QUESTIONS) - 1, "not_applicable": 1}  # its writes
     assert main([*command, f"{REFERENCE} --mutant forget-log"]) == 3
     assert main([*command, "echo hello"]) == 2

@@ -2,6 +2,9 @@
 
 import asyncio
 import os
+import signal
+import sys
+import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -53,6 +56,29 @@ def test_a_function_of_read_cannot_wait_for_its_node(machine: Any, tmp_path: Pat
             with pytest.raises(RequestRefusedError, match="cannot call its node"):
                 node.read(call)
         assert node.status().role == "leader"
+
+
+@pytest.mark.parametrize("machine", [JobQueue, Database])
+def test_any_exception_of_a_function_goes_to_its_caller(machine: Any, tmp_path: Path) -> None:
+    with started(machine, tmp_path) as node:
+        with pytest.raises(StopIteration):
+            node.read(lambda _: next(iter(())))
+        with pytest.raises(SystemExit):
+            node.read(sys.exit)
+        with pytest.raises(TypeError, match="cannot copy the dict_items"):
+            node.read(lambda machine: vars(machine).items())
+        with pytest.raises(TypeError, match="missing 1 required"):
+            node.propose()
+        node.propose("select 1")
+
+
+def test_a_signal_handler_may_stop_the_node_during_a_call(queue: BlockingNode[JobQueue]) -> None:
+    earlier = signal.signal(signal.SIGUSR1, lambda *_: queue.stop())
+    try:
+        queue.read(lambda _: signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1))
+        queue.wait_stopped()
+    finally:
+        signal.signal(signal.SIGUSR1, earlier)
 
 
 @pytest.mark.filterwarnings("ignore:This process .* is multi-threaded")

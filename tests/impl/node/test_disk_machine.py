@@ -185,6 +185,28 @@ async def test_an_exception_stops_the_node_but_not_that_of_a_read(cluster: Clust
     assert await rows(await cluster.start("a", Database)) == [0, 1, 13]
 
 
+def test_the_example_refuses_statements_that_are_not_the_same_everywhere(tmp_path: Path) -> None:
+    database = Database(tmp_path)
+    assert database.apply("create table t (n unique)", 1) == database.apply("alter table t add m", 2) == []
+    for index, statement in enumerate(
+        (
+            "insert into t values (last_insert_rowid(), random())",
+            "select current_time",
+            "pragma wal_checkpoint",
+            "attach '/nowhere/x' as x",
+            "drop table applied",
+            "create temp table u (n)",
+            "rollback",
+            "insert or rollback into t values (1, 1), (1, 2)",
+            "select 1; select 2",
+        ),
+        start=3,
+    ):
+        assert str(database.apply(statement, index)).startswith("error: "), statement
+        assert database.applied_index() == index
+    database.close()
+
+
 class WithoutIndex(Database):
     def apply(self, statement: str) -> None: ...  # type: ignore[override]
 

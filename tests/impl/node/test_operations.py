@@ -102,6 +102,10 @@ async def test_a_wrong_restore_creates_nothing(cluster: Cluster) -> None:
         restore_as(cluster, "a", file)
     with pytest.raises(ConfigurationError, match="invalid name"):
         restore_backup(file, "b", cluster.peers, cluster.directory / "b")
+    (cluster.directory / "c/machine").mkdir(parents=True)
+    (cluster.directory / "c/machine/database").write_bytes(b"of another cluster")
+    with pytest.raises(DiskError, match="contains data"):
+        restore_as(cluster, "c", file)
     for content in (b"", whole[:20], whole[:-1], whole[:30] + b"?" + whole[31:]):
         file.write_bytes(content)
         with pytest.raises(DiskError, match=r"is no backup|is damaged or incomplete"):

@@ -11,7 +11,7 @@ import sqlite3
 import sys
 import sysconfig
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, nullcontext
 from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
@@ -63,9 +63,12 @@ def files_in(directory: str, prefix: str = "") -> Iterator[tuple[str, bytes | No
 
 
 class DiskCopy:
-    """A machine in a temporary directory, which begins as an image. Raises StateMachineError and ConfigurationError."""
+    """A machine in a temporary directory, which begins as an image. Raises StateMachineError, ConfigurationError.
 
-    def __init__(self, new_machine: Callable[[Path], Any], image: Image) -> None:
+    If it `watches`, `opening_images` are those that a crash within its constructor could leave.
+    """
+
+    def __init__(self, new_machine: Callable[[Path], Any], image: Image, watches: bool = False) -> None:
         self._temporary = TemporaryDirectory(prefix="raftproof-machine-")
         self._directory = Path(self._temporary.name)
         for name, content in image.items():
@@ -74,7 +77,8 @@ class DiskCopy:
             else:
                 (self._directory / name).write_bytes(content)
         try:
-            self.machine = new_machine(self._directory)
+            with self.crash_images() if watches else nullcontext([image]) as self.opening_images:
+                self.machine = new_machine(self._directory)
         except Exception as error:
             self._temporary.cleanup()
             raise StateMachineError(f"the machine has failed to open its files: {error!r}") from error
@@ -108,6 +112,23 @@ class DiskCopy:
     def close(self) -> None:
         with self._temporary:
             self.call("close")
+
+    def closing_images(self) -> list[Image]:
+        """Close the machine; return the images that a crash could leave meanwhile, and the last one."""
+        with self._temporary, self.crash_images() as images:
+            self.call("close")
+        return images
+
+
+def pieces_of(copy: DiskCopy) -> Iterator[bytes]:
+    """Yield the snapshot of a machine. Raises StateMachineError."""
+    try:
+        for piece in copy.machine.snapshot():
+            if not isinstance(piece, bytes):
+                raise TypeError(f"it yields {type(piece).__name__}: expected bytes")
+            yield piece
+    except Exception as error:
+        raise failure(copy.machine, "snapshot", error) from error
 
 
 class DiskChecker(ReplicaChecker):
@@ -165,6 +186,8 @@ class DiskChecker(ReplicaChecker):
             with copy.crash_images() as images:
                 copy.call("restore", iter(snapshot))
             self.compare(count, self.state_of(copy.machine), "incomplete snapshot", "a copy from its snapshot")
+            if (index := copy.call("applied_index")) != count:
+                self.report("incomplete snapshot", count, f"a copy from its snapshot has the index {index!r}")
         self.check_crashes(images[1:], "restore", count)
 
 
@@ -213,21 +236,36 @@ class ObservedDiskMachine:
             checker.check_crashes(self._files.images[1:], "apply", index)
             if index.bit_count() <= 2:  # often at first, then rarely: each check copies the whole state several times
                 self._check_snapshot(index)
+                self._check_restart(index)
         return index
 
     def _check_snapshot(self, index: int) -> None:
         """Let another copy begin a snapshot before a command, and end it afterwards."""
         checker = self._checker
         with closing(DiskCopy(checker.new_machine, self._files.images[0])) as copy:
-            if index < 2 or copy.call("applied_index") != index - 1:
+            if index < 2 or checker.violation:
                 return
-            pieces = iter(copy.call("snapshot"))
+            for lacking in range(copy.call("applied_index") + 1, index):  # a machine may write its files late
+                copy.call("apply", checker.decoded(lacking), lacking)
+            pieces = pieces_of(copy)
             snapshot = [next(pieces, b"")]
             copy.call("apply", checker.decoded(index), index)
             snapshot += pieces
             checker.compare(index, checker.state_of(copy.machine), "snapshot changes the state", "the same copy")
         checker.check_restore(index - 1, snapshot, checker.early_image)
         checker.early_image = self._files.images[0]
+
+    def _check_restart(self, index: int) -> None:
+        """Open the present files again, apply what they lack, and close them: a crash may happen there, too."""
+        checker = self._checker
+        if checker.violation:
+            return
+        copy = DiskCopy(checker.new_machine, self._files.images[0], watches=True)
+        for lacking in range(copy.call("applied_index") + 1, index + 1):
+            copy.call("apply", checker.decoded(lacking), lacking)
+        closed = copy.closing_images()
+        checker.check_crashes(copy.opening_images[1:], "start", index)
+        checker.check_crashes(closed[1:], "close", index)
 
     def snapshot(self) -> Iterator[bytes]:
         return self._copy.call("snapshot")  # type: ignore[no-any-return]

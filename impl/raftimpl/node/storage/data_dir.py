@@ -463,7 +463,10 @@ def require_no_data(files: Files, path: Path) -> None:
     files.make_directory(path / SNAPSHOTS)
     segments = files.names(path / WAL)
     first = "0001.wal"
-    has_data = files.names(path / SNAPSHOTS) or not {first, first + TEMPORARY_SUFFIX}.issuperset(segments)
+    has_machine = MACHINE in files.names(path) and files.names(path / MACHINE)
+    has_data = (
+        has_machine or files.names(path / SNAPSHOTS) or not {first, first + TEMPORARY_SUFFIX}.issuperset(segments)
+    )
     if not has_data and first in segments:  # it may contain only its header
         data = memoryview(files.read(path / WAL / first))
         header = wal.record_at(data, 0, 0)

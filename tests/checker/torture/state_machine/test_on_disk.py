@@ -93,10 +93,24 @@ def test_a_fault_is_found(machine: Any, check: str) -> None:
     assert result.violation.check == check, str(result)
 
 
-def test_a_restore_must_be_atomic() -> None:
-    result = torture_machine(RestoresInPlace, [1, 2], state=Counter.content, servers=1, other_process=False)
+class RewritesAtItsStart(Counter):
+    def __init__(self, directory: Path) -> None:
+        super().__init__(directory)
+        self.file.write_text(json.dumps(self.content()))
+
+
+class ForgetsAtItsClose(Counter):
+    def close(self) -> None:
+        self.write(json.dumps([self.applied_index(), 0]).encode())
+
+
+@pytest.mark.parametrize(
+    ("machine", "doing"), [(RestoresInPlace, "restore"), (RewritesAtItsStart, "start"), (ForgetsAtItsClose, "close")]
+)
+def test_each_other_write_must_be_atomic_too(machine: Any, doing: str) -> None:
+    result = torture_machine(machine, [1, 2], state=Counter.content, servers=1, other_process=False)
     assert result.verdict == "violated"
-    assert "after a crash in restore" in str(result)
+    assert f"VIOLATED: torn {doing}" in str(result)
 
 
 @pytest.mark.parametrize(
