@@ -1,15 +1,19 @@
 """The programs in examples/ have the published counts, and their wrong variants have shortest counterexamples."""
 
+import json
 import runpy
 import sys
 from collections.abc import Callable
+from contextlib import redirect_stdout
 from functools import partial
+from io import StringIO
 from typing import Any
 
 import pytest
 from examples import paxos
 
 import raftproof
+from raftproof.cli.main import main
 from tests.conftest import ROOT
 from tests.support.marks import thorough
 
@@ -59,6 +63,44 @@ def test_paxos_with_three_clients_has_the_states_of_stateright() -> None:
     assert (result.verdict, result.states) == ("holds", 1_194_428)
 
 
+TEXTBOOK = {
+    "allocator": 400,
+    "barrier": 64,
+    "coffee_can": 5_150,
+    "prisoners": 214,
+    "ring_election": 137,
+    "termination": 302,
+    "token_ring": 46_656,
+    "transaction_commit": 34,
+}
+"""The numbers of distinct states that tlaplus/Examples publishes for TLC."""
+
+
+def textbook_report(name: str, *options: str) -> dict[str, Any]:
+    with redirect_stdout(StringIO()) as output:
+        main(["check", str(ROOT / f"examples/textbook/{name}.py"), *options, "--json", "-"])
+    report: dict[str, Any] = json.loads(output.getvalue())
+    return report
+
+
+@pytest.mark.parametrize("name", [thorough(name) if states > 10_000 else name for name, states in TEXTBOOK.items()])
+def test_a_textbook_algorithm_holds_with_the_published_number_of_states(name: str) -> None:
+    report = textbook_report(name)
+    assert (report["verdict"], report["states"]) == ("holds", TEXTBOOK[name])
+
+
+@pytest.mark.parametrize(
+    ("name", "settings", "verdict"),
+    [
+        ("allocator", ["ALLOCATION=weak"], "violated"),
+        ("token_ring", ["N=4", "M=4"], "holds"),
+        ("token_ring", ["N=4", "M=2"], "violated"),
+    ],
+)
+def test_parameters_change_the_verdict(name: str, settings: list[str], verdict: str) -> None:
+    assert textbook_report(name, *(f"--set={each}" for each in settings))["verdict"] == verdict
+
+
 def test_every_example_is_short_and_in_the_guide() -> None:
     guide = (ROOT / "docs/guides/protocols.md").read_text(encoding="utf-8")
     for path in (ROOT / "examples").glob("*.py"):
@@ -67,3 +109,5 @@ def test_every_example_is_short_and_in_the_guide() -> None:
             continue  # an example of the library
         assert len(source.splitlines()) <= 100
         assert f"| `{path.name}` | {EXAMPLES[path.stem][0]:,} |" in guide
+    for path in (ROOT / "examples/textbook").glob("*.py"):
+        assert f"| `{path.name}` | {TEXTBOOK[path.stem]:,} |" in guide

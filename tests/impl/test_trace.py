@@ -201,7 +201,7 @@ REJECTED = {
     "snapshot-sets-term": "UpdateTerm",
     "compact-uncommitted": "HandleAppendEntries",
     "forget-snapshot": "Restart",
-    "step-aside-clears-vote": "HandleRequestVote",
+    "step-aside-clears-vote": "Unchanged Variables",
 }
 """Mutants whose walks with snapshots are rejected, and at which property, or action that the step might be."""
 

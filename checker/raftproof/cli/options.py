@@ -46,6 +46,9 @@ MutantOption = Annotated[
     str | None, SUBJECT.option("NAME", "Use a variant with a known bug; `raftproof mutants --list` lists them.")
 ]
 MODEL_HELP = "FILE.py with SYSTEM and PROPERTIES; FILE.py:NAME for another system. See docs/guides/protocols.md."
+SetOption = Annotated[
+    list[str] | None, SUBJECT.option("NAME=VALUE", "Change a constant of MODEL, such as N=4. Repeatable.", "--set")
+]
 ModelArgument = Annotated[str | None, typer.Argument(metavar="[MODEL]", help=MODEL_HELP)]
 RulesOption = Annotated[
     str | None, SUBJECT.option("MODULE:CLASS", "Use your subclass of Raft, such as my_rules:MyRaft.")

@@ -17,8 +17,9 @@ from raftproof.cli.check.report import result_report
 from raftproof.cli.exits import EXIT_CODES
 from raftproof.cli.output import print_report
 from raftproof.cli.progress import progress_on_stderr, rate
+from raftproof.errors import UsageError
 from raftproof.files import require_directory, require_writable, write_file
-from raftproof.model.files import blaming, load_model
+from raftproof.model.files import ModelFile, blaming, load_model
 from raftproof.raft.rules import code_of, variant_name, variant_named, variant_text
 from raftproof.raft.selection import select_properties
 from raftproof.raft.simulation import SHARES, WalkRecorder, budgets
@@ -44,6 +45,7 @@ def simulate(
     rules: o.RulesOption = None,
     mutant: o.MutantOption = None,
     only: o.PropertyOption = None,
+    settings: o.SetOption = None,
     seed: Annotated[int | None, WALKS.option("N", o.SEED_HELP)] = None,
     steps: Annotated[int, WALKS.option("N", "Maximum number of steps in a walk.")] = 1_000,
     walks: Annotated[int | None, WALK_COUNT] = None,
@@ -84,8 +86,13 @@ def simulate(
     require_writable(json, trace)
     require_directory(save, "--save")
     if model is not None:
-        refuse_for_model(context, {"model", "only", "seed", "steps", "walks", "max_seconds", "json", "save"})
-        return simulate_model(model, only, json, save, seed=seed, steps=steps, walks=walks, max_seconds=max_seconds)
+        refuse_for_model(
+            context, {"model", "settings", "only", "seed", "steps", "walks", "max_seconds", "json", "save"}
+        )
+        loaded = load_model(model, settings or ())
+        return simulate_model(loaded, only, json, save, seed=seed, steps=steps, walks=walks, max_seconds=max_seconds)
+    if settings:
+        raise UsageError("--set is for a model of your own: give its file")
     variant = variant_name(mutant, rules)
     variant_class = variant_named(variant)
     given = {name: value for name, value in bound_options.items() if value is not None}
@@ -106,9 +113,8 @@ def simulate(
     return EXIT_CODES[result.verdict]
 
 
-def simulate_model(argument: str, only: list[str] | None, json: str | None, save: Path | None, **walks: Any) -> int:
+def simulate_model(model: ModelFile, only: list[str] | None, json: str | None, save: Path | None, **walks: Any) -> int:
     """Walk through a model of the user, and print the result; return the exit code."""
-    model = load_model(argument)
     properties = select_properties(model.properties, only)
     undecidable = [each.name for each in properties if each.kind.needs_all_states]
     if undecidable and not only:  # `simulate` refuses one that the user asks for

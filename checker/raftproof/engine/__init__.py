@@ -4,7 +4,8 @@ Read these first: `semantics` (the successors of a state), `reference` (the simp
 of all searches), `modes` (which of them runs), and `checking` (`check`, which runs it).
 
 - Faster searches: `bfs`, `subsumption` and `abstraction`. They share `tables`, `symmetry` and `jit`.
-- Properties: `monitor` for safety, `liveness` for liveness and deadlock.
+- Properties: `monitor` for safety, `liveness` and `fairness` for liveness and deadlock.
+- Models of `shared_variables`: `variables`.
 - After a search: `counterexamples`, `shrinking`, `audit`, and `result`.
 - Other ways to explore: `simulation` (random walks), `case_split` (in several processes), `graph` (as a graph).
 """

@@ -10,6 +10,7 @@ from raftproof.engine.result import Event, GlobalState
 from raftproof.engine.semantics import LocalMove, Semantics, may_lose
 from raftproof.model import Value
 from raftproof.model.networks import NETWORKS
+from raftproof.model.process import as_named
 
 MAX_CACHED = 20_000
 """Number of cached results at which a long behaviour clears its caches."""
@@ -116,6 +117,8 @@ def kind_of(input: Value) -> Value:
 
     For example, `("put", 3)` has the kind `"put"`. Simulation and shrinking use kinds to choose inputs.
     """
+    input = as_named(input)
     if type(input) is tuple and input:
         return kind_of(input[0])
-    return input if isinstance(input, str) else type(input)
+    kind: object = input if isinstance(input, str) else type(input)
+    return kind

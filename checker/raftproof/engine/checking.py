@@ -32,13 +32,17 @@ from raftproof.engine.protocol import Engine, SearchAborted, SearchOptions
 from raftproof.engine.result import Counterexample, Covered, PropertyResult, Result, Unused
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.tour import Tour, TourSearch
+from raftproof.engine.variables import VariablesSearch
 from raftproof.errors import UsageError, unknown_name
 from raftproof.model import Network, Property, PropertyKind, System, Value
+from raftproof.model.actions import fairness_text, variables_of
 from raftproof.verdict import Verdict
 
 NO_TRANSITION = (
     "the model has no transition: no input or message changes its initial state; does `step` return its Step?"
 )
+
+NO_ACTION = "the model has no transition: no action changes an initial state; does each return or yield its next state?"
 
 
 def check(
@@ -64,6 +68,7 @@ def check(
         system: The model.
         properties: The properties to check. Their names must differ.
         mode: The engine. By default, `raftproof.engine.modes` chooses; the result names the mode that decided.
+            A model of `shared_variables` has a search of its own; a named mode needs one initial state.
             "reference" visits every state in plain Python, without symmetry, and finds shortest counterexamples.
             "bfs" does the same in compiled code, on all cores. Both decide all kinds of properties.
             "subsumption" keeps only maximal networks, which is exact for safety on a DUPLICATING network.
@@ -104,6 +109,10 @@ def check(
     if mode is not None and mode not in MODES:
         raise unknown_name("mode", mode, MODES)
     options = SearchOptions(SearchLimits(max_states, max_depth, max_seconds, max_memory), progress, symmetry, workers)
+    variables = variables_of(system)
+    if variables and system.fair_inputs and not (mode or tour or system.constraint or system.permute):
+        with without_garbage_collection():
+            return _check_variables(VariablesSearch(system, variables, properties, options), bounds, measure_coverage)
     max_events = None if mode else MAX_REFERENCE_EVENTS
     mode = mode or first_mode(system, properties)
     engine: Engine
@@ -132,6 +141,46 @@ def check(
     return result
 
 
+def _check_variables(
+    search: VariablesSearch,
+    bounds: dict[str, Any] | None,
+    measure_coverage: Callable[[list[tuple[int, Value, Value]]], Covered] | None,
+) -> Result:
+    search.limit = _limit_of(search.run)
+    found = search.counterexample and explained(search.counterexample, search.monitor.properties)
+    complete = search.visited_all and search.limit is None
+    results = search.monitor.results(found.violated if found else None, complete)
+    properties = tuple(replace(each, goal_scope=None) for each in results)  # there is only one process
+    is_inert = complete and not (found or search.transitions)
+    states = len(search.states)
+    return Result(
+        verdict="vacuous" if is_inert else verdict_of(found, complete, properties),
+        mode="variables",
+        complete=complete,
+        limit=search.limit,
+        states=states,
+        all_states=states,
+        transitions=search.transitions,
+        depth=found.length if found and not search.visited_all else search.depth,
+        local_states=states,
+        local_transitions=search.transitions,
+        local_vectors=states,
+        seconds=search.budget.seconds,
+        peak_memory=peak_memory(),
+        symmetry=False,
+        loses_messages=False,
+        properties=properties,
+        counterexample=found,
+        bounds=bounds or {},
+        stuck=search.stuck if complete else None,
+        warning=NO_ACTION if is_inert else None,
+        is_inert=is_inert,
+        fairness=fairness_text(search.system),
+        unused=search.unused if complete and search.system.audit else None,
+        covered=measure_coverage(search.explored_steps()) if measure_coverage and complete else frozenset(),
+    )
+
+
 def _with_reachability(given: Property | Sequence[Property]) -> tuple[Property, ...]:
     """Return the properties, followed by the reachability properties that they bring along. Raises UsageError."""
     properties = (given,) if isinstance(given, Property) else tuple(given)
@@ -155,16 +204,21 @@ def without_garbage_collection() -> Iterator[None]:
 
 def _run(engine: Engine, first_variables: Callable[[], Variables]) -> None:
     """Search and audit; record the cause of an early end as the limit. Raises ModelError."""
+    engine.limit = _limit_of(partial(_search_and_audit, engine, first_variables)) or engine.limit
+
+
+def _limit_of(search: Callable[[], None]) -> Limit | None:
     try:
-        _search_and_audit(engine, first_variables)
+        search()
     except KeyboardInterrupt:
-        engine.limit = INTERRUPTED
+        return INTERRUPTED
     except LimitError as error:
-        engine.limit = error.limit
+        return error.limit
     except SearchAborted as error:
-        engine.limit = Limit(LimitKind.ABORTED, str(error))
+        return Limit(LimitKind.ABORTED, str(error))
     except MemoryError:
-        engine.limit = OUT_OF_MEMORY
+        return OUT_OF_MEMORY
+    return None
 
 
 def _search_and_audit(engine: Engine, first_variables: Callable[[], Variables]) -> None:
@@ -255,7 +309,7 @@ def _result(engine: Engine, mode: str, bounds: dict[str, Any]) -> Result:
         stuck=engine.stuck if complete else None,
         warning=warning,
         is_inert=is_inert,
-        fair_inputs=system.fair_inputs,
+        fairness=fairness_text(system),
         unused=_unused(engine, mode) if complete and system.audit else None,
     )
 

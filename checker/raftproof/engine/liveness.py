@@ -6,31 +6,29 @@ the delivery of one message. Losses are never required. As in TLA+, a step that 
 Duplicates are never required either. A DUPLICATING network does not show whether a message has arrived, so the
 graph also records the messages that are *pending*: sent, and not delivered since.
 
-A fair behaviour avoids a goal forever if it ends in a strongly connected component without the goal, in which every
-action is taken or somewhere disabled (Lichtenstein and Pnueli, "Checking that finite state concurrent programs satisfy
-their linear specification", POPL 1985). Fairness tells processes apart, so the graph does not use symmetry.
+`fairness` searches this graph. Fairness tells processes apart, so the graph does not use symmetry.
 """
 
-from collections.abc import Callable, Container, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from functools import cache
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from raftproof.budget import Budget
 from raftproof.engine.counterexamples import NEVER_TRUE, counterexample
+from raftproof.engine.fairness import Action, FairSearch, Label, Lasso, shortest_path
 from raftproof.engine.monitor import StateEvaluator
 from raftproof.engine.result import Counterexample, Event, GlobalState
 from raftproof.engine.semantics import Semantics, Successor
 from raftproof.model import Deliver, Envelope, Network, Property, PropertyKind
+from raftproof.model.actions import variables_of
+from raftproof.model.process import as_named
 from raftproof.model.properties import truth_value
-
-N = TypeVar("N", bound=Hashable)
 
 Edge = tuple[Event, int]
 """An event, and the number of the state after it."""
 
-Action = Hashable
-"""The unit of fairness: a pid for all inputs of that process, or the event of one delivery or resend."""
+NEVER_REACHED = "the goal is never reached"
 
 VISITS_PER_BUDGET_CHECK = 1024
 
@@ -40,56 +38,6 @@ class Vertex(NamedTuple):
 
     state: GlobalState
     pending: frozenset[Envelope]
-
-
-class Lasso(NamedTuple):
-    """An endless behaviour: the stem, then the loop again and again. With an empty loop, the last state stays."""
-
-    stem: list[Event]
-    loop: list[Event]
-
-
-class GoalStates(NamedTuple):
-    """For each state, by number: whether a goal becomes due there, and whether it is reached there."""
-
-    triggers: Sequence[bool]
-    goals: Sequence[bool]
-
-
-class StemNode(NamedTuple):
-    """A state, and whether the path to it has a trigger without a later goal."""
-
-    state: int
-    is_due: bool
-
-
-class LoopNode(NamedTuple):
-    """A state, and the actions that the loop up to it has neither taken nor seen disabled."""
-
-    state: int
-    due: frozenset[Action]
-
-
-def shortest_path(
-    start: N, edges: Callable[[N], Iterable[tuple[Event, N]]], is_end: Callable[[N], bool]
-) -> tuple[list[Event], N] | None:
-    """Return the events that lead to the nearest end, and that end; None if there is none."""
-    reached_by: dict[N, tuple[Event, N] | None] = {start: None}
-    queue = [start]
-    for node in queue:  # it grows during the loop
-        if is_end(node):
-            events = []
-            last = reached_by[node]
-            while last:
-                event, source = last
-                events.append(event)
-                last = reached_by[source]
-            return events[::-1], node
-        for event, target in edges(node):
-            if target not in reached_by:
-                reached_by[target] = event, node
-                queue.append(target)
-    return None
 
 
 class Behaviours:
@@ -184,25 +132,22 @@ class Behaviours:
         return self._edges[state]
 
     def violation(self, checked: Property) -> Counterexample | None:
-        """Return a behaviour that violates a property of `no_deadlock`, `eventually` or `leads_to`."""
+        """Return a behaviour that violates a property of liveness, or `no_deadlock`."""
         if checked.kind is PropertyKind.NO_DEADLOCK:
             return self._deadlock(checked)
-        for triggers, goals in self._obligations(checked):
-            search = FairSearch(self.edges, checked.unfair, self._repeats, self._semantics.system.fair_inputs)
-            lasso = search.lasso(triggers, goals)
-            if lasso:
-                found = self._counterexample(checked.name, [*lasso.stem, *lasso.loop])
-                loop_start = self._counterexample(checked.name, lasso.stem).length
-                text = "the goal is never reached" if any(goals) else NEVER_TRUE
-                return replace(found, loop_start=loop_start, explanation=text)
-        return None
+        found = fair_lasso(self._fair_search(checked), checked, self._states)
+        if found is None:
+            return None
+        lasso, explanation = found
+        behaviour = self._counterexample(checked.name, [*lasso.stem, *lasso.loop])
+        return with_loop(behaviour, self._counterexample(checked.name, lasso.stem).length, explanation)
 
     def _deadlock(self, checked: Property) -> Counterexample | None:
         is_done = StateEvaluator(checked).is_true_everywhere
-        path = shortest_path(0, self.edges, lambda state: self._is_stuck(state) and not is_done(self._states[state]))
+        path = shortest_path([0], self.edges, lambda state: self._is_stuck(state) and not is_done(self._states[state]))
         if path is None:
             return None
-        events, last = path
+        _, events, last = path
         has_duplicate = any(self._states[to] != self._states[last] for _, to in self._edges[last])
         text = "no process can do anything" + (", unless a message is duplicated" if has_duplicate else "")
         return replace(self._counterexample(checked.name, events), explanation=text)
@@ -215,108 +160,49 @@ class Behaviours:
                 if not (event.envelope and (state, event) in self._repeats):
                     yield event, to
 
-        return shortest_path(start, edges, lambda state: self._states[state] != self._states[start]) is None
+        return shortest_path([start], edges, lambda state: self._states[state] != self._states[start]) is None
 
-    def _obligations(self, checked: Property) -> Iterator[GoalStates]:
-        """Yield the obligation of `eventually`, or those of `leads_to`: one for each process or pair."""
-        goal = StateEvaluator(checked)
-        if checked.trigger is None:
-            is_initial = [number == 0 for number in range(len(self._states))]
-            yield GoalStates(is_initial, [goal.is_true_somewhere(state) for state in self._states])
-            return
-        trigger = StateEvaluator(replace(checked, function=checked.trigger))
-        # `values` has a row for each state; `zip` turns the rows into a column for each process or pair.
-        trigger_columns = zip(*map(trigger.values, self._states), strict=True)
-        goal_columns = zip(*map(goal.values, self._states), strict=True)
-        for triggers, goals in zip(trigger_columns, goal_columns, strict=True):
-            yield GoalStates(triggers, goals)
+    def _fair_search(self, checked: Property) -> FairSearch[Event]:
+        system = self._semantics.system
+        variables = variables_of(system)
+        fair = variables.fair if variables else ()
+
+        @cache
+        def is_unfair(event: Event) -> bool:
+            return checked.unfair is not None and truth_value(checked.unfair(as_named(event.input)), "unfair")
+
+        def actions_of(state: int, event: Event) -> Collection[Action]:
+            if event.lost or is_unfair(event):
+                return ()
+            if (state, event) in self._repeats:
+                # A resend is an action of its own, so that a process cannot avoid its other inputs by resending.
+                return () if event.envelope else (event,)
+            if not (system.fair_inputs or event.envelope):
+                return (event.pid,)
+            return [each for each in fair if as_named(event.input) in each.names] if variables else (event,)
+
+        return FairSearch([0], self.edges, actions_of, [each for each in fair if each.is_strong])
 
 
-class FairSearch:
-    """Finds weakly fair behaviours in a graph. Inputs for which `unfair` is true are never required.
+def fair_lasso(
+    search: FairSearch[Label], checked: Property, states: Sequence[GlobalState]
+) -> tuple[Lasso[Label], str] | None:
+    """Return a fair behaviour that violates a property of liveness, and why it does."""
+    goal = StateEvaluator(checked)
+    if checked.trigger is None:
+        goals = [goal.is_true_somewhere(state) for state in states]
+        lasso = search.never_settling(goals) if checked.stays else search.never_reaching(search.is_start, goals)
+        text = "the goal does not remain true" if checked.stays else NEVER_REACHED
+        return lasso and (lasso, text if any(goals) else NEVER_TRUE)
+    trigger = StateEvaluator(replace(checked, function=checked.trigger))
+    # `values` has a row for each state; `zip` turns the rows into a column for each process or pair.
+    trigger_columns = zip(*map(trigger.values, states), strict=True)
+    goal_columns = zip(*map(goal.values, states), strict=True)
+    for triggers, column in zip(trigger_columns, goal_columns, strict=True):
+        if lasso := search.never_reaching(triggers.__getitem__, column):
+            return lasso, NEVER_REACHED if any(column) else NEVER_TRUE
+    return None
 
-    `repeats` has the edges, as (state, event), that deliver a duplicate or only send messages again. With
-    `fair_inputs`, each input is an action of its own.
-    """
 
-    def __init__(
-        self,
-        edges: Callable[[int], list[Edge]],
-        unfair: Callable[[Hashable], bool] | None,
-        repeats: Container[tuple[int, Event]] = (),
-        fair_inputs: bool = False,
-    ) -> None:
-        self._fair_inputs = fair_inputs
-        self._edges = edges
-        self._repeats = repeats
-        self._is_unfair = cache(lambda event: unfair is not None and truth_value(unfair(event.input), "unfair"))
-
-    def lasso(self, triggers: Sequence[bool], goals: Sequence[bool]) -> Lasso | None:
-        """Return a fair behaviour in which no goal follows a trigger, with a shortest stem; None if there is none."""
-        component_of: dict[int, set[int]] = {}
-        for component in self._fair_components(goals):
-            component_of.update(dict.fromkeys(component, component))
-
-        def node_at(state: int, was_due: bool) -> StemNode:
-            return StemNode(state, is_due=(was_due or triggers[state]) and not goals[state])
-
-        def edges(node: StemNode) -> Iterator[tuple[Event, StemNode]]:
-            for event, to in self._edges(node.state):
-                yield event, node_at(to, node.is_due)
-
-        path = shortest_path(node_at(0, False), edges, lambda node: node.is_due and node.state in component_of)
-        if path is None:
-            return None
-        stem, entry = path
-        return Lasso(stem, self._loop(entry.state, component_of[entry.state]))
-
-    def _action(self, state: int, event: Event) -> Action | None:
-        """Return the action that an edge takes, None if fairness never requires it."""
-        if event.lost or self._is_unfair(event):
-            return None
-        if (state, event) in self._repeats:
-            # A resend is an action of its own, so that a process cannot avoid its other inputs by resending forever.
-            return None if isinstance(event.input, Deliver) else event
-        return event if self._fair_inputs or isinstance(event.input, Deliver) else event.pid
-
-    def _enabled(self, state: int) -> set[Action]:
-        return {self._action(state, event) for event, _ in self._edges(state)} - {None}
-
-    def _fair_components(self, goals: Sequence[bool]) -> Iterator[set[int]]:
-        """Yield the strongly connected components without a goal in which a fair behaviour can stay forever."""
-        import networkx as nx  # slow to import
-
-        graph: nx.DiGraph[int] = nx.DiGraph()
-        without_goal = [state for state, is_goal in enumerate(goals) if not is_goal]
-        graph.add_nodes_from(without_goal)
-        for state in without_goal:
-            graph.add_edges_from((state, to) for _, to in self._edges(state) if not goals[to])
-        for component in nx.strongly_connected_components(graph):
-            taken: set[Action] = set()
-            for state in component:
-                taken.update(self._action(state, event) for event, to in self._edges(state) if to in component)
-            always_enabled = set.intersection(*map(self._enabled, component))
-            if always_enabled <= taken:
-                yield component
-
-    def _loop(self, entry: int, component: set[int]) -> list[Event]:
-        """Return a loop that takes or disables each action that is enabled at its entry, the nearest one first."""
-
-        def edges(node: LoopNode) -> Iterator[tuple[Event, LoopNode]]:
-            for event, to in self._edges(node.state):
-                if to in component:
-                    due = (node.due & self._enabled(to)) - {self._action(node.state, event)}
-                    yield event, LoopNode(to, due)
-
-        def is_progress(node: LoopNode) -> bool:
-            """Return whether fewer actions are due than now; or, if none is due, whether the loop is closed."""
-            return node.due < current.due if current.due else node.state == entry
-
-        loop: list[Event] = []
-        current = LoopNode(entry, frozenset(self._enabled(entry)))
-        while current.due or current.state != entry:
-            path = shortest_path(current, edges, is_progress)
-            assert path is not None  # the component is fair
-            events, current = path
-            loop += events
-        return loop
+def with_loop(found: Counterexample, loop_start: int, explanation: str) -> Counterexample:
+    return replace(found, loop_start=loop_start, explanation=explanation)

@@ -9,7 +9,8 @@ compiler. It may give up, and then the *deciding mode* explores again from the s
 | `only_needs_maximal_networks`                     | reference   | subsumption   |
 | all others                                        | reference   | bfs           |
 
-For a single process without an abstraction key, the deciding mode is always bfs.
+For a single process without an abstraction key, the deciding mode is always bfs. A model of `shared_variables` needs
+neither mode: see `variables`.
 
 The rule reads neither a clock nor the cache of machine code, so a check has the same result on every machine.
 """
@@ -39,7 +40,7 @@ def first_mode(system: System, properties: Sequence[Property]) -> Mode:
 
 def deciding_mode(system: System, properties: Sequence[Property]) -> Mode:
     """Return the fastest mode that only a limit can keep from a verdict."""
-    # A single process, such as that of `shared_variables`, rarely has messages. Subsumption would only cost time.
+    # A single process rarely has messages. Subsumption would only cost time.
     expects_messages = len(system.processes) > 1 or system.abstraction_key is not None
     return "subsumption" if expects_messages and only_needs_maximal_networks(system, properties) else "bfs"
 

@@ -118,7 +118,7 @@ class Result:
 
     verdict: Verdict
     mode: str
-    """The engine that decided."""
+    """The engine that decided: a `Mode`, "tour", or "variables" for a model of `shared_variables`."""
 
     complete: bool
     """Whether every reachable state was visited."""
@@ -179,8 +179,8 @@ class Result:
     is_inert: bool = False
     """Whether no event changes the initial state. The verdict is then "vacuous"."""
 
-    fair_inputs: bool = False
-    """Whether liveness assumes weak fairness of each input, and not only of each process."""
+    fairness: str = ""
+    """What liveness assumes, in words."""
 
     cases: int = 1
     """Parts that were explored separately. With several, the numbers of states and transitions are sums, in which

@@ -1,13 +1,29 @@
-"""Models in the manner of TLA+: an initial state, and named actions on its variables."""
+"""Models in the manner of TLA+: initial states, and named actions on their variables."""
 
-from collections.abc import Callable, Mapping
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from copy import copy
+from dataclasses import replace
+from types import GeneratorType
+from typing import Any, Literal, NamedTuple, get_args
 
-from raftproof.errors import ModelError
-from raftproof.model.process import DEFER, Step, Value
-from raftproof.model.system import System
+from raftproof.errors import ModelError, UsageError, unknown_name
+from raftproof.model.equality import KnownValues
+from raftproof.model.process import DEFER, ActionChoice, Step, Value
+from raftproof.model.system import UNHASHABLE, System, is_hashable
 
-Action = Callable[[Any], Value | None]
+Action = Callable[[Any], Any]
+
+Fairness = Literal["none", "weak", "strong"]
+
+MAX_ALTERNATIVES = 10_000_000
+"""Of the initial states, and of the successors by one action. A generator may have no end."""
+
+
+class FairAction(NamedTuple):
+    """A fairness condition, for one action or for the disjunction of several."""
+
+    names: tuple[str, ...]
+    is_strong: bool
 
 
 class ActionProcess:
@@ -15,57 +31,169 @@ class ActionProcess:
 
 
 class SharedVariables:
-    """The only process of such a model. Its inputs are the names of the actions."""
+    """The only process of such a model. An input is the name of an action, or an `ActionChoice` of a successor."""
 
-    def __init__(self, initial: Value, actions: Mapping[str, Action]) -> None:
-        self.start = initial
+    def __init__(self, starts: Sequence[Value], actions: Mapping[str, Action], fair: Sequence[FairAction]) -> None:
+        self.starts = starts
         self.names = tuple(actions)
+        self.fair = fair
         self.actions = ActionProcess()
         vars(self.actions).update(actions)
 
     def initial(self, pid: int) -> Value:
-        return Step(self.start)
+        if len(self.starts) > 1:
+            raise UsageError(f"this needs one initial state, but the model has {len(self.starts):,}")
+        return Step(self.starts[0])
 
-    def inputs(self, state: Any) -> tuple[str, ...]:
-        return self.names
+    def inputs(self, state: Any) -> Iterator[str | ActionChoice]:
+        for name in self.names:
+            try:
+                answer = vars(self.actions)[name](state)
+                is_choice = type(answer) is GeneratorType
+                choices = dict.fromkeys(ActionChoice(name, after) for after in valid(name, state, answer))
+            except (MemoryError, ModelError):
+                raise
+            except Exception:  # the step raises again, and is then reported with its path
+                is_choice = False
+            yield from choices if is_choice and choices else (name,)
 
-    def step(self, state: Any, input: str) -> Step | None:
-        after = vars(self.actions)[input](state)
-        if after is None:
-            return None
-        is_guard = isinstance(after, bool) and not isinstance(state, bool)  # from `return guard and next_state`
-        if is_guard or after is DEFER or isinstance(after, Step):
+    def step(self, state: Any, input: str | ActionChoice) -> Step | None:
+        if isinstance(input, ActionChoice):
+            return Step(input.state) if input.state in self.successors(input.action, state) else None
+        return next(map(Step, self.successors(input, state)), None)
+
+    def successors(self, name: str, state: Value) -> Sequence[Value]:
+        """Return the states after an action. Raises ModelError for an invalid one, and whatever the action raises."""
+        return valid(name, state, vars(self.actions)[name](state))
+
+
+def valid(name: str, state: Value, answer: Any) -> Sequence[Value]:
+    """Return the successors in the answer of an action. Raises ModelError."""
+    if answer is None:
+        return ()
+    successors = listed(answer, f"the action {name}") if type(answer) is GeneratorType else (answer,)
+    for after in successors:
+        is_guard = type(after) is bool and type(state) is not bool  # from `return guard and next_state`
+        if is_guard or after is None or after is DEFER or type(after) is Step:
             raise ModelError(
-                f"the action {input} returned {after}: expected the next state, or None if it is not enabled"
+                f"the action {name} returned {after}: expected the next state, or None if it is not enabled"
             )
-        return Step(after)
+        if isinstance(after, Iterator) or not is_hashable(after):
+            raise ModelError(f"the action {name} returned {after!r}, {UNHASHABLE}; for several states, yield each")
+    return successors
 
 
-def shared_variables(initial: Value, actions: Mapping[str, Action]) -> System:
+def listed(states: Iterable[Value], source: str) -> list[Value]:
+    found = []
+    for state in states:
+        found.append(state)
+        if len(found) > MAX_ALTERNATIVES:
+            raise ModelError(f"{source} has more than {MAX_ALTERNATIVES:,} states: expected an end")
+    return found
+
+
+def shared_variables(
+    initial: Value | Iterable[Value],
+    actions: Mapping[str, Action],
+    fairness: Fairness | Mapping[str | tuple[str, ...], Fairness] = "weak",
+) -> System:
     """Return the system in which, again and again, any enabled action changes the state in one atomic step.
 
-    A predicate of a property gets the state. For liveness, each action is weakly fair, as with `WF(action)` in TLA+.
+    A predicate of a property gets the state. As in TLA+, a step that changes nothing does not count, and a behaviour
+    may stop wherever fairness allows that.
 
     Args:
-        initial: The first state; immutable, such as a NamedTuple with a field for each variable.
-        actions: By name, functions that get a state and return the next one, or None if they are not enabled. For a
-            choice, give an action for each alternative.
+        initial: The first state; immutable, such as a NamedTuple with a field for each variable. For several, give a
+            list, a set, a range or a generator. A tuple or a frozenset is one state.
+        actions: By name, functions that get a state and return the next one, or None if they are not enabled. An
+            action with a choice yields each possible next state.
+        fairness: For liveness. A "weak" action happens if it stays enabled (WF), a "strong" one if it is enabled again
+            and again (SF), and one with "none" need never happen. One word is for each action. In a dict by name,
+            the missing actions have "none"; a tuple of names is their disjunction, so `{tuple(actions): "weak"}` is
+            `WF(Next)`. Fairness never says which of an action's successors follows.
 
     Returns:
         The system, for `check`, `simulate` or `explorer`.
 
     Raises:
-        ModelError: `actions` is not a mapping of names to functions.
+        ModelError: There is no initial state, `actions` is not a mapping of names to functions, or `fairness` is
+            invalid.
 
     Examples:
-        >>> from raftproof import always, check
-        >>> clock = shared_variables(0, {"Tick": lambda hour: (hour + 1) % 12})
+        >>> from raftproof import always, check, eventually
+        >>> clock = shared_variables(range(12), {"Tick": lambda hour: (hour + 1) % 12})
         >>> check(clock, [always("On the dial", lambda hour: hour < 12)]).states
         12
+        >>> def toss(coin):
+        ...     yield from ((side, not coin[1]) for side in ("heads", "tails"))
+        >>> heads = eventually("Heads", lambda coin: coin[0] == "heads")
+        >>> check(shared_variables(("tails", False), {"toss": toss}), [heads]).verdict
+        'violated'
     """
     if not isinstance(actions, Mapping):
         raise ModelError(f"the actions are {actions!r}: expected a dict of names and functions")
     for name, action in actions.items():
         if not isinstance(name, str) or not callable(action):
             raise ModelError(f"invalid action {name!r}: {action!r}: expected a name, and a function of the state")
-    return System([SharedVariables(initial, actions)], fair_inputs=True)
+    process = SharedVariables(initial_states(initial), actions, fair_actions(fairness, tuple(actions)))
+    return System([process], fair_inputs=True)
+
+
+def initial_states(initial: Any) -> tuple[Value, ...]:
+    states = listed(initial, "`initial`") if isinstance(initial, list | set | range | Iterator) else [initial]
+    if not states:
+        raise ModelError("there is no initial state, so every property would hold")
+    for state in states:
+        if not is_hashable(state) or callable(state):
+            raise ModelError(
+                f"invalid initial state {state!r}: expected a value such as a tuple, without lists or dicts"
+            )
+    distinct = dict.fromkeys(map(KnownValues("states").add, states))
+    return tuple(sorted(distinct, key=repr) if isinstance(initial, set) else distinct)  # the same order in each run
+
+
+def fair_actions(fairness: Any, names: tuple[str, ...]) -> tuple[FairAction, ...]:
+    conditions = fairness if isinstance(fairness, Mapping) else dict.fromkeys(names, fairness)
+    fair = []
+    for key, kind in conditions.items():
+        group = key if isinstance(key, tuple) else (key,)
+        if kind not in get_args(Fairness):
+            raise ModelError(f'invalid fairness {kind!r}: expected "none", "weak" or "strong", or a dict of these')
+        for name in group:
+            if name not in names:
+                raise ModelError(str(unknown_name("action in `fairness`:", str(name), names)))
+        if kind != "none":
+            fair.append(FairAction(group, is_strong=kind == "strong"))
+    return tuple(fair)
+
+
+def variables_of(system: System) -> SharedVariables | None:
+    """Return the process of a system of `shared_variables`; None for any other system."""
+    process = system.processes[0]
+    return process if isinstance(process, SharedVariables) and len(system.processes) == 1 else None
+
+
+def fairness_text(system: System) -> str:
+    """Return what liveness assumes of a system, in words."""
+    process = variables_of(system)
+    if not system.fair_inputs:
+        return "weak fairness of each process and of the delivery of each message"
+    if process is None:
+        return "weak fairness of each action"
+    parts = []
+    for kind, is_strong in (("weak", False), ("strong", True)):
+        groups = [each.names for each in process.fair if each.is_strong == is_strong]
+        if groups == [(name,) for name in process.names]:
+            parts.append(f"{kind} fairness of each action")
+        elif groups:
+            texts = ("the choice of any action" if group == process.names else " or ".join(group) for group in groups)
+            parts.append(f"{kind} fairness of {', '.join(texts)}")
+    return ", and ".join(parts) or "no fairness"
+
+
+def starting_in(system: System, start: Value) -> System:
+    """Return a system of `shared_variables` with only one initial state."""
+    process = copy(variables_of(system))
+    assert process is not None
+    process.starts = (start,)
+    return replace(system, processes=[process])

@@ -1,12 +1,13 @@
 """A model in a Python file, as the commands `check`, `simulate` and `explorer` take it."""
 
+import ast
 import sys
 import traceback
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, redirect_stdout
 from pathlib import Path
 from types import ModuleType
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from raftproof.errors import FormatError, RaftproofError, UsageError, unknown_name
 from raftproof.model.properties import Property
@@ -17,28 +18,32 @@ MODULE = "raftproof_model"
 
 
 class ModelFile(NamedTuple):
-    """The file, and the system and properties that it defines."""
+    """The file, and the system and properties that it defines; the argument and the settings that have loaded it."""
 
     path: Path
     system: System
     properties: tuple[Property, ...]
+    argument: str = ""
+    settings: tuple[str, ...] = ()
 
 
 def is_model_file(argument: str) -> bool:
     return argument.endswith(".py") or argument.rpartition(":")[0].endswith(".py")
 
 
-def load_model(argument: str) -> ModelFile:
+def load_model(argument: str, settings: Sequence[str] = ()) -> ModelFile:
     """Run FILE.py or FILE.py:NAME; return its PROPERTIES, and the system in NAME, by default in SYSTEM.
 
+    Each of the `settings` is NAME=VALUE. It replaces the value in an assignment at the top level of the file.
+
     Raises:
-        UsageError: There is no such file or name.
+        UsageError: There is no such file or name, or a setting is invalid.
         FormatError: The file raises an exception, or a variable is of another type.
     """
     if not is_model_file(argument):
         raise UsageError(f"invalid model {argument!r}: expected FILE.py, or FILE.py:NAME")
     file, _, name = (f"{argument}:SYSTEM" if argument.endswith(".py") else argument).rpartition(":")
-    variables = vars(_executed(Path(file)))
+    variables = vars(_executed(Path(file), settings))
     system = variables.get(name)
     if not isinstance(system, System):
         systems = [each for each, value in variables.items() if isinstance(value, System)]
@@ -52,10 +57,10 @@ def load_model(argument: str) -> ModelFile:
     for each in properties:
         if each.over == "pair" and len(system.processes) < 2:
             raise FormatError(file, 0, f"{each.name} is over pairs, but there is only one process: it says nothing")
-    return ModelFile(Path(file), system, tuple(properties))
+    return ModelFile(Path(file), system, tuple(properties), argument, tuple(settings))
 
 
-def _executed(path: Path) -> ModuleType:
+def _executed(path: Path, settings: Sequence[str]) -> ModuleType:
     if not path.is_file():
         raise UsageError(f"cannot read {path}: there is no such file")
     resolved = path.resolve()
@@ -67,12 +72,61 @@ def _executed(path: Path) -> ModuleType:
     try:
         # Not by `import`: its cached bytecode would miss an edit within the same second.
         with redirect_stdout(sys.stderr):  # stdout is the report's, and may be JSON
-            exec(compile(resolved.read_bytes(), resolved, "exec", dont_inherit=True), vars(module))
+            tree = ast.parse(resolved.read_bytes(), resolved)
+            for setting in settings:
+                _assign(tree, setting, path)
+            exec(compile(tree, resolved, "exec", dont_inherit=True), vars(module))
+    except InvalidSettingError:
+        raise
     except SyntaxError as error:
         raise FormatError(error.filename or str(path), error.lineno or 0, f"SyntaxError: {error.msg}") from error
     except (Exception, SystemExit) as error:
         raise _located(error, path) from error
     return module
+
+
+class InvalidSettingError(UsageError):
+    """A setting does not fit the model's file."""
+
+
+def _assign(tree: ast.Module, setting: str, path: Path) -> None:
+    """Replace the value of a constant: a name that is assigned once at the top level, to a literal."""
+    name, has_value, text = setting.partition("=")
+    assignments = _assignments(tree)
+    constants = {each: found[0] for each, found in assignments.items() if len(found) == 1 and _literal(found[0].value)}
+    if not has_value:
+        raise InvalidSettingError(f"invalid --set {setting!r}: expected NAME=VALUE")
+    if name not in constants:
+        known = ", ".join(constants) or "none; write one such as N = 3"
+        raise InvalidSettingError(f"invalid --set {setting!r}: expected a constant of {path}: {known}")
+    assignment = constants[name]
+    (default,) = _literal(assignment.value)
+    (value,) = _literal(text) or (text,)
+    if isinstance(default, str) and not isinstance(value, str):
+        value = text
+    if default is not None and type(value) is not type(default) and (type(default), type(value)) != (float, int):
+        raise InvalidSettingError(f"invalid --set {setting!r}: expected a value such as {default!r}")
+    new = ast.parse(repr(value), mode="eval").body
+    for node in ast.walk(new):
+        ast.copy_location(node, assignment)
+    assignment.value = new
+
+
+def _assignments(tree: ast.Module) -> dict[str, list[ast.Assign | ast.AnnAssign]]:
+    found: dict[str, list[ast.Assign | ast.AnnAssign]] = {}
+    for node in tree.body:
+        match node:
+            case ast.Assign(targets=[ast.Name(name)]) | ast.AnnAssign(target=ast.Name(name)):
+                found.setdefault(name, []).append(node)
+    return found
+
+
+def _literal(source: str | ast.expr | None) -> tuple[Any, ...]:
+    """Return the value of a literal as the only item; no item for anything else."""
+    try:
+        return (ast.literal_eval(source or ""),)
+    except (ValueError, SyntaxError, TypeError, RecursionError):
+        return ()
 
 
 @contextmanager

@@ -24,6 +24,18 @@ class Deliver(Struct, frozen=True, cache_hash=True):
     message: Value
 
 
+class ActionChoice(Struct, frozen=True, cache_hash=True):
+    """The input of an action that yields its successors, with one of them. Properties get only its name."""
+
+    action: str
+    state: Value
+
+
+def as_named(input: Any) -> Any:
+    """Return an input as properties and reports see it."""
+    return input.action if type(input) is ActionChoice else input
+
+
 class Step(NamedTuple):
     """The result of an input: the next state, and the messages to send, in order.
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Any, Literal, get_args
 
 from raftproof.errors import ModelError, RaftproofError
+from raftproof.model.process import as_named
 from raftproof.model.system import is_hashable
 
 Scope = Literal["process", "pair", "cluster", "step"]
@@ -77,6 +78,9 @@ class Property:
     unfair: Predicate | None = None
     """See `eventually`."""
 
+    stays: bool = False
+    """Whether the goal must remain true: see `eventually_always`."""
+
     reachability: "Property | None" = None
     """A reachability property without which this one says nothing; `check` checks it too."""
 
@@ -119,6 +123,8 @@ class Property:
 
         Raises ModelError if it raises, or if its result is not a truth value.
         """
+        if self.over == "step":
+            seen = (seen[0], as_named(seen[1]), seen[2])
         try:
             answer: Any = self.function(*seen)
         except (MemoryError, RaftproofError):
@@ -134,6 +140,8 @@ class Property:
 
     def explanation(self, *arguments: Any) -> str | None:
         """Return why the predicate is false for these arguments. An error in `explain` must not hide the violation."""
+        if self.over == "step":
+            arguments = (arguments[0], as_named(arguments[1]), arguments[2])
         try:
             return self.explain(*self.viewed(*arguments)) if self.explain else None
         except Exception as error:
@@ -311,10 +319,11 @@ def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over
 
 
 def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None) -> Property:
-    """Return the property that every weakly fair behaviour reaches the goal (TLA+: <>goal).
+    """Return the property that every fair behaviour reaches the goal (TLA+: <>goal).
 
-    Weak fairness means: a process that can always take an input eventually takes one, and a message that stays
-    deliverable is eventually delivered. So a DUPLICATING network loses no message here; other lossy networks may
+    For `shared_variables`, the system has the fairness. Otherwise it is weak: a process that can always take an input
+    eventually takes one, and a message that stays deliverable is eventually delivered.
+    So a DUPLICATING network loses no message here; other lossy networks may
     lose all. A duplicate may come, but need not.
 
     On a DUPLICATING network, an input that only sends messages again eventually happens if it stays possible. A
@@ -337,6 +346,34 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
         'some process'
     """
     return Property(name, PropertyKind.LIVENESS, over, goal, unfair=unfair)
+
+
+def eventually_always(
+    name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None
+) -> Property:
+    """Return the property that in every fair behaviour, the goal is true from some time on (TLA+: <>[]goal).
+
+    For the weaker property that it is true again and again ([]<>goal), use `leads_to(name, lambda _: True, goal)`.
+
+    Args:
+        name: The name in results; unique within a check.
+        goal: Returns True or False. Over "process" and "pair", it is enough that it is true of one in each state.
+        over: The arguments of the goal; see `always`.
+        unfair: See `eventually`, which has the same fairness.
+
+    Returns:
+        The property, for `check`.
+
+    Raises:
+        ValueError: The name is empty, or the arguments do not fit together.
+
+    Examples:
+        >>> from raftproof import check, shared_variables
+        >>> blinking = shared_variables(0, {"blink": lambda light: 1 - light})
+        >>> check(blinking, [eventually_always("Stays on", lambda light: light == 1)]).verdict
+        'violated'
+    """
+    return Property(name, PropertyKind.LIVENESS, over, goal, unfair=unfair, stays=True)
 
 
 def leads_to(

@@ -2,7 +2,7 @@
 
 from raftproof.engine import Counterexample, Result, Simulation, VerificationError
 from raftproof.errors import UsageError
-from raftproof.report.labels import Labels
+from raftproof.report.labels import ActionLabels, Labels
 from raftproof.report.narration.narrator import Narrator
 from raftproof.report.narration.records import Narration
 from raftproof.report.steps_text import counterexample_text
@@ -19,7 +19,7 @@ def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost
 
     Args:
         result: The result of `check` or `simulate`.
-        labels: How to show the processes, states and messages of an own model; by default, as Python does.
+        labels: How to show the processes, states and messages of an own model; by default, as people write them.
         ghost: Also show the changes of the constraint's ghost.
 
     Returns:
@@ -78,6 +78,8 @@ def narration_of(
     source = next((each.source for each in result.properties if each.name == found.violated), "")
     start = found.states[0]
     if not all(type(state).__module__ == RAFT_STATE_MODULE for state in start.processes):
+        if labels is None and isinstance(result, Result) and result.mode == "variables":
+            labels = ActionLabels()
         return Narrator(labels=labels, ghost=ghost).counterexample(found, source)
 
     from raftproof.raft import Bounds

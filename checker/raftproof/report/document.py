@@ -102,8 +102,7 @@ def counterexample_document(found: Counterexample, narration: Narration) -> dict
     """
     events = []
     for step in narration.steps:
-        name = narration.lanes[step.lane]
-        texts = {"text": f"{name} {step.input}", "sentence": f"{name} {step.text}"}
+        texts = {"text": narration.sentence(step, step.input), "sentence": narration.sentence(step)}
         events.append({"pid": step.lane, **texts, "changes": step.changes})
     return {
         "property": found.violated,
@@ -123,7 +122,7 @@ def itf_document(found: Counterexample, narration: Narration) -> dict[str, Any]:
     The variables are `processes` (a map from pid to state), `network`, `ghost` and `event` (in words, the event that
     led to the state). A step that raised has no state of its own.
     """
-    reached = ["initial state", *(f"{narration.lanes[step.lane]} {step.input}" for step in narration.steps)]
+    reached = ["initial state", *(narration.sentence(step, step.input) for step in narration.steps)]
     return {
         "#meta": {
             "format": "ITF",

@@ -11,6 +11,8 @@ coordinates in percent; `svg` and `web.page` only put each shape into a box of t
 from collections.abc import Iterator
 from typing import Literal, NamedTuple
 
+from msgspec.structs import replace
+
 from raftproof.report.narration.records import NarratedStep, Narration, ShownMessage, ShownState
 
 Theme = Literal["light", "dark"]
@@ -111,6 +113,30 @@ class Diagram:
     def idle_lanes(self) -> str:
         """Return the lanes after the last step, for a box of any height."""
         return "".join(self._lane(lane, state) for lane, state in enumerate(self._narration.final_states()))
+
+    def legend(self) -> list[tuple[str, str]]:
+        """Return the meaning and the markup of each kind of symbol, for a box as high as a line of text."""
+        state = next(iter(self._narration.start), ShownState("follower", 0))
+        alone = Diagram(Narration("", ["one"], [state]))
+        is_raft = state.fields is None
+
+        def symbol(kind: Literal["input", "receive", "crash"], badge: int | None = None) -> str:
+            return alone._symbol(NarratedStep(0, kind, "", "", replace(state, term=1), badge=badge), y="50%")
+
+        if self._narration.has_variables:
+            return [("an action", symbol("input"))]
+        items = [("a timeout or a request" if is_raft else "an input", symbol("input"))]
+        items += [
+            ("a message arrives", symbol("receive")),
+            ("between lanes, it is lost", alone._at(0, "50%", "ink", CROSS)),
+        ]
+        if is_raft:
+            items += [
+                ("on a lane, a crash and a restart", symbol("crash")),
+                ("it wins the election of this term", symbol("input", 1)),
+            ]
+            items += [(role, alone._lane(0, ShownState(role, 1))) for role in ("follower", "candidate", "leader")]
+        return items
 
     def possible_step(self, step: NarratedStep) -> str:
         """Return a step that could be next, for a flat box above its symbol.

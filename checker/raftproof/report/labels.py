@@ -10,11 +10,13 @@ from typing import Any, Protocol
 import msgspec
 
 from raftproof.engine import Event
-from raftproof.model import Deliver, Send
+from raftproof.model import Deliver, Send, System
+from raftproof.model.actions import variables_of
+from raftproof.model.process import as_named
 
 
 class Labels(Protocol):
-    """The functions that reports need from a model. By default, they show values as Python does."""
+    """The functions that reports need from a model. By default, they show values as people write them."""
 
     def process(self, pid: int) -> str:
         """Return the name of a process."""
@@ -24,7 +26,15 @@ class Labels(Protocol):
         """Return a message or any other value as short text."""
         if isinstance(value, frozenset):
             return "{" + ", ".join(sorted(map(self.value, value))) + "}"
-        return value.name if isinstance(value, Enum) else repr(value)
+        if isinstance(value, Enum):
+            return value.name
+        text = repr(value)
+        fields = fields_of(value)
+        if fields and text.endswith(f"({', '.join(f'{name}={field!r}' for name, field in fields.items())})"):
+            return f"{type(value).__name__}({', '.join(f'{name}={self.value(each)}' for name, each in fields.items())})"
+        if type(value) is tuple:
+            return f"({', '.join(map(self.value, value))}{',' * (len(value) == 1)})"
+        return text
 
     def state(self, state: Any) -> str:
         """Return the state of a process as short text; different states have different texts."""
@@ -34,7 +44,8 @@ class Labels(Protocol):
         """Return an input as the rest of a sentence that begins with the process."""
         if isinstance(input, Deliver):
             return f"receives {self.value(input.message)} from {self.process(input.sender)}"
-        return input if isinstance(input, str) else self.value(input)
+        named = as_named(input)
+        return named if isinstance(named, str) else self.value(named)
 
     def sends(self, sends: Sequence[Send]) -> list[str]:
         """Return the messages of a step, one text for each distinct message."""
@@ -52,6 +63,22 @@ class PlainLabels(Labels):
     """Labels for any model."""
 
 
+class ActionLabels(PlainLabels):
+    """Labels for shared variables. Their only process is not a part of the user's model, so it has no name."""
+
+    def process(self, pid: int) -> str:
+        return ""
+
+    def changes(self, before: Any, after: Any) -> list[str]:
+        """Name the changed items of a tuple, which usually has one for each thread."""
+        found = differences(before, after, by_item=True)
+        return [f"{path}: {self.value(old)} → {self.value(new)}" for path, old, new in found]
+
+
+def labels_for(system: System) -> Labels:
+    return ActionLabels() if variables_of(system) else PlainLabels()
+
+
 def input_text(labels: Labels, event: Event) -> str:
     """Return an event as the rest of a sentence that begins with its process."""
     if event.lost and isinstance(event.input, Deliver):
@@ -61,7 +88,7 @@ def input_text(labels: Labels, event: Event) -> str:
 
 def event_text(labels: Labels, event: Event) -> str:
     """Return an event as a sentence without a full stop."""
-    return f"{labels.process(event.pid)} {input_text(labels, event)}"
+    return f"{labels.process(event.pid)} {input_text(labels, event)}".lstrip()
 
 
 def printable(text: str) -> str:
@@ -89,13 +116,20 @@ class Absent:
 ABSENT = Absent()
 
 
-def differences(before: Any, after: Any, path: str = "") -> Iterator[tuple[str, Any, Any]]:
-    """Yield (path, old, new) for every differing field, including those of nested records and mappings."""
+def differences(before: Any, after: Any, path: str = "", by_item: bool = False) -> Iterator[tuple[str, Any, Any]]:
+    """Yield (path, old, new) for every differing field, including those of nested records and mappings.
+
+    With `by_item`, the items of two plain tuples of the same length count as fields, too.
+    """
     if before == after:
         return
     if isinstance(before, Mapping) and isinstance(after, Mapping):
         for key in {**before, **after}:
             yield from differences(before.get(key, ABSENT), after.get(key, ABSENT), f"{path or 'state'}[{key!r}]")
+        return
+    if by_item and type(before) is type(after) is tuple and len(before) == len(after):
+        for position, (old_item, new_item) in enumerate(zip(before, after, strict=True)):
+            yield from differences(old_item, new_item, f"{path or 'state'}[{position}]", by_item)
         return
     old = fields_of(before)
     new = fields_of(after)
@@ -103,4 +137,4 @@ def differences(before: Any, after: Any, path: str = "") -> Iterator[tuple[str, 
         yield path or "state", before, after
         return
     for name in old:
-        yield from differences(old[name], new[name], f"{path}.{name}" if path else name)
+        yield from differences(old[name], new[name], f"{path}.{name}" if path else name, by_item)

@@ -26,6 +26,9 @@ def violation_text(violated: str, narration: Narration, details: bool = False, i
     """The same for any behaviour that violates a property."""
     length = len(narration.steps)
     lines = wrapped(f"{violated} is violated after {counted(length, 'step')}:")
+    if narration.has_variables:
+        fields = narration.start[0].fields or {}
+        lines += wrapped_list([f"{name} = {value}" for name, value in fields.items()], ";", "  initially: ")
     lines += step_lines(narration, details)
     servers = list(_server_lines(narration))
     if servers:
@@ -42,7 +45,9 @@ def violation_text(violated: str, narration: Narration, details: bool = False, i
 def step_lines(narration: Narration, details: bool = False) -> Iterator[str]:
     """Yield the numbered steps with their faults."""
     for number, step in enumerate(narration.steps, 1):
-        sentence = f"{narration.lanes[step.lane]} {step.text}"
+        sentence = narration.sentence(step)
+        if step.heading and step.repeats and step.state.fields is not None:
+            yield f"  {step.heading}:"
         prefix = f"{number:3}. "
         if step.state.fields is not None:  # an own model: its sentence is only the input
             yield from _input_and_changes(prefix, sentence, step)
@@ -93,7 +98,7 @@ def mermaid(found: Counterexample, narration: Narration) -> str:
 
 
 def _mermaid_lines(found: Counterexample, narration: Narration) -> Iterator[str]:
-    lanes = narration.lanes
+    lanes = [name or "state" for name in narration.lanes]
     for name in lanes:
         yield f"participant {name}"
     for number, step in enumerate(narration.steps, 1):

@@ -105,7 +105,9 @@ class Sheet:
     def _add_step(self, number: int, step: NarratedStep) -> None:
         is_key = step.is_key or bool(step.notes)
         self._add_text(self._lanes_width + NUMBER_WIDTH, self._y, str(number), "quiet", anchor="end")
-        self._add_paragraph(f"{self._narration.lanes[step.lane]} {step.text}", "ink" if is_key else "quiet", is_key)
+        self._add_paragraph(self._narration.sentence(step), "ink" if is_key else "quiet", is_key)
+        if self._narration.has_variables:
+            self._add_paragraph("; ".join(step.changes), "quiet")
         for note in step.notes:
             is_verdict = step is self._narration.steps[-1] and note is step.notes[0]
             name = f" ({note.property})" if is_verdict and note.property not in note.title else ""

@@ -6,6 +6,7 @@ from typing import TypeVar
 from raftproof.budget import INTERRUPTED
 from raftproof.engine import PropertyResult, Result, SimulatedProperty, Simulation, Unused
 from raftproof.model import PropertyKind
+from raftproof.model.actions import SharedVariables
 from raftproof.report.wrapping import wrapped, wrapped_list
 from raftproof.wording import counted
 
@@ -20,9 +21,6 @@ EXPLANATIONS = {
 }
 
 HOLDS_WITH_TOURS = "all properties are true in all explorations; a tour has only one run, and the steps off it"
-
-LIVENESS_OF_ACTIONS = "eventually, assuming weak fairness of each action"
-LIVENESS = "eventually, assuming weak fairness of each process and of the delivery of each message"
 
 MAX_UNUSED_LINES = 10
 
@@ -78,18 +76,20 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str]) -> Iter
         yield from row("split", f"into {result.cases:,} cases; states and steps are sums, memory is the maximum")
     yield from row("explored", _explored_text(result))
     if result.stuck:
-        yield from row("ends", f"no process can do anything in {counted(result.stuck, 'state')}")
+        nothing = "no action changes the state" if result.mode == "variables" else "no process can do anything"
+        yield from row("ends", f"{nothing} in {counted(result.stuck, 'state')}")
     yield from row("unused", _unused_text(result.unused or ()))
     steps = counted(result.local_transitions, "different step")
-    yield from row("executed", f"{steps} of {counted(result.local_states, 'process state')}")
+    if result.mode != "variables":
+        yield from row("executed", f"{steps} of {counted(result.local_states, 'process state')}")
     yield from row("took", f"{result.seconds:.1f} s, {_memory_text(result)}")
     recoverable = "recoverable, even if all messages are lost" if result.loses_messages else "recoverable"
-    liveness = LIVENESS_OF_ACTIONS if result.fair_inputs else LIVENESS
     titles = {kind: kind.value for kind in PropertyKind} | {
         PropertyKind.RECOVERABLE: recoverable,
-        PropertyKind.LIVENESS: liveness,
+        PropertyKind.LIVENESS: f"eventually, assuming {result.fairness}",
     }
-    if result.counterexample and not result.complete:
+    undecided = sum(each.verdict == "inconclusive" for each in result.properties)
+    if result.counterexample and (not result.complete or undecided > 1):
         yield from _violated_lines(result.properties, titles)
     else:
         yield from _property_lines(result.properties, titles, _status_text)
@@ -100,7 +100,7 @@ def _explored_text(result: Result) -> str:
     statistics = [f"depth {result.depth}"]
     if result.symmetry and result.all_states:
         statistics.append(f"{counted(result.all_states, 'state')} with their permutations")
-    if result.local_vectors is not None:
+    if result.local_vectors is not None and result.mode != "variables":
         statistics.append(f"{counted(result.local_vectors, 'vector')} of local states")
     size = f"{counted(result.states, 'state')} ({mode}), {counted(result.transitions, 'transition')}"
     return f"{size},\n{'; '.join(statistics)}"
@@ -117,7 +117,12 @@ def _status_text(checked: PropertyResult) -> str:
 
 def _unused_text(unused: Sequence[Unused]) -> str:
     shown = unused[:MAX_UNUSED_LINES]
-    lines = [f"the {each.role} {each.name} never had an effect on {each.process}" for each in shown]
+    lines = [
+        f"the action {each.name} never changed the state"
+        if each.process == SharedVariables.__name__
+        else f"the {each.role} {each.name} never had an effect on {each.process}"
+        for each in shown
+    ]
     if len(unused) > len(shown):
         lines.append(f"and {len(unused) - len(shown):,} more")
     return "\n".join(lines)
@@ -129,7 +134,7 @@ def _property_lines(
     for kind, title in titles.items():
         of_kind = [checked for checked in properties if checked.kind is kind]
         if of_kind:
-            yield f"  {title}"
+            yield from wrapped(title, "  ")
         for checked in of_kind:
             yield from wrapped(checked.name + status_text(checked), f"    {MARKS[checked.verdict]} ")
 

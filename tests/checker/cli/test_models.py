@@ -122,3 +122,16 @@ def test_bad_input_gets_one_line(
     assert main([command, *arguments]) == 2
     (line,) = capsys.readouterr().err.splitlines()
     assert error in line
+
+
+@pytest.mark.parametrize(
+    ("setting", "error"),
+    [
+        ("N", "expected NAME=VALUE"),
+        ("K=1", "expected a constant of"),
+        ("N=many", "expected a value such as 6"),
+    ],
+)
+def test_an_invalid_setting_is_refused(setting: str, error: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["check", str(ROOT / "examples/textbook/token_ring.py"), "--set", setting]) == 2
+    assert error in capsys.readouterr().err

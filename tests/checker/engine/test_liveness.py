@@ -1,16 +1,14 @@
-"""Deadlock and liveness, compared with their definition on small graphs, and with TLC on small systems."""
+"""Deadlock and liveness, of processes, also compared with TLC on small systems."""
 
 import os
 import re
 import subprocess
-from itertools import combinations, product
+from itertools import product
 from pathlib import Path
 from random import Random
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
-from hypothesis import strategies as st
 
 from raftproof import (
     DEFER,
@@ -27,69 +25,11 @@ from raftproof import (
     recoverable,
 )
 from raftproof.budget import Budget, Limit, LimitError, LimitKind
-from raftproof.engine import Event, liveness
-from raftproof.engine.liveness import FairSearch
+from raftproof.engine import liveness
 from raftproof.errors import UsageError
 from tests.checker.prove.export.test_tlc import needs_tlc
 from tests.conftest import cases
 from tests.support.models.small import Rules
-
-ACTIONS = {
-    Event(0, "a"): "process 0",
-    Event(0, "b"): "process 0",
-    Event(1, "a"): "process 1",
-    Event(1, "crash"): None,
-    Event(0, Deliver(1, "m")): "m",
-    Event(0, Deliver(1, "n")): "n",
-    Event(0, Deliver(1, "m"), lost=True): None,
-}
-SIZE = 5
-
-Graph = tuple[dict[Event, int], ...]
-graphs = st.tuples(
-    *(
-        st.dictionaries(st.sampled_from(list(ACTIONS)), st.sampled_from([n for n in range(SIZE) if n != s]), max_size=4)
-        for s in range(SIZE)
-    )
-)
-subsets = st.sets(st.integers(0, SIZE - 1), max_size=2)
-
-
-def reachable(graph: Graph, start: set[int], within: set[int]) -> set[int]:
-    for _ in graph:
-        start = (start & within) | {to for state in start & within for to in graph[state].values() if to in within}
-    return start
-
-
-def is_fair(graph: Graph, states: set[int], events: list[Event]) -> bool:
-    always_enabled = set.intersection(*({ACTIONS[event] for event in graph[state]} for state in states))
-    return always_enabled <= {None, *map(ACTIONS.get, events)}
-
-
-@settings(max_examples=cases(3_000))
-@given(graphs, subsets, subsets)
-def test_a_lasso_is_found_if_and_only_if_some_states_can_repeat_fairly(
-    graph: Graph, triggers: set[int], goals: set[int]
-) -> None:
-    states = set(range(SIZE))
-    due = reachable(graph, reachable(graph, {0}, states) & triggers, states - goals)
-    is_violated = any(
-        all(reachable(graph, {state}, chosen) == chosen for state in chosen)
-        and is_fair(graph, chosen, [event for state in chosen for event, to in graph[state].items() if to in chosen])
-        for count in range(1, SIZE + 1)
-        for chosen in map(set, combinations(due, count))
-    )
-    search = FairSearch(lambda state: list(graph[state].items()), lambda input: input == "crash")
-    lasso = search.lasso([n in triggers for n in range(SIZE)], [n in goals for n in range(SIZE)])
-    assert (lasso is not None) == is_violated
-    if lasso:
-        (stem, loop) = lasso
-        path = [0]
-        for event in (*stem, *loop):
-            path.append(graph[path[-1]][event])
-        assert path[len(stem)] == path[-1]
-        assert is_fair(graph, set(path[len(stem) :]), loop)
-        assert any(path[n] in triggers and not goals & set(path[n:]) for n in range(len(stem) + 1))
 
 
 class RandomProcess:

@@ -37,6 +37,7 @@ from tests.support.models import tables
 from tests.support.models.small import FunctionConstraint, Rules, run
 
 CLOCK = shared_variables(0, {"tick": lambda hour: (hour + 1) % 12})
+RING = Rules("0", {str(hour): {"tick": Step(str((hour + 1) % 12))} for hour in range(12)})
 TWO_CLOCKS = replace(CLOCK, processes=[*CLOCK.processes] * 2)
 WITH_KEY = replace(TWO_CLOCKS, abstraction_key=lambda _, hour: hour)
 
@@ -44,9 +45,9 @@ WITH_KEY = replace(TWO_CLOCKS, abstraction_key=lambda _, hour: hour)
 @pytest.mark.parametrize(
     ("system", "properties", "small", "large"),
     [
-        (CLOCK, [], "reference", "bfs"),
+        (CLOCK, [], "variables", "variables"),
         (TWO_CLOCKS, [], "reference", "subsumption"),
-        (CLOCK, [no_deadlock()], "reference", "bfs"),
+        (TWO_CLOCKS, [no_deadlock()], "reference", "bfs"),
         (WITH_KEY, [], "abstraction", "abstraction"),
         (WITH_KEY, [always("Early", lambda hour: hour < 9)], "subsumption", "subsumption"),
         (WITH_KEY, [recoverable("Noon", lambda hour: hour == 0)], "reference", "bfs"),
@@ -72,7 +73,7 @@ def test_the_moment_of_giving_up_changes_no_verdict(system: System, properties: 
 @pytest.mark.parametrize("events", range(10, 27, 4))
 def test_giving_up_in_the_search_backwards_is_no_verdict(events: int) -> None:
     with patch.object(checking, "MAX_REFERENCE_EVENTS", events):
-        assert check(CLOCK, [recoverable("Noon", lambda hour: hour == 0)]).verdict == "holds"
+        assert check(System([RING]), [recoverable("Noon", lambda hour: hour == "0")]).verdict == "holds"
         assert check(CLOCK, [recoverable("Never", lambda hour: hour == 13)]).verdict == "violated"
 
 

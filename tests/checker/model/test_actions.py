@@ -1,8 +1,10 @@
 """Models with shared variables: one process, whose inputs are the actions."""
 
 import random
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
+from itertools import count
 from typing import Any
 
 import pytest
@@ -18,8 +20,10 @@ from raftproof import (
     always,
     always_step,
     check,
+    describe,
     eventually,
     no_deadlock,
+    recoverable,
     shared_variables,
     sometimes,
 )
@@ -37,10 +41,10 @@ def follow(edges: dict[int, int], state: int) -> int | None:
 @given(
     graph=st.dictionaries(st.sampled_from("abc"), st.dictionaries(STATES, STATES)),
     bad=STATES,
-    kinds=st.sets(st.integers(0, 4)),
+    kinds=st.sets(st.integers(0, 5)),
     limits=st.fixed_dictionaries({}, optional={"max_states": st.integers(1, 5), "max_depth": st.integers(1, 4)}),
 )
-def test_bfs_has_the_result_of_the_reference(
+def test_each_mode_has_the_result_of_the_reference(
     graph: dict[str, dict[int, int]], bad: int, kinds: set[int], limits: dict[str, Any]
 ) -> None:
     system = shared_variables(0, {name: partial(follow, edges) for name, edges in graph.items()})
@@ -50,6 +54,7 @@ def test_bfs_has_the_result_of_the_reference(
         sometimes("Witness", lambda state: state == 2),
         eventually("Goal", lambda state: state == 3),
         no_deadlock(),
+        recoverable("Back", lambda state: state == 0),
     ]
     properties = [choices[kind] for kind in sorted(kinds)]
     bfs = check(system, properties, mode="bfs", **limits)
@@ -58,6 +63,9 @@ def test_bfs_has_the_result_of_the_reference(
     assert {bfs.verdict, default.verdict} <= ({reference.verdict, "inconclusive"} if limits else {reference.verdict})
     if bfs.complete and reference.complete:
         assert replace(bfs, mode="reference", seconds=reference.seconds, peak_memory=reference.peak_memory) == reference
+    if default.complete and reference.complete:
+        assert (default.states, default.depth, default.unused) == (reference.states, reference.depth, reference.unused)
+        assert default.properties == tuple(replace(each, goal_scope=None) for each in reference.properties)
 
 
 class Echo:
@@ -107,7 +115,53 @@ def test_an_action_that_is_never_enabled_is_listed() -> None:
 
 
 def test_each_action_is_fair() -> None:
-    system = shared_variables((0, "new"), {"spin": lambda s: (1 - s[0], s[1]), "finish": lambda s: (s[0], "done")})
+    actions = {"spin": lambda s: (1 - s[0], s[1]), "finish": lambda s: (s[0], "done")}
+    system = shared_variables((0, "new"), actions)
     ends = [eventually("Ends", lambda state: state[1] == "done")]
     assert check(system, ends).verdict == "holds"
-    assert check(replace(system, fair_inputs=False), ends).verdict == "violated"
+    assert check(shared_variables((0, "new"), actions, {tuple(actions): "weak"}), ends).verdict == "violated"
+
+
+def test_fairness_does_not_choose_among_the_successors_of_an_action() -> None:
+    def toss(coin: tuple[bool, str]) -> Iterator[tuple[bool, str]]:
+        yield from ((not coin[0], side) for side in ("heads", "tails"))
+
+    heads = [eventually("Heads", lambda coin: coin[1] == "heads")]
+    for fairness in ("weak", "strong"):
+        result = check(shared_variables((False, "tails"), {"toss": toss}, fairness), heads)
+        assert (result.verdict, result.states) == ("violated", 4)
+
+
+@pytest.mark.parametrize(
+    ("initial", "states"), [([1, 2, 2], 2), ({1, 2, 3}, 3), (range(4), 4), ((1, 2), 1), (frozenset({1, 2}), 1)]
+)
+def test_several_initial_states(initial: Any, states: int) -> None:
+    assert check(shared_variables(initial, {}), ANYTHING).states == states
+
+
+@pytest.mark.parametrize(
+    ("initial", "fairness", "error"),
+    [
+        ([], "weak", "there is no initial state"),
+        ([[1]], "weak", "invalid initial state"),
+        (count(), "weak", "`initial`"),
+        (0, "fair", "invalid fairness 'fair'"),
+        (0, {"tock": "weak"}, "action in `fairness`: 'tock'"),
+    ],
+)
+def test_invalid_arguments_are_refused(initial: Any, fairness: Any, error: str) -> None:
+    with pytest.raises(ModelError, match=error):
+        shared_variables(initial, {"tick": lambda state: state}, fairness)
+
+
+def test_an_endless_choice_is_refused() -> None:
+    with pytest.raises(ModelError, match="any"):
+        check(shared_variables(0, {"any": lambda state: (number for number in count())}), ANYTHING)
+
+
+def test_nested_sets_are_shown_as_people_write_them() -> None:
+    empty, full = (frozenset[int](), frozenset[int]()), (frozenset[int](), frozenset({1}))
+    system = shared_variables(empty, {"flip": lambda sets: full if sets == empty else empty})
+    text = describe(check(system, [eventually("The first is filled", lambda sets: bool(sets[0]))]))
+    assert "{} → {1}" in text
+    assert "frozenset" not in text

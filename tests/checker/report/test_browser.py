@@ -130,6 +130,39 @@ def test_the_keyboard_alone_is_enough_and_each_step_is_announced(page: Page, url
     expect(page.locator("#answer")).to_contain_text("step 1 of the behaviour is not possible")
 
 
+def test_a_server_that_is_down_and_a_cut_link_bind_clicks_play_and_the_search(page: Page, url: str) -> None:
+    page.goto(url)
+    expect(page.get_by_label("Legend")).to_contain_text("a message arrives")
+    click(page, ELECTION[0])
+    page.get_by_label("Keep s1 down").click()
+    page.get_by_label("Cut the link between s0 and s2").click()
+    assert not re.search("s1 |s2 votes", page.inner_text("#options"))
+    assert "no path leads there" in search(page, "s0 is leader")
+    assert_fits(page, "faults")
+    page.get_by_role("button", name="Random step").click()
+    expect(page.locator("#steps li")).to_have_count(2)
+    page.get_by_role("button", name="Play").click()
+    expect(page.locator("#play")).to_have_text("Play")  # it pauses when nothing can happen
+    assert "becomes leader" not in page.inner_text("#steps")
+    page.get_by_label("Keep s1 down").click()
+    page.keyboard.press("Home")
+    assert "a shortest path" in search(page, "s0 is leader")
+
+
+def test_a_loop_is_drawn_and_reopens_in_the_explorer(
+    page: Page, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    model = f"{ROOT}/examples/textbook/token_ring.py --set N=4 --set M=2"
+    assert main(["check", *model.split(), "--save", str(tmp_path)]) == 1
+    options = capsys.readouterr().out.partition("To explore it: raftproof explorer ")[2]
+    with served(options) as live:
+        for name, address in (("loop", (tmp_path / "token-ring-stabilizes.html").as_uri()), ("live-loop", live)):
+            page.goto(address)
+            expect(page.locator("#steps li")).to_have_count(8)
+            expect(page.locator("#steps li").first).to_contain_text("This loop")
+            assert_fits(page, name)
+
+
 def test_two_leaders_are_found_in_a_mutant_and_not_in_raft(page: Page, url: str) -> None:
     page.goto(url)
     assert "no path leads there" in search(page, "two leaders")

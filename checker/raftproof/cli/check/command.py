@@ -45,7 +45,7 @@ MAX_CASES = 1_000
 
 GRAPH_WRITERS = {".graphml": graphml, ".dot": dot, ".gv": dot}
 
-FOR_MODELS = {"model", "only", "mode", "symmetry", "workers", "json", "save", *asdict(SearchLimits())}
+FOR_MODELS = {"model", "settings", "only", "mode", "symmetry", "workers", "json", "save", *asdict(SearchLimits())}
 
 SEARCH = o.OptionGroup("Search")
 
@@ -106,6 +106,7 @@ def check(
     rules: o.RulesOption = None,
     mutant: o.MutantOption = None,
     only: o.PropertyOption = None,
+    settings: o.SetOption = None,
     exploration: Annotated[list[str] | None, EXPLORATION] = None,
     mode: Annotated[str | None, MODE] = None,
     symmetry: Annotated[bool, SYMMETRY] = True,
@@ -148,6 +149,7 @@ def check(
       raftproof check
       raftproof check --rules my_rules:MyRaft
       raftproof check examples/peterson.py
+      raftproof check examples/textbook/token_ring.py --set N=4
       raftproof check --mutant vote-for-whoever-asks-first --property leader-completeness --save found
       raftproof check --servers 5 --terms 1 --writes 0 --crashes 0
       raftproof check --servers 2 --network fifo
@@ -170,7 +172,8 @@ def check(
         save=save,
     )
     if model is not None:
-        return check_model(context, model, options)
+        return check_model(context, model, settings or (), options)
+    refuse_given({"--set": settings}, "is for a model of your own: give its file")
     of_one = {"--graph": graph, "--cases": cases, "--checkpoint": checkpoint}
     if has_bounds(context) and not list_only:
         refuse_given({"--exploration": exploration}, "cannot be combined with bounds: it has its own")
@@ -180,10 +183,10 @@ def check(
     return check_suite(options, exploration or (), list_only)
 
 
-def check_model(context: typer.Context, argument: str, options: CheckOptions) -> int:
+def check_model(context: typer.Context, argument: str, settings: Sequence[str], options: CheckOptions) -> int:
     """Explore a model of the user, and print the result; return the exit code."""
     refuse_for_model(context, FOR_MODELS)
-    model = load_model(argument)
+    model = load_model(argument, settings)
     limits = replace(options.limits, max_memory=options.limits.max_memory or default_memory())
     with blaming(model), redirect_stdout(sys.stderr), progress_on_stderr("check") as progress:
         result = engine.check(

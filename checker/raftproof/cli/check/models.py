@@ -1,33 +1,29 @@
 """The report of `raftproof check` and `simulate` on a model of the user."""
 
+import shlex
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from types import CodeType
 from typing import Any, NamedTuple
 
 from raftproof.cli.check.report import ResultReport, file_stem, save_pictures
-from raftproof.engine import Result, Simulation
+from raftproof.engine import Counterexample, Result, Simulation
 from raftproof.engine.result import Arc
-from raftproof.engine.semantics import Semantics, execute_inputs, execute_start, execute_step
-from raftproof.model import Value
-from raftproof.model.actions import SharedVariables
+from raftproof.engine.semantics import execute_inputs, execute_start, execute_step
+from raftproof.model import System, Value
+from raftproof.model.actions import variables_of
 from raftproof.model.files import MODULE, ModelFile
 from raftproof.raft.coverage.source import new_measurement, reports_of_functions
-from raftproof.report import PlainLabels, result_document, result_text
+from raftproof.report import result_document, result_text
 from raftproof.report.document import counterexample_document
+from raftproof.report.labels import labels_for
 from raftproof.report.narration.narrator import Narrator
 from raftproof.report.steps_text import counterexample_text
 from raftproof.report.text import row
+from raftproof.report.web.system_explorer import Explorer, first_steps_of
 
 NO_STEP = r"^\s*return( None| DEFER)?\s*(#.*)?$"
 """Lines that coverage leaves out: a search need not record an input that has no effect."""
-
-
-class ActionLabels(PlainLabels):
-    """Labels for shared variables, whose only process is not a part of the user's model."""
-
-    def process(self, pid: int) -> str:
-        return "action"
 
 
 class ModelCoverage(NamedTuple):
@@ -37,24 +33,27 @@ class ModelCoverage(NamedTuple):
     missing_lines: list[int]
 
 
-def narrator_of(model: ModelFile) -> Narrator:
-    has_actions = isinstance(model.system.processes[0], SharedVariables)
-    return Narrator(model.properties, ActionLabels() if has_actions else None)
-
-
 def arcs_in(model: ModelFile, steps: Iterable[tuple[int, Value, Value]]) -> frozenset[Arc]:
     """Return the arcs in the file of a model that steps take, given as (pid, state, input)."""
     file = str(model.path.resolve())
-    processes = model.system.processes
     with new_measurement([file]) as measurement:
         with measurement.collect():
-            states = {(pid, execute_start(process, pid).state) for pid, process in enumerate(processes)}
-            for pid, before, input in steps:
-                step = execute_step(processes[pid], before, input)
-                states.add((pid, getattr(step, "state", before)))
-            for pid, state in states:
-                execute_inputs(processes[pid], state)
+            repeat_calls(model.system, steps)
         return frozenset((MODULE, *arc) for arc in measurement.get_data().arcs(file) or ())
+
+
+def repeat_calls(system: System, steps: Iterable[tuple[int, Value, Value]]) -> None:
+    processes = system.processes
+    if variables_of(system):  # the steps have each action in each state
+        for _, before, name in steps:
+            execute_step(processes[0], before, name)
+        return
+    states = {(pid, execute_start(process, pid).state) for pid, process in enumerate(processes)}
+    for pid, before, input in steps:
+        step = execute_step(processes[pid], before, input)
+        states.add((pid, getattr(step, "state", before)))
+    for pid, state in states:
+        execute_inputs(processes[pid], state)
 
 
 def coverage_in(model: ModelFile, arcs: Iterable[Arc]) -> ModelCoverage:
@@ -80,11 +79,17 @@ def code_in(code: CodeType) -> Iterator[CodeType]:
             yield from code_in(constant)
 
 
+def explorer_command(model: ModelFile, found: Counterexample) -> str:
+    settings = [word for setting in model.settings for word in ("--set", setting)]
+    address = Explorer(model.system, ()).address_of(found)
+    return shlex.join(["raftproof", "explorer", model.argument, *settings, "--at", address or "start"])
+
+
 def model_report(model: ModelFile, result: Result | Simulation, directory: Path | None) -> ResultReport:
     """Return the report of a result, and save the pictures of its counterexample in the directory."""
-    narrator = narrator_of(model)
+    narrator = Narrator(model.properties, labels_for(model.system))
     document: dict[str, Any] = result_document(result, narrator.labels) | {"model": str(model.path)}
-    lines = [result_text(result, f"those of {model.path}")]
+    lines = [result_text(result, ", ".join((f"those of {model.path}", *model.settings)))]
     covered = coverage_in(model, result.arcs) if isinstance(result, Result) and result.arcs else None
     if covered and covered.statements:
         document["coverage"] = covered._asdict()
@@ -93,7 +98,7 @@ def model_report(model: ModelFile, result: Result | Simulation, directory: Path 
         lines += row("coverage", f"{ran}; never these lines of {model.path.name}: {missing}" if missing else ran)
     if found := result.counterexample:
         source = next((each.source for each in result.properties if each.name == found.violated), "")
-        narration = narrator.counterexample(found, source, Semantics(model.system).first_steps)
+        narration = narrator.counterexample(found, source, first_steps_of(model.system))
         document["counterexample"] = counterexample_document(found, narration)
         lines += ["", counterexample_text(found, narration), ""]
         if directory:
@@ -102,4 +107,5 @@ def model_report(model: ModelFile, result: Result | Simulation, directory: Path 
             lines.append(f"To see it: open {path}.html")
         else:
             lines.append("For a picture, give --save DIR.")
+        lines.append(f"To explore it: {explorer_command(model, found)}")
     return ResultReport(document, "\n".join(lines))

@@ -9,7 +9,6 @@ import typer
 from raftproof.adapter.process import AdapterProcess
 from raftproof.cli import options as o
 from raftproof.cli.bounds import parse_bounds, refuse_for_model, with_bounds
-from raftproof.cli.check.models import narrator_of
 from raftproof.cli.exits import SUCCESS
 from raftproof.cli.explorer.pages import (
     ExplorerPage,
@@ -46,6 +45,7 @@ def explorer(
     rules: o.RulesOption = None,
     mutant: o.MutantOption = None,
     adapter: Annotated[str | None, ADAPTER] = None,
+    settings: o.SetOption = None,
     at: Annotated[str | None, AT] = None,
     html_file: Annotated[Path | None, HTML] = None,
     port: Annotated[int, PAGE.option("PORT", "Port on 127.0.0.1; 0 takes a free one.")] = 0,
@@ -55,7 +55,8 @@ def explorer(
     """Step through a cluster, or a saved file, in the browser.
 
     Each click executes one step of the implementation. The page shows the servers, their messages, and the properties.
-    It can search for a state that you describe. The bounds limit the possible steps, as in `raftproof check`.
+    It can play random steps, keep a server down, cut a link, and search
+    for a state that you describe. The bounds limit the possible steps, as in `raftproof check`.
 
     From a counterexample, you can go back and try other steps. A schedule needs its --adapter for that. Traces
     can only be read.
@@ -73,16 +74,18 @@ def explorer(
     is_live = html_file is None
     is_model = is_model_file(str(file))
     if is_model:
-        refuse_for_model(context, {"file", "at", "html_file", "port", "browser"})
+        refuse_for_model(context, {"file", "settings", "at", "html_file", "port", "browser"})
+    elif settings:
+        raise UsageError("--set is for a model of your own: give its file")
     if adapter is not None and (rules or mutant):
         raise UsageError("--rules and --mutant cannot be combined with --adapter")
     if file is not None and (mutant or bounds != Bounds(**DEFAULT_BOUNDS)):
         raise UsageError(f"{file} has its own rules and bounds: leave out these options")
     with ExitStack() as running:
         if is_model:
-            model = load_model(str(file))
+            model = load_model(str(file), settings or ())
             running.enter_context(blaming(model))
-            shown = cluster_page(Explorer(model.system, model.properties, narrator_of(model)), at, is_live)
+            shown = cluster_page(Explorer(model.system, model.properties), at, is_live)
         elif adapter is not None:
             shown = library_page(running.enter_context(closing(AdapterProcess(adapter))), file or bounds, at, is_live)
         elif file is None:

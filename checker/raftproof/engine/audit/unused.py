@@ -17,6 +17,7 @@ from msgspec.structs import astuple
 from raftproof.engine.result import Unused
 from raftproof.engine.semantics import Semantics, execute_step
 from raftproof.model import START, Deliver, Envelope, Step, Value
+from raftproof.model.process import as_named
 
 
 class ValueGroup(NamedTuple):
@@ -86,7 +87,7 @@ class Usage:
         process = type(self._processes[pid]).__name__
         if isinstance(input, Deliver):
             return ValueGroup(process, "message", group_name(input.message))
-        return ValueGroup(process, "input", group_name(input))
+        return ValueGroup(process, "input", group_name(as_named(input)))
 
 
 def has_effect(before: Value, step: Step) -> bool:

@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from hashlib import sha256
+from random import Random
 from typing import Any, Literal, NamedTuple
 
 from raftproof.budget import INTERRUPTED, Budget, Limit, SearchLimits, SearchProgress, peak_memory
@@ -22,6 +23,7 @@ from raftproof.engine.shrinking import shrink_behaviour
 from raftproof.engine.simulation.scheduler import Faults, Scheduler
 from raftproof.errors import UsageError
 from raftproof.model import Property, PropertyKind, Step, System, Value
+from raftproof.model.actions import starting_in, variables_of
 from raftproof.model.properties import RAISED
 from raftproof.verdict import Verdict
 
@@ -139,7 +141,7 @@ def simulate(
         properties: `always` and `sometimes` properties.
         seed: The same seed gives the same walks.
         steps: The greatest number of events in one walk.
-        walks: The number of walks. Each starts in the initial state.
+        walks: The number of walks. Each starts in an initial state.
         faults: The greatest rates of network faults.
         rates: How often each kind of input is drawn, relative to others; the default is 1. The kind of an input is
             its type, the kind of the first item of a tuple, or a string itself.
@@ -215,6 +217,11 @@ def refuse_unless_valid(properties: Sequence[Property], seed: int, steps: int, w
             raise UsageError(f"random walks cannot decide {checked.name!r} ({checked.kind.value}); explore the system")
 
 
+def with_random_start(system: System, seed: int) -> System:
+    variables = variables_of(system)
+    return starting_in(system, Random(seed).choice(variables.starts)) if variables and variables.starts[1:] else system
+
+
 def seed_of_walk(seed: int, number: int) -> int:
     """Return the seed that repeats walk `number` (from 0) as the first walk of a simulation."""
     if number == 0:
@@ -288,7 +295,8 @@ class Simulator:
         measure: Measure | None,
     ) -> None:
         self._properties = tuple(properties)
-        self._semantics = Semantics(system, MAX_CACHED)
+        self._system = system
+        self._semantics = Semantics(with_random_start(system, 0), MAX_CACHED)
         self._semantics.initial()  # `initial` may set attributes of a process
         self._variables = Variables(system)
         self._faults = faults
@@ -308,6 +316,8 @@ class Simulator:
         """Walk until all is done, a property is violated, or time is up; record the first walk."""
         while self._begun < walks and self.limit is None:
             walk_seed = seed_of_walk(seed, self._begun)
+            if self._semantics.system is not self._system:
+                self._semantics = Semantics(with_random_start(self._system, walk_seed), MAX_CACHED)
             walk = RandomWalk(self._semantics, self._properties, walk_seed, self._faults, self._rates)
             self._walk = walk
             walk.record = record if self._begun == 0 else None

@@ -57,6 +57,10 @@ class Narrator:
         narration = self._without_verdict(Behaviour.of(found, first_steps), f"{found.violated} is violated")
         if found.loop_start is not None or not narration.steps:  # no single step is at fault
             narration.explanation = f"{ending_of(found)}: {found.explanation or 'the property is false'}"
+            narration.violated = found.violated
+            narration.properties.setdefault(found.violated, source)
+            if found.loop_start is not None and found.loop_start < found.length:
+                narration.mark_loop(found.loop_start, "This loop repeats forever")
             return narration
         last = narration.steps[-1]
         note = next((each for each in last.notes if each.property == found.violated), None)

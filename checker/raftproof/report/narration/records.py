@@ -87,7 +87,7 @@ class NarratedStep(Struct, omit_defaults=True):
         actions: The actions of the specification that the step consists of.
         notes: The faults of the step; the most important one is first.
         heading: The title of a part of the behaviour that begins with this step.
-        repeats: Whether the step belongs to the loop of a standstill.
+        repeats: Whether the step belongs to a loop.
     """
 
     lane: int
@@ -128,6 +128,7 @@ class Narration(Struct):
         footer: The origin of the behaviour: its bounds and rules, or its file.
         skipped: The number of earlier steps that are left out.
         properties: The description of each property that was checked in every step, by its name.
+        violated: A property that the whole behaviour violates, and no single step.
     """
 
     title: str
@@ -141,6 +142,22 @@ class Narration(Struct):
     footer: str = ""
     skipped: int = 0
     properties: dict[str, str] = field(default_factory=dict)
+    violated: str = ""
+
+    @property
+    def has_variables(self) -> bool:
+        """Whether the only lane is that of shared variables, which has no name."""
+        return self.lanes == [""]
+
+    def sentence(self, step: NarratedStep, text: str | None = None) -> str:
+        """Return the text of a step, or another one, after the name of its process."""
+        return f"{self.lanes[step.lane]} {step.text if text is None else text}".lstrip()
+
+    def mark_loop(self, start: int, heading: str) -> None:
+        """Mark the steps after the first `start` ones as a loop."""
+        for step in self.steps[start:]:
+            step.repeats = True
+        self.steps[start].heading = heading
 
     def final_states(self) -> list[ShownState]:
         """Return the state of each process after the last step."""

@@ -7,12 +7,12 @@ lay them out, and let the reader move through the steps.
 from collections.abc import Sequence
 
 from raftproof.engine import Counterexample
-from raftproof.engine.semantics import Semantics
 from raftproof.model import Property, System
+from raftproof.report.labels import labels_for
 from raftproof.report.narration.narrator import Draw, Narrator
 from raftproof.report.web.page import Page, html
 from raftproof.report.web.server import serve
-from raftproof.report.web.system_explorer import Explorer
+from raftproof.report.web.system_explorer import Explorer, first_steps_of
 
 __all__ = ["explorer", "html_report"]
 
@@ -46,8 +46,8 @@ def explorer(
         >>> explorer(raft_system(Bounds()), draw=lambda node: {"term": node.server.current_term})  # doctest: +SKIP
         The explorer is at http://127.0.0.1:40123/ (Ctrl-C stops it)
     """
-    live = Explorer(system, properties, Narrator(properties, draw=draw))
-    address = live.address(counterexample.events) if counterexample else ""
+    live = Explorer(system, properties, Narrator(properties, labels_for(system), draw))
+    address = live.address_of(counterexample) if counterexample else ""
     serve(live.page(address), live, port, browser)
 
 
@@ -77,6 +77,6 @@ def html_report(
         >>> "Step 1 breaks No election" in html_report(system, properties, found)
         True
     """
-    first_steps = Semantics(system).first_steps
-    narration = Narrator(properties, draw=draw).counterexample(counterexample, first_steps=first_steps)
+    narrator = Narrator(properties, labels_for(system), draw)
+    narration = narrator.counterexample(counterexample, first_steps=first_steps_of(system))
     return html(Page(narration))

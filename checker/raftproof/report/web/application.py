@@ -17,7 +17,7 @@ from starlette.routing import Route
 
 from raftproof.budget import Limit, LimitError, LimitKind, SearchProgress
 from raftproof.errors import RaftproofError
-from raftproof.report.web.goals import find
+from raftproof.report.web.goals import Outage, find
 from raftproof.report.web.page import Page, html, to_json
 from raftproof.report.web.system_explorer import Explorer
 from raftproof.wording import counted
@@ -27,10 +27,12 @@ HEADERS = {"Content-Security-Policy": "frame-ancestors 'none'", "Cache-Control":
 
 
 class PageRequest(msgspec.Struct):
-    """A request for the page of an address; with a `condition`, for a path from there."""
+    """A request for the page of an address; with a `condition`, for a path from there without what is down or cut."""
 
     address: Annotated[str, msgspec.Meta(max_length=4_000)]
     condition: Annotated[str, msgspec.Meta(max_length=500)] | None = None
+    down: frozenset[int] = frozenset()
+    cut: frozenset[tuple[int, int]] = frozenset()
 
 
 class ExplorerServer(uvicorn.Server):
@@ -75,4 +77,5 @@ class ExplorerServer(uvicorn.Server):
         if question.condition is None:
             return Response(to_json(explorer.page(question.address)), media_type="application/json")
         self._progress = ""
-        return JSONResponse(find(explorer, question.address, question.condition, on_progress)._asdict())
+        outage = Outage(question.down, question.cut)
+        return JSONResponse(find(explorer, question.address, question.condition, on_progress, outage)._asdict())

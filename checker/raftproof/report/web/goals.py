@@ -14,10 +14,14 @@ from raftproof.engine.graph import NonRaisingProcess, without_raising
 from raftproof.engine.semantics import Semantics
 from raftproof.errors import UsageError
 from raftproof.model import (
+    DEFER,
     START,
     ActionConstraint,
+    Deferral,
+    Deliver,
     LabelledConstraint,
     Network,
+    Process,
     Property,
     Send,
     Step,
@@ -64,6 +68,16 @@ class GoalResult(NamedTuple):
     address: str | None = None
 
 
+class Outage(NamedTuple):
+    """The processes that take no step, and the pairs between which no message arrives."""
+
+    down: frozenset[int] = frozenset()
+    cut: frozenset[tuple[int, int]] = frozenset()
+
+
+NO_OUTAGE = Outage()
+
+
 class Field(NamedTuple):
     """A named value of a process."""
 
@@ -72,14 +86,19 @@ class Field(NamedTuple):
 
 
 def find(
-    explorer: Explorer, address: str, text: str, progress: Callable[[SearchProgress], None] | None = None
+    explorer: Explorer,
+    address: str,
+    text: str,
+    progress: Callable[[SearchProgress], None] | None = None,
+    outage: Outage = NO_OUTAGE,
 ) -> GoalResult:
     """Search from the end of a behaviour. Raises UsageError for an invalid condition.
 
     A path to the condition is a counterexample to the invariant that it is never true, so this is an ordinary check.
     """
     condition = GoalCondition(explorer, " ".join(text.split()))
-    behaviour = explorer.cursor(address).behaviour
+    cursor = explorer.cursor(address)
+    behaviour = cursor.behaviour
     name = f"“{condition.name}”"
     never = condition.never
     if behaviour.has_raised:
@@ -90,7 +109,7 @@ def find(
         # A resumed system starts by sending the messages in flight, which is not a real step.
         is_false = never.function
         never = replace(never, function=lambda before, input, step: input is START or is_false(before, input, step))
-    result = search(resumed(explorer.semantics.system, behaviour.state), never, progress)
+    result = search(during(outage, resumed(cursor.semantics.system, behaviour.state)), never, progress)
     found = result.counterexample
     if found:
         steps = counted(found.length, "step")
@@ -103,6 +122,7 @@ def find(
         return GoalResult(f"{name}: {path}.", explorer.address(found.events, address))
     if result.complete:
         remarks = "".join(part.remark() for part in condition.comparisons) + explorer.assumption()
+        remarks += " That is with the servers that are down, and the links that are cut." * any(outage)
         return GoalResult(f"{name}: no path leads there from here, within the bounds.{remarks}")
     return GoalResult(f"{name}: not decided after {result.states:,} states ({result.limit}). Smaller bounds help.")
 
@@ -227,6 +247,28 @@ def resumed(system: System, state: GlobalState) -> System:
         process.initial = start
     constraint = None if system.constraint is None else ResumedConstraint(system.constraint, state.ghost)
     return replace(system, processes=processes, constraint=constraint, permute=None)
+
+
+def during(outage: Outage, system: System) -> System:
+    if not any(outage):
+        return system
+    processes = [IsolatedProcess(process, pid, outage) for pid, process in enumerate(system.processes)]
+    return replace(system, processes=processes, permute=None)
+
+
+class IsolatedProcess:
+    """A process without the steps that an outage prevents."""
+
+    def __init__(self, process: Process, pid: int, outage: Outage) -> None:
+        self._process = process
+        self._is_down = pid in outage.down
+        self._unreachable = {other for link in outage.cut if pid in link for other in link} - {pid}
+        self.initial = process.initial
+        self.inputs = process.inputs
+
+    def step(self, state: Any, input: Any) -> Step | Deferral | None:
+        is_cut = isinstance(input, Deliver) and input.sender in self._unreachable
+        return DEFER if self._is_down or is_cut else self._process.step(state, input)
 
 
 class ResumedConstraint(LabelledConstraint):

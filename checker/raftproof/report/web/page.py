@@ -21,12 +21,16 @@ class Page(NamedTuple):
         ids: The id of each step; see `addresses`.
         options: The possible next steps by their ids.
         goals: Suggested conditions to search for.
+        start_id: The id of the initial state, if there are several.
+        start_count: Their number.
     """
 
     narration: Narration
     ids: Sequence[str] = ()
     options: Mapping[str, NarratedStep] | None = None
     goals: Sequence[str] = ()
+    start_id: str = ""
+    start_count: int = 0
 
 
 def to_json(page: Page) -> str:
@@ -34,6 +38,7 @@ def to_json(page: Page) -> str:
     diagram = Diagram(page.narration)
     data: dict[str, Any] = msgspec.to_builtins(page.narration)
     data["drawing"] = drawing_of(diagram)
+    data["legend"] = diagram.legend()
     if page.options is not None:
         for step, id in zip(data["steps"], page.ids, strict=True):
             step["id"] = id
@@ -42,7 +47,7 @@ def to_json(page: Page) -> str:
             for id, step in page.options.items()
         ]
         data["idle_lanes"] = diagram.idle_lanes()
-        data["goals"] = page.goals
+        data |= {"goals": page.goals, "start_id": page.start_id, "start_count": page.start_count}
     return json.dumps(data, separators=(",", ":")).replace("<", "\\u003c")
 
 
@@ -58,7 +63,7 @@ def drawing_of(diagram: Diagram) -> str:
 def html(page: Page) -> str:
     """Return a complete HTML file. Its policy lets only its own script run, and only a live page make requests."""
     is_live = page.options is not None
-    modules = ("elements.js", "steps.js", "panel.js", "explorer.js" if is_live else "report.js")
+    modules = ("elements.js", "steps.js", "panel.js", *(("faults.js", "explorer.js") if is_live else ("report.js",)))
     script = re.sub(r"^import .*\n", "", "\n".join(map(static_file, modules)), flags=re.MULTILINE)
     digest = b64encode(sha256(script.encode()).digest()).decode()
     policy = f"default-src 'none'; style-src 'unsafe-inline'; img-src data:; script-src 'sha256-{digest}'"

@@ -89,7 +89,7 @@ function serverTable(page, steps) {
   return el("table", { id: "servers", class: indexes.length > 4 && "compact" },
     el("thead", {}, el("tr", {},
       ["server", "role", "term", "vote"].map((text) => el("th", { scope: "col" }, text)),
-      el("th", { scope: "col", class: "log", "aria-label": "log" }, last ? numbers : "log"))),
+      el("th", { scope: "col", class: "log", "aria-label": "log" }, "log", last > 0 && numbers))),
     el("tbody", {},
       processRows(page, steps, (old, now, lane) => [
         el("td", { class: "role" }, compared(old.role, now.role)),
@@ -127,12 +127,16 @@ function foldable(id, summary, items) {
 function propertyList(page, steps) {
   const properties = Object.entries(page.properties).map(([name, title]) =>
     ({ name, title, step: 1 + steps.findIndex(({ notes = [] }) => notes.some((note) => note.property === name)) }));
-  const broken = properties.filter(({ step }) => step).map(({ name }) => name);
+  const isAtEnd = steps.length === page.steps.length;
+  const isViolated = (/** @type {string} */ name) => name === page.violated && isAtEnd;
+  const broken = properties.filter(({ name, step }) => step || isViolated(name)).map(({ name }) => name);
   const summary = broken.length
     ? el("span", { class: "bad" }, `✗ Violated: ${broken.join(", ")}`)
+    : page.violated ? `${page.violated} is violated by the whole behaviour`
     : `✓ ${properties.length} ${properties.length === 1 ? "property holds" : "properties hold"} so far`;
   return foldable("properties", summary, properties.map(({ name, title, step }) =>
-    el("li", { title, class: step > 0 && "bad" }, step ? `✗ ${name}, in step ${step}` : `✓ ${name}`)));
+    el("li", { title, class: broken.includes(name) && "bad" },
+      step ? `✗ ${name}, in step ${step}` : `${isViolated(name) ? "✗" : name === page.violated ? "?" : "✓"} ${name}`)));
 }
 
 /** The messages that have not arrived yet, newest first. A broadcast is one line.

@@ -18,10 +18,24 @@ export function showSteps(page, linkTo) {
   byId("diagram").style.setProperty("--digits", `${Math.max(2, String(skipped + steps.length).length)}`);
   byId("lanes").classList.toggle("upright", lanes.some((name) => name.length * lanes.length > MAX_NAME_CHARACTERS));
   fill("lanes", el("span"), el("span", {}, lanes.map((name) => el("b", { title: name }, name))));
-  fill("steps", steps.map((step, index) => el("li", {}, takenRow(page, step, index + 1, linkTo(index + 1)))));
+  fill("steps", steps.map((step, index) => el("li", { class: step.repeats && "repeats" },
+    takenRow(page, step, index + 1, linkTo(index + 1)))));
+  byId("diagram").classList.toggle("violated", Boolean(page.violated));
+  fill("legend", page.legend.map(([meaning, markup]) => {
+    const symbol = el("span", { "aria-hidden": true });
+    symbol.innerHTML = `<svg>${markup}</svg>`;
+    return el("li", {}, symbol, meaning);
+  }), !page.start[0]?.fields && el("li", {}, "Each term has a colour. In a log, a number is a term, and a filled entry is committed."));
   byId("drawing").innerHTML = page.drawing;
   fill("footer", footer.includes("\n") ? el("details", {}, el("summary", {}, "The full report"), footer) : footer);
 }
+
+/** @param {Page} page @param {NarratedStep} step */
+export const sentenceOf = (page, step) => `${page.lanes[step.lane]} ${step.text}`.trimStart();
+
+/** With shared variables, the name of an action does not tell its steps apart.
+ * @param {Page} page @param {NarratedStep} step */
+const changesOf = (page, { changes = [] }) => !page.lanes[0] && el("span", { class: "detail" }, changes.join("; "));
 
 /** @param {Page} page @param {NarratedStep} step @param {number} number @param {string} href */
 function takenRow(page, step, number, href) {
@@ -29,7 +43,8 @@ function takenRow(page, step, number, href) {
   return el("a", { href, id: `step-${number}`, class: ["row", step.is_key && "key", notes.length > 0 && "broken"] },
     el("span", { class: "number" }, `${page.skipped + number}`),
     el("span"),
-    el("span", { class: "text" }, `${page.lanes[step.lane]} ${step.text} `, notes.map(({ title, text }) =>
+    el("span", { class: "text" }, step.repeats && step.heading && el("b", { class: "heading" }, `↻ ${step.heading}`),
+      `${sentenceOf(page, step)} `, changesOf(page, step), notes.map(({ title, text }) =>
       el("span", { class: "note" }, el("strong", { class: "bad" }, `✗ ${title}${text ? ":" : ""} `), text))));
 }
 
@@ -39,7 +54,7 @@ export function possibleRow(page, step) {
   return el("button", { class: "row possible", "data-id": step.id },
     el("span", { class: "number", "aria-hidden": true }, "+"),
     possibleDrawing(page, step),
-    el("span", { class: "text" }, `${page.lanes[step.lane]} ${step.text} `, (step.notes ?? []).map(({ title }) =>
+    el("span", { class: "text" }, `${sentenceOf(page, step)} `, changesOf(page, step), (step.notes ?? []).map(({ title }) =>
       el("strong", { class: "bad" }, `✗ ${title} `))));
 }
 

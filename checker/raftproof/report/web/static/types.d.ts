@@ -31,6 +31,8 @@ interface NarratedStep {
   committed?: ShownEntry[];
   actions?: string[];
   notes?: Note[];
+  heading?: string;
+  repeats?: boolean;
   // On a live page
   id?: string;
   drawing?: string;
@@ -48,9 +50,13 @@ interface Page {
   footer: string;
   skipped: number;
   properties: Record<string, string>;
+  violated: string;
   drawing: string;
+  legend: [meaning: string, markup: string][];
   // On a live page
   options?: NarratedStep[];
   idle_lanes?: string;
   goals?: string[];
+  start_id?: string;
+  start_count?: number;
 }

@@ -1,0 +1,180 @@
+"""The search for a fair behaviour that violates liveness, in any graph.
+
+A behaviour is *fair* if it takes each weak action that stays enabled, and each strong action that is enabled again and
+again. It can stay in a strongly connected component forever if every weak action is taken or somewhere disabled there
+(Lichtenstein and Pnueli, POPL 1985). If a strong action is enabled but not taken there, the behaviour must avoid the
+states that enable it, so the rest of the component is searched again (Emerson and Lei, 1987).
+"""
+
+from collections.abc import Callable, Collection, Container, Hashable, Iterable, Iterator, Sequence
+from typing import Generic, NamedTuple, TypeVar
+
+N = TypeVar("N", bound=Hashable)
+Label = TypeVar("Label")
+
+Action = Hashable
+"""The unit of fairness."""
+
+UNSETTLED: Action = object()
+"""Due in a loop until it has visited a state in which the goal is false."""
+
+
+class Lasso(NamedTuple, Generic[Label]):
+    """An endless behaviour: from a start, the stem, then the loop forever. Without a loop, the last state stays."""
+
+    start: int
+    stem: list[Label]
+    loop: list[Label]
+
+
+class StemNode(NamedTuple):
+    """A state, and whether the path to it has a trigger without a later goal."""
+
+    state: int
+    is_due: bool
+
+
+class LoopNode(NamedTuple):
+    """A state, and the actions that the loop up to it still owes."""
+
+    state: int
+    due: frozenset[Action]
+
+
+class FoundPath(NamedTuple, Generic[N, Label]):
+    """The labels of the edges from one node to another."""
+
+    start: N
+    labels: list[Label]
+    end: N
+
+
+def shortest_path(
+    starts: Iterable[N], edges: Callable[[N], Iterable[tuple[Label, N]]], is_end: Callable[[N], bool]
+) -> FoundPath[N, Label] | None:
+    """Return a path from any start to the nearest end; None if there is none."""
+    reached_by: dict[N, tuple[Label, N] | None] = dict.fromkeys(starts)
+    queue = list(reached_by)
+    for node in queue:  # it grows during the loop
+        if is_end(node):
+            labels = []
+            source = node
+            while last := reached_by[source]:
+                label, source = last
+                labels.append(label)
+            return FoundPath(source, labels[::-1], node)
+        for label, target in edges(node):
+            if target not in reached_by:
+                reached_by[target] = label, node
+                queue.append(target)
+    return None
+
+
+class FairSearch(Generic[Label]):
+    """Finds fair behaviours. States are numbers, and an edge is a label and the state after it.
+
+    Args:
+        starts: The initial states.
+        edges: Returns the edges from a state.
+        actions_of: Returns the fair actions that the edge with a label takes from a state.
+        strong: The actions with strong fairness.
+    """
+
+    def __init__(
+        self,
+        starts: Sequence[int],
+        edges: Callable[[int], Iterable[tuple[Label, int]]],
+        actions_of: Callable[[int, Label], Collection[Action]],
+        strong: Container[Action] = (),
+    ) -> None:
+        self._starts = starts
+        self._edges = edges
+        self._actions_of = actions_of
+        self._strong = strong
+
+    def is_start(self, state: int) -> bool:
+        return state in self._starts
+
+    def never_reaching(self, is_trigger: Callable[[int], bool], goals: Sequence[bool]) -> Lasso[Label] | None:
+        """Return a fair behaviour in which no goal follows a trigger, with a shortest stem; None if there is none."""
+        component_of = self._component_of({state for state, is_goal in enumerate(goals) if not is_goal}, goals)
+
+        def node_at(state: int, was_due: bool) -> StemNode:
+            return StemNode(state, is_due=(was_due or is_trigger(state)) and not goals[state])
+
+        def edges(node: StemNode) -> Iterator[tuple[Label, StemNode]]:
+            for label, to in self._edges(node.state):
+                yield label, node_at(to, node.is_due)
+
+        starts = (node_at(start, False) for start in self._starts)
+        stem = component_of and shortest_path(starts, edges, lambda node: node.is_due and node.state in component_of)
+        if not stem:
+            return None
+        return Lasso(stem.start.state, stem.labels, self._loop(stem.end.state, component_of[stem.end.state], goals))
+
+    def never_settling(self, goals: Sequence[bool]) -> Lasso[Label] | None:
+        """Return a fair behaviour in which the goal is false again and again; None if there is none."""
+        component_of = self._component_of(set(range(len(goals))), goals)
+        stem = component_of and shortest_path(self._starts, self._edges, component_of.__contains__)
+        return Lasso(stem.start, stem.labels, self._loop(stem.end, component_of[stem.end], goals)) if stem else None
+
+    def _enabled(self, state: int) -> set[Action]:
+        return {action for label, _ in self._edges(state) for action in self._actions_of(state, label)}
+
+    def _component_of(self, states: set[int], goals: Sequence[bool]) -> dict[int, set[int]]:
+        return {state: component for component in self._fair_components(states, goals) for state in component}
+
+    def _components(self, states: set[int]) -> Iterator[set[int]]:
+        import networkx as nx  # slow to import
+
+        graph: nx.DiGraph[int] = nx.DiGraph()
+        graph.add_nodes_from(states)
+        graph.add_edges_from((state, to) for state in states for _, to in self._edges(state) if to in states)
+        return nx.strongly_connected_components(graph)
+
+    def _fair_components(self, states: set[int], goals: Sequence[bool]) -> Iterator[set[int]]:
+        """Yield the sets of these states in which a fair behaviour can stay, and visit one without the goal."""
+        unexplored = [states]
+        while unexplored:
+            for component in self._components(unexplored.pop()):
+                if all(goals[state] for state in component):
+                    continue
+                enabled = {state: self._enabled(state) for state in component}
+                taken: set[Action] = set()
+                for state in component:
+                    for label, to in self._edges(state):
+                        taken.update(self._actions_of(state, label) if to in component else ())
+                if not set.intersection(*enabled.values()) <= taken:
+                    continue
+                starved = {action for action in set.union(*enabled.values()) - taken if action in self._strong}
+                if starved:
+                    unexplored.append({state for state in component if starved.isdisjoint(enabled[state])})
+                else:
+                    yield component
+
+    def _loop(self, entry: int, component: set[int], goals: Sequence[bool]) -> list[Label]:
+        """Return a fair loop with a state that lacks the goal. It pays what is due, the nearest first."""
+        strong = {action for state in component for action in self._enabled(state) if action in self._strong}
+
+        def owed_at(state: int) -> set[Action]:
+            return self._enabled(state) | strong | ({UNSETTLED} if goals[state] else set())
+
+        def edges(node: LoopNode) -> Iterator[tuple[Label, LoopNode]]:
+            for label, to in self._edges(node.state):
+                if to in component:
+                    due = (node.due & owed_at(to)).difference(self._actions_of(node.state, label))
+                    yield label, LoopNode(to, due)
+
+        def is_progress(node: LoopNode) -> bool:
+            """Return whether fewer actions are due than now; or, if none is due, whether the loop is closed."""
+            return node.due < current.due if current.due else node.state == entry
+
+        loop: list[Label] = []
+        may_stay = not (self._enabled(entry) or goals[entry])
+        current = LoopNode(entry, frozenset(() if may_stay else owed_at(entry)))
+        while current.due or current.state != entry:
+            path = shortest_path([current], edges, is_progress)
+            assert path is not None  # the component is fair
+            current = path.end
+            loop += path.labels
+        return loop
