@@ -9,9 +9,9 @@
 from raftproof.prove.code.theorems import CodeOptions, CodeProof, prove_code
 from raftproof.prove.liveness.theorems import prove_liveness
 from raftproof.prove.quorum.deployments import Deployment, read_zones
+from raftproof.prove.quorum.domains import Loss
 from raftproof.prove.quorum.plans import PlanResult, plan_change
 from raftproof.prove.quorum.rules import DisjointQuorums, RuleResult, check_quorum_rule
-from raftproof.prove.quorum.search import Loss
 from raftproof.prove.quorum.smallest import SmallestResult, smallest_deployment
 from raftproof.prove.quorum.survival import DeploymentResult, check_deployment
 from raftproof.prove.quorum.systems import QuorumSystem, all_of, any_of, at_least, majority_of

@@ -6,7 +6,7 @@ from html import escape
 from typing import NamedTuple
 
 from raftproof.prove import Deployment, DeploymentResult, PlanResult
-from raftproof.prove.quorum.search import Failure
+from raftproof.prove.quorum.domains import Failure
 from raftproof.prove.quorum.survival import SplitQuorums, inability
 from raftproof.report.svg import svg_file
 from raftproof.wording import sentence
@@ -117,7 +117,9 @@ class ZoneLayout:
                 x = left
                 top = self.bottom + GAP
             height = LINE_HEIGHT + GAP // 2 + -(-len(servers) // columns) * (SERVER_HEIGHT + GAP)
-            is_lost = isinstance(panel.cause, Failure) and zone in panel.cause.zones
+            is_lost = isinstance(panel.cause, Failure) and f"{zone}/".startswith(
+                tuple(f"{lost}/" for lost in panel.cause.zones)
+            )
             self.elements.append(box(x, top, zone_width, height, "bad" if is_lost else "t0", 0.08))
             label = f"✗ {zone}" if is_lost else zone
             self.elements.append(text(x + GAP, top + 17, label, "bad" if is_lost else "quiet", 'font-size="13"'))
@@ -143,15 +145,17 @@ class ZoneLayout:
             f"quorum {'+'.join(map(str, quorums))}": bool(quorums),
             self._panel.absent: server in deployment.learners and not quorums,
             "witness": server in deployment.witnesses,
+            "down": server in deployment.down,
             f"weight {weight:,}": weight != 1,
         }
         return ", ".join(note for note, applies in notes.items() if applies)
 
     def _add_server(self, server: str, note: str, x: int, y: int, width: int) -> None:
         panel = self._panel
-        is_lost = isinstance(panel.cause, Failure) and server in panel.cause.lost
         quorums = self._quorums_of(server)
         votes = server not in panel.deployment.learners
+        is_lost = isinstance(panel.cause, Failure) and server in panel.cause.lost
+        is_lost = is_lost or (votes and server in panel.deployment.down)
         colour = "bad" if is_lost else f"t{quorums[0]}" if quorums else "ink" if votes else "quiet"
         border = "" if votes else 'stroke-dasharray="4 3"'
         self.elements.append(box(x, y, width, SERVER_HEIGHT, colour, 0.16 if is_lost or quorums else 0, border))

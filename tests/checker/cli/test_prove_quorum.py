@@ -1,6 +1,7 @@
 """`raftproof prove quorum`: questions that operators and designers have asked in public, each by one command."""
 
 import json
+import re
 import shlex
 from pathlib import Path
 from xml.etree import ElementTree
@@ -28,6 +29,38 @@ QUESTIONS = {
     "Add first or remove first? (cockroach #12768)": [
         ("--zones 1,1,1 --replace s0", 0, ["✗ add first", "✗ remove first", "✓ joint consensus"]),
         ("--zones 1,1,1 --replace s0 --no-joint", 1, ["✗ every other order"]),
+    ],
+    "And if the server is dead? (etcd's FAQ)": [
+        ("--zones 1,1,1 --replace s0 --no-joint --survive server", 0, ["if all servers are running", "--down"]),
+        (
+            "--zones 1,1,1 --replace s0 --down s0",
+            0,
+            [
+                "if s0 is down, the plan 'remove first'",
+                "2. add s3 in z0",
+                "✗ add first",
+                "If s3 fails or does not start",
+            ],
+        ),
+        ("--zones 1,1,1 --replace s0 --down s0 --survive server", 1, ["If you require less, the plan 'remove first'"]),
+        ("--zones 1,1,1 --replace s0 --down s1 --no-joint", 1, ["Try --replace s1 first"]),
+        ("--zones 2,2,1 --down s4", 0, ["While s4 is down, it survives the loss of a server, but not of a zone"]),
+        ("--zones 2,2,1 --down z0,s4", 1, ["does not survive the loss of s0, s1 and s4: it cannot elect"]),
+        ("--zones 2,2,1 --down z0 --replace s0 --replace s1", 0, ["1. remove s0", "2. remove s1"]),
+    ],
+    "No order works?": [
+        ("--zones 2,2,1 --replace s0 --no-joint --survive zone", 0, ["1. add temp0 in z2", "4. remove temp0"]),
+        ("--zones 2,2,1 --replace s0 --no-joint --survive zone --temporary none", 1, ["may use: none"]),
+        ("--zones 1,1,1 --replace s0 --no-joint --temporary cloud", 0, ["1. add temp0 in cloud"]),
+    ],
+    "Without zones, or with more levels": [
+        ("--servers 4", 0, ["any servers, up to 1 1 2"]),
+        ("--servers a,b,c --to a,b,d", 0, ["1. add d:"]),
+        ("--servers 3 --to 5", 0, ["2. add s4"]),
+        ("--zones eu/a=2,eu/b=1,us/a=2 --survive region", 1, ["without eu, it cannot", "a zone yes yes yes"]),
+        ("--zones eu/a/r1=1,eu/a/r2=1,eu/b/r1=1 --survive rack", 0, ["a zone no: eu/a"]),
+        ("--zones eu/a=2,eu/b=1,us/a=2 --rule \"all(majority(eu), any('us/a'))\"", 0, ["majority(s0, s1, s2)"]),
+        ("--zones eu/a=1,us/a=1,ap/a=1 --replace s0 --no-joint --temporary sa/a", 0, ["of a region at every step"]),
     ],
     "Does the data survive one of two sites? (etcd #11506)": [
         ("--zones 2,2", 0, ["a zone no: z0 no: z0 yes"]),
@@ -128,7 +161,18 @@ def test_a_question(options: str, code: int, says: list[str], capsys: pytest.Cap
         ("--rule 'any(\"a b\")'", "invalid name 'a b'"),
         (f"--rule '{'any(' * 30}a{')' * 30}'", "at most 20 levels"),
         ("--rule 'any(a, b)' --survive zone", "the deployment has none"),
-        ("--zones 2,1 --survive rack", "invalid loss 'rack'"),
+        ("--zones 2,1 --survive planet", "invalid loss 'planet'"),
+        ("--zones 2,1 --survive rack", "about racks, but the deployment has none"),
+        ("--smallest --survive region", "expected zones and servers"),
+        ("--zones eu/a=1,us=1", "the same form for all names"),
+        ("--zones eu/a=2,eu/b=1 --to x=3", "of domains before and after"),
+        ("--zones 2,1 --down s7", "unknown server or zone 's7'"),
+        ("--down s0", "give --zones"),
+        ("--servers 0", "invalid --servers '0'"),
+        ("--servers 3 --to 2,2", "invalid --to '2,2'"),
+        ("--servers 3 --zones 3", "cannot be combined"),
+        ("--servers 3 --replace s0 --temporary z0", "for a temporary server"),
+        ("--zones 3 --replace s0 --temporary 'a b'", "invalid zone 'a b'"),
         ("--zones 2,1 --survive zone+zone", "invalid loss"),
         ("--zones 2,1 --server-failure 2", "invalid probability '2'"),
         ("--zones 2,1 --server-failure nan", "invalid probability"),
@@ -188,6 +232,22 @@ def test_the_printed_command_shows_the_harm(
     assert f"{violated} is violated after" in capsys.readouterr().out
     [saved] = [file for file in tmp_path.glob("*.json") if ".itf" not in file.name]
     assert main(["replay", str(saved)]) == 1
+
+
+@pytest.mark.parametrize(
+    ("options", "commands"),
+    [
+        ("--servers 3 --replace s0 --down s0", ["remove s0", "add s3", "promote s3"]),
+        ("--servers 4 --learner s3 --promote s3", ["promote s3"]),
+        ("--servers 4 --learner s3 --to s0,s1,s2,x", ["remove s3", "add x", "promote x"]),
+        ("--zones 1,1,1 --replace s0", None),
+        ("--weights 2,1,1,1 --replace s3", None),
+    ],
+)
+def test_the_commands_of_a_plan(options: str, commands: list[str] | None, capsys: pytest.CaptureFixture[str]) -> None:
+    script = json.loads(run(f"{options} --json -", capsys)[1])["commands"]
+    found = script and re.findall(r'member (add|remove|promote) (?:"\$\(id_of )?(\w+)', "\n".join(script))
+    assert (found and [" ".join(each) for each in found]) == commands
 
 
 def test_safe_rules_hold_in_the_core(capsys: pytest.CaptureFixture[str]) -> None:

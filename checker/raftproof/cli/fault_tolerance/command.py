@@ -30,6 +30,8 @@ def fault_tolerance(
     every choice of failed servers, with all messages in flight lost. The table is compared with the specification's
     function.
 
+    For your own deployment, with its zones, failed servers and changes, `raftproof prove quorum` answers at once.
+
     Exit codes:
       0  the table is as specified
       1  a cell differs: the report has an example

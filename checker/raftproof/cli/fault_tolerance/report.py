@@ -84,7 +84,9 @@ def fault_tolerance_text(table: FailureTable, max_servers: int, variant: str | N
     paragraphs = [headline(table, variant), answers_table(table, max_servers), statistics_table(table), EXPLANATION]
     for row, cell, example in wrong_cells(table):
         paragraphs.append("\n".join(example_lines(row, cell, example)))
-    return "\n\n".join(paragraphs)
+    return "\n\n".join(
+        [*paragraphs, "For any size, and for zones: raftproof prove quorum --servers 4, or --zones 2,2,1"]
+    )
 
 
 def answers_table(table: FailureTable, max_servers: int) -> str:

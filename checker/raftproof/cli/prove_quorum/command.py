@@ -1,7 +1,9 @@
 """`raftproof prove quorum`: the theorems about majorities, your own rules, and deployments in zones."""
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -21,7 +23,8 @@ from raftproof.prove import (
     read_zones,
     smallest_deployment,
 )
-from raftproof.prove.quorum.deployments import Zones, names_servers, zones_in
+from raftproof.prove.quorum.deployments import names_servers, zones_in
+from raftproof.prove.quorum.domains import Zones
 from raftproof.report.zones_picture import deployment_picture, plan_picture
 
 RULES = o.OptionGroup("Rules")
@@ -40,13 +43,21 @@ BYZANTINE = EVERY_SIZE.option(
     "FORMULA", "How many servers may be Byzantine, such as (n-1)//3. Quorums must share one more."
 )
 FIXED_MEMBERS = EVERY_SIZE.flag("Assume that members never change.", "--fixed-members")
-ZONES = SERVERS.option("ZONES", "The servers of each zone: 2,2,1 or east=2,west=1 or east=a+b,west=c.")
+SIZE = SERVERS.option("N", "The servers, without zones: a number, or names such as a,b,c.")
+ZONES = SERVERS.option(
+    "ZONES",
+    "The servers of each zone: 2,2,1 or east=2,west=1 or east=a+b,west=c. Names nest as REGION/ZONE or"
+    " REGION/ZONE/RACK: eu/a=2,eu/b=1,us/a=2.",
+)
 WEIGHTS = SERVERS.option("W,W,...", "The weight of each server. In a formula, n is then the total weight.")
 WITNESS = SERVERS.option("SERVER", "A voter that stores no data (repeatable).")
 LEARNER = SERVERS.option("SERVER", "A server that does not vote (repeatable).")
-SURVIVE = FAILURES.option("LOSS", "Require to survive server, zone, zone+server, 2servers, ... (repeatable).")
+DOWN = FAILURES.option("SERVERS", "Servers or whole zones that have failed already, such as s0,s1.")
+SURVIVE = FAILURES.option("LOSS", "Require to survive server, rack, zone, region, zone+2servers, ... (repeatable).")
 SERVER_FAILURE = FAILURES.option("P", "The probability that a server is down: 0.01, 1%, or 1%,s4=5%.")
-ZONE_FAILURE = FAILURES.option("P", "The same for a whole zone. Either prints the exact availability.")
+ZONE_FAILURE = FAILURES.option(
+    "P", "The same for a zone; by name, for a region or rack. Either prints the exact availability."
+)
 SMALLEST = FAILURES.flag("Find the smallest deployment for --survive.", "--smallest")
 MAX_ZONES = FAILURES.option("N", "The zones that --smallest may use. [default: 5]")
 REPLACE = CHANGE.option("SERVER", "Put a new server in the place of this one (repeatable).", "--replace")
@@ -54,29 +65,21 @@ TO = CHANGE.option("ZONES", "The zones afterwards. A zone with a number keeps it
 TO_RULE = CHANGE.option("RULE", "The rule for elections and commits afterwards.")
 PROMOTE = CHANGE.option("SERVER", "Make this learner a voter (repeatable).")
 NO_JOINT = CHANGE.flag("Allow only changes of one server, as etcd's API does.", "--no-joint")
+TEMPORARY = CHANGE.option(
+    "ZONES", "A zone, also a new one, for each server that a plan may add for a while; or none. [default: each zone]"
+)
 PICTURE = o.OUTPUT.option("FILE", "Draw the zones, failed servers and disjoint quorums, as SVG.")
 
 ROLES = ("witness", "learner")
 
+ONE_ZONE = "all"
+
+DEPLOYMENT = {"servers", "zones", "weights", "witness", "learner", "down", "survive", "picture"}
+
 OPTIONS_OF = {
     "--smallest": {"survive", "smallest", "max_zones"},
-    "a change": {
-        "zones",
-        "weights",
-        "witness",
-        "learner",
-        "survive",
-        "replace",
-        "to",
-        "to_rule",
-        "promote",
-        "no_joint",
-        "picture",
-    },
-    "one deployment": {
-        *("zones", "weights", "witness", "learner", "survive", "server_failure", "zone_failure", "picture"),
-        "fixed_members",
-    },
+    "a change": DEPLOYMENT | {"replace", "to", "to_rule", "promote", "no_joint", "temporary"},
+    "one deployment": DEPLOYMENT | {"server_failure", "zone_failure", "fixed_members"},
     "every size": {"fast_rule", "byzantine", "fixed_members"},
 }
 """The options of each question, apart from the rules."""
@@ -88,10 +91,12 @@ def prove_quorum(
     commit_rule: Annotated[str | None, COMMIT_RULE] = None,
     read_rule: Annotated[str | None, READ_RULE] = None,
     write_rule: Annotated[str | None, WRITE_RULE] = None,
+    servers: Annotated[str | None, SIZE] = None,
     zones: Annotated[str | None, ZONES] = None,
     weights: Annotated[str | None, WEIGHTS] = None,
     witness: Annotated[list[str] | None, WITNESS] = None,
     learner: Annotated[list[str] | None, LEARNER] = None,
+    down: Annotated[list[str] | None, DOWN] = None,
     survive: Annotated[list[str] | None, SURVIVE] = None,
     server_failure: Annotated[str | None, SERVER_FAILURE] = None,
     zone_failure: Annotated[str | None, ZONE_FAILURE] = None,
@@ -102,6 +107,7 @@ def prove_quorum(
     to_rule: Annotated[str | None, TO_RULE] = None,
     promote: Annotated[list[str] | None, PROMOTE] = None,
     no_joint: Annotated[bool, NO_JOINT] = False,
+    temporary: Annotated[str | None, TEMPORARY] = None,
     fast_rule: Annotated[str | None, FAST_RULE] = None,
     byzantine: Annotated[str | None, BYZANTINE] = None,
     fixed_members: Annotated[bool, FIXED_MEMBERS] = False,
@@ -110,9 +116,10 @@ def prove_quorum(
 ) -> int:
     """Prove that quorums overlap, and find out which failures a deployment survives.
 
-    With --zones, it checks one deployment. After the loss of a server, a zone, or both: can it elect, can it commit, is
-    every acknowledged write left? With --replace or --to, it finds a safe order of changes, or proves that there is
-    none.
+    With --servers or --zones, it checks one deployment. After the loss of a server, a zone, or both: can it elect, can
+    it commit, is every acknowledged write left? With --replace or --to, it finds a safe order of changes and its
+    etcdctl commands, or proves that there is none. All this is about sets of servers; `raftproof fault-tolerance`
+    executes the implementation with failed servers.
 
     A RULE is a formula or an expression. A formula is arithmetic in n, the number of voters: + - * // %, min, max, and
     'a if n > 3 else b'. Alone, it is proved for every n >= 1, also while a server joins or leaves; or refuted in the
@@ -130,10 +137,11 @@ def prove_quorum(
       4  vacuous: safe only because there never is a quorum
 
     Examples:
+      raftproof prove quorum --servers 4
       raftproof prove quorum --zones 2,2,1 --survive zone
       raftproof prove quorum --zones 2,2,1 --witness s4 --picture zones.svg
       raftproof prove quorum --zones 1,1,1 --server-failure 1% --zone-failure 0.1%
-      raftproof prove quorum --zones 1,1,1 --replace s0
+      raftproof prove quorum --zones 1,1,1 --replace s0 --down s0
       raftproof prove quorum --smallest --survive zone+server
       raftproof prove quorum --rule "(2*n)//3 + 1"
       raftproof prove quorum --rule "majority(majority(a,b,c), majority(d,e,f), majority(g,h,i))"
@@ -158,7 +166,7 @@ def answer(rules: Mapping[str, Any], options: Mapping[str, Any]) -> ProofReport:
     for name in options:
         if name not in OPTIONS_OF[question]:
             owner = next(owner for owner in reversed(OPTIONS_OF) if name in OPTIONS_OF[owner])
-            advice = ": give --zones" if question == "every size" and "zones" in OPTIONS_OF[owner] else ""
+            advice = ": give --zones or --servers" if question == "every size" and "zones" in OPTIONS_OF[owner] else ""
             raise UsageError(f"--{name.replace('_', '-')} is for {owner}, not for {question}{advice}")
     if question == "every size":
         return rule_report(check_quorum_rule(**rules, **options))
@@ -166,28 +174,47 @@ def answer(rules: Mapping[str, Any], options: Mapping[str, Any]) -> ProofReport:
         return smallest_report(smallest_deployment(options.get("survive", ()), options.get("max_zones", 5), **rules))
     start = deployment_of(rules, options)
     if question == "a change":
-        plans = plan_change(start, changed(start, options), options.get("survive"), "no_joint" not in options)
-        if "picture" in options:
-            write_file(options["picture"], plan_picture(plans))
-        return plan_report(plans)
+        return answer_change(start, changed(start, options), options)
+    zones = [each.name for each in start.domains_by_name.values() if each.level == "zone"]
     of_servers = parse_probabilities(options.get("server_failure"), start.servers)
-    of_zones = parse_probabilities(options.get("zone_failure"), tuple(start.zones))
+    of_zones = parse_probabilities(options.get("zone_failure"), zones)
     result = check_deployment(start, options.get("survive", ()), of_servers, of_zones)
     if "picture" in options:
         write_file(options["picture"], deployment_picture(result))
     return deployment_report(result)
 
 
+def answer_change(start: Deployment, end: Deployment, options: Mapping[str, Any]) -> ProofReport:
+    temporary = None
+    if "temporary" in options:
+        temporary = [] if options["temporary"] == "none" else names_in(options["temporary"])
+    plan = partial(plan_change, start, end, joint="no_joint" not in options, temporary=temporary)
+    result = plan(options.get("survive"))
+    # Somebody with a failed server must act, even if no plan is as good as asked.
+    weaker = None
+    if start.down and result.verdict == "refuted":
+        weaker = next((each for each in map(plan, (None, ())) if each.plan), None)
+    if "picture" in options:
+        write_file(options["picture"], plan_picture(weaker or result))
+    return plan_report(result, weaker)
+
+
+def names_in(text: str) -> list[str]:
+    return [name.strip() for name in re.split("[,+]", text)]
+
+
 def question_of(rules: Mapping[str, Any], options: Mapping[str, Any]) -> str:
     if "smallest" in options:
         return "--smallest"
-    if not ({"zones", "weights"} & options.keys() or any(map(names_servers, rules.values()))):
+    if not ({"servers", "zones", "weights"} & options.keys() or any(map(names_servers, rules.values()))):
         return "every size"
     return "a change" if {"replace", "to", "to_rule", "promote"} & options.keys() else "one deployment"
 
 
 def deployment_of(rules: Mapping[str, Any], options: Mapping[str, Any]) -> Deployment:
-    zones = read_zones(options["zones"]) if "zones" in options else {}
+    if {"servers", "zones"} <= options.keys():
+        raise UsageError("--servers cannot be combined with --zones, which has the servers of each zone")
+    zones = {zone: servers for zone, servers in zones_before(options).items() if servers}
     weights = {}
     if "weights" in options:
         numbers = o.parse_weights(options["weights"])
@@ -197,12 +224,34 @@ def deployment_of(rules: Mapping[str, Any], options: Mapping[str, Any]) -> Deplo
         weights = dict(zip(names, numbers, strict=True))
     later = servers_in(zones_after(options)) - servers_in(zones)
     witnesses, learners = ([each for each in options.get(role, ()) if each not in later] for role in ROLES)
-    return Deployment(zones, **rules, weights=weights, witnesses=witnesses, learners=learners)
+    if "servers" in options:
+        zones, weights = {}, weights or dict.fromkeys(zones[ONE_ZONE], 1)
+    running = Deployment(zones, **rules, weights=weights, witnesses=witnesses, learners=learners)
+    down = (
+        server for text in options.get("down", ()) for name in names_in(text) for server in running.servers_of(name)
+    )
+    return replace(running, down=tuple(dict.fromkeys(down)))
+
+
+def zones_before(options: Mapping[str, Any]) -> Zones:
+    """Return the zones, also the empty ones. The servers of --servers are in ONE_ZONE."""
+    if "servers" in options:
+        return in_one_zone("--servers", options["servers"], {})
+    return zones_in(options["zones"], {}) if "zones" in options else {}
 
 
 def zones_after(options: Mapping[str, Any]) -> Zones:
-    before = zones_in(options["zones"], {}) if "zones" in options else {}
-    return read_zones(options["to"], before) if "to" in options else {}
+    if "to" not in options:
+        return {}
+    before = zones_before(options)
+    return in_one_zone("--to", options["to"], before) if "servers" in options else read_zones(options["to"], before)
+
+
+def in_one_zone(option: str, text: str, earlier: Zones) -> Zones:
+    try:
+        return read_zones(f"{ONE_ZONE}={'+'.join(names_in(text))}", earlier)
+    except UsageError:
+        raise UsageError(f"invalid {option} {text!r}: expected a number of servers, or names such as a,b,c") from None
 
 
 def servers_in(zones: Zones) -> set[str]:
@@ -224,10 +273,14 @@ def changed(start: Deployment, options: Mapping[str, Any]) -> Deployment:
     servers = servers_in(zones)
     if not zones:
         servers = {*start.servers} if start.weights else {*Deployment(rule=options["to_rule"]).servers}
+    weights = {server: weight for server, weight in start.weights.items() if server in servers}
+    if "servers" in options and zones:
+        zones, weights = {}, {server: weights.get(server, 1) for server in zones[ONE_ZONE]}
     return replace(
         start,
         zones=zones,
-        weights={server: weight for server, weight in start.weights.items() if server in servers},
+        weights=weights,
+        down=[server for server in start.down if server in servers],
         witnesses=[server for server in options.get("witness", ()) if server in servers],
         learners=[server for server in options.get("learner", ()) if server in servers and server not in promoted],
         **rules,

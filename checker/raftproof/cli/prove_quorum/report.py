@@ -8,18 +8,20 @@ from typing import Any
 
 from raftproof.cli.prove.report import SYMBOLS, ProofReport, proof_document
 from raftproof.prove import Deployment, DeploymentResult, PlanResult, RuleResult, SmallestResult, TheoremResult
-from raftproof.prove.quorum.plans import JOINT, ChangePlan
+from raftproof.prove.quorum.domains import Failure, Loss
+from raftproof.prove.quorum.etcdctl import etcdctl_commands
+from raftproof.prove.quorum.plans import JOINT, TEMPORARY, ChangePlan
 from raftproof.prove.quorum.rule_tolerance import Tolerance
 from raftproof.prove.quorum.rules import DisjointQuorums
-from raftproof.prove.quorum.search import Failure, Loss
 from raftproof.prove.quorum.smallest import Placement
-from raftproof.prove.quorum.survival import SplitQuorums
+from raftproof.prove.quorum.survival import SplitQuorums, down_text
 from raftproof.raft.demonstrations import Demonstration, demonstration_of_deployment, demonstration_of_rule
 from raftproof.report.tables import number_column, plain_table, table_text
 from raftproof.wording import counted, listed, sentence
 from raftspec.properties import ELECTION_SAFETY
 
 WIDTH = 100
+MAX_REPEATED_CELL = 16
 
 MAX_LISTED_SERVERS = 1_000
 """Larger quorums are null in JSON documents."""
@@ -191,19 +193,21 @@ def deployment_headline(result: DeploymentResult) -> str:
         return "VACUOUS: the quorums overlap, but even all servers together lack one: it is safe, but useless."
     survived = [loss for loss in result.failures if result.survives(loss)]
     others = [loss for loss in result.failures if loss not in survived]
+    subject = f"while {down_text(result.deployment)}, it" if result.deployment.down else "it"
     if not survived:
-        return f"PROVED: the quorums overlap. But it does not survive the loss of {others[0]}."
+        return f"PROVED: the quorums overlap. But {subject} does not survive the loss of {others[0]}."
     but = f", but not {of_losses(others)}" if others else ""
-    return f"PROVED: the quorums overlap. It survives {losses_text(survived)}{but}."
+    return f"PROVED: the quorums overlap. {subject[0].upper()}{subject[1:]} survives {losses_text(survived)}{but}."
 
 
 def deployment_lines(deployment: Deployment) -> Iterator[str]:
     def described(server: str) -> str:
-        roles = {"witness": deployment.witnesses, "learner": deployment.learners}
+        roles = {"witness": deployment.witnesses, "learner": deployment.learners, "down": deployment.down}
         return " ".join([server, *(f"({role})" for role, servers in roles.items() if server in servers)])
 
     zones = deployment.zones or {"": deployment.servers}
-    rows = {f"zone {zone}" if zone else "servers": ", ".join(map(described, zones[zone])) for zone in zones}
+    titles = {zone: f"{deployment.domains_by_name[zone].level} {zone}" if zone else "servers" for zone in zones}
+    rows = {titles[zone]: ", ".join(map(described, zones[zone])) for zone in zones}
     quorums = {f"{kind} quorum": str(system) for kind, system in deployment.quorums.items()}
     rows |= {"quorum": quorums.popitem()[1]} if len(set(quorums.values())) == 1 else quorums
     width = max(map(len, rows)) + 2
@@ -216,7 +220,7 @@ def survival_lines(result: DeploymentResult) -> Iterator[str]:
     questions = ("is data durable?" if ability == "durability" else f"can it {ability}?" for ability in abilities)
     table = plain_table("after the loss of", *questions)
     for loss, failures in result.failures.items():
-        table.add_row(str(loss), *(f"no: {failure}" if failure else "yes" for failure in failures.values()))
+        table.add_row(str(loss), *answers(list(failures.values())))
     if result.resilience.keys() == abilities.keys():
         table.add_row(
             "any servers, up to", *(str(most) if most >= 0 else "never" for most in result.resilience.values())
@@ -224,12 +228,22 @@ def survival_lines(result: DeploymentResult) -> Iterator[str]:
     if result.availability:
         table.add_row("random failures", *(percentage(result.availability[ability]) for ability in abilities))
     yield table_text(table)
-    if not all(map(result.survives, result.failures)):
+    if any(failure and failure.lost for failures in result.failures.values() for failure in failures.values()):
         yield 'After "no" is the smallest such failure.'
     if result.availability:
         serves = result.availability["serve"]
         outage = duration((1 - serves) * SECONDS_PER_YEAR)
         yield f"\nAvailability: {percentage(serves)}. Expected downtime: {outage} per year."
+
+
+def answers(failures: Sequence[Failure | None]) -> Iterator[str]:
+    """Yield the cells of a row. Long names are not repeated, so that the table fits."""
+    for position, failure in enumerate(failures):
+        if failure is None:
+            yield "yes"
+        else:
+            is_repeated = len(str(failure)) > MAX_REPEATED_CELL and failure in failures[:position]
+            yield f"no: {failure}" if failure.lost and not is_repeated else "no"
 
 
 def percentage(probability: Fraction) -> str:
@@ -254,6 +268,7 @@ def deployment_document(deployment: Deployment) -> dict[str, Any]:
         "zones": dict(deployment.zones),
         "witnesses": list(deployment.witnesses),
         "learners": list(deployment.learners),
+        "down": list(deployment.down),
         "quorums": {kind: str(system) for kind, system in deployment.quorums.items()},
     }
 
@@ -271,7 +286,22 @@ def cause_document(cause: Failure | SplitQuorums | None) -> dict[str, Any] | Non
 # A change
 
 
-def plan_report(result: PlanResult) -> ProofReport:
+def plan_report(result: PlanResult, weaker: PlanResult | None = None) -> ProofReport:
+    """Report the plans; after a refutation also a `weaker` result, which requires less."""
+    lines = [wrapped(plan_headline(result), hang=0), "", *deployment_lines(result.start), *plans_lines(result)]
+    more = plans_document(result) | {"weaker": weaker and plans_document(weaker)}
+    if weaker:
+        lines += ["", wrapped(f"If you require less, {plan_claim(weaker)}.", hang=0), *plans_lines(weaker)]
+    lines += command_lines(weaker or result)
+    lines += assumption_lines(result.assumptions)
+    if not result.start.down and {*result.start.voters} - {*result.end.voters}:
+        lines.append("\nIf a server has failed, say so with --down. Another order may be right then.")
+    if result.end.down and not (weaker or result).plan:
+        lines.append(f"\nThis change keeps a server that is down. Try --replace {next(iter(result.end.down))} first.")
+    return ProofReport(result.verdict, proof_document("plan", result.verdict, (), **more), "\n".join(lines))
+
+
+def plans_document(result: PlanResult) -> dict[str, Any]:
     plans = [
         {
             "name": plan.name,
@@ -280,24 +310,56 @@ def plan_report(result: PlanResult) -> ProofReport:
         }
         for plan in result.plans
     ]
-    more: dict[str, Any] = {"survive": [loss._asdict() for loss in result.survive], "plans": plans}
-    more |= {"no_order_of_single_changes": result.has_no_order, "assumptions": result.assumptions}
-    lines = [wrapped(plan_headline(result), hang=0), "", *deployment_lines(result.start)]
-    parts = [list(plan_lines(plan)) for plan in result.plans]
+    return {
+        "survive": [loss._asdict() for loss in result.survive],
+        "plans": plans,
+        "no_order_of_single_changes": result.has_no_order,
+        "commands": etcdctl_commands(result),
+        "assumptions": result.assumptions,
+    }
+
+
+def plans_lines(result: PlanResult) -> Iterator[str]:
+    later = [plan for plan in result.plans if plan.name in (JOINT, TEMPORARY)]
+    for plan in result.plans[: len(result.plans) - len(later)]:
+        yield from plan_lines(plan)
     if result.has_no_order:
-        parts.insert(len(parts) - (result.plans[-1].name == JOINT), ["\n✗ every other order of single changes"])
-    lines += [line for part in parts for line in part]
-    text = "\n".join(lines + assumption_lines(result.assumptions))
-    return ProofReport(result.verdict, proof_document("plan", result.verdict, (), **more), text)
+        yield "\n✗ every other order of single changes"
+    for plan in later:
+        yield from plan_lines(plan)
+    if result.has_no_order and result.verdict == "refuted" and result.temporary:
+        hint = " A further zone may help: --temporary other." if result.start.zones else ""
+        yield f"\n✗ every order with temporary servers.{hint}"
+
+
+def command_lines(result: PlanResult) -> list[str]:
+    """Commands are not wrapped: they get copied."""
+    commands = etcdctl_commands(result)
+    if result.plan and commands:
+        title = f"\nThe commands for '{result.plan.name}'; put in your own peer URLs:"
+        return [title, *(f"  {each}" for each in commands)]
+    if result.plan and result.plan.name == JOINT:
+        return ["\netcdctl changes one server at a time. For such a plan and its commands, give --no-joint."]
+    return []
+
+
+def plan_goal(result: PlanResult) -> str:
+    further = "further " if result.start.down else ""
+    return f"survives the {further}loss {of_losses(result.survive)}" if result.survive else "keeps its quorum"
+
+
+def plan_claim(result: PlanResult) -> str:
+    assert result.plan is not None
+    risk = "" if result.survive else ". It may not survive another failure"
+    return f"the plan '{result.plan.name}' is safe, and {plan_goal(result)} at every step{risk}"
 
 
 def plan_headline(result: PlanResult) -> str:
-    goal = f"survives {losses_text(result.survive)}" if result.survive else "has quorums"
     if result.plan:
-        return f"PROVED: the plan '{result.plan.name}' is safe, and {goal} at every step."
+        return f"PROVED: if {down_text(result.start)}, {plan_claim(result)}."
     if result.verdict == "inconclusive":
         return f"INCONCLUSIVE: no plan was found, but there may be one: {result.inconclusive_reason}."
-    return f"REFUTED: there is no safe plan that {goal} at every step."
+    return f"REFUTED: if {down_text(result.start)}, there is no safe plan that {plan_goal(result)} at every step."
 
 
 def losses_text(losses: Sequence[Loss]) -> str:

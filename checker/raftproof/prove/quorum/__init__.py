@@ -3,5 +3,6 @@
 - The model: `systems` has quorum systems, `overlaps` says which of their quorums must share a server.
 - Text: `rule_text` reads formulas in n, `system_text` expressions over named servers.
 - Every size, by Z3: `theorems` about majorities, `rules` for your own formulas, `smallest` for the least deployment.
-- One deployment, by the exact `search`: `deployments` describes it, `survival` checks it, `plans` changes it.
+- One deployment, by the exact `search`: `deployments` and `domains` describe it, `survival` checks it,
+  `plans` changes it, and `etcdctl` has the commands for a plan.
 """

@@ -9,21 +9,20 @@ from itertools import chain, count, islice
 from typing import Any
 
 from raftproof.errors import UsageError, unknown_name
+from raftproof.prove.quorum.domains import LEVELS_BY_DEPTH, Domain, Servers, Zones, nested, single_servers, with_parts
 from raftproof.prove.quorum.overlaps import QuorumKind, rules_by_kind
 from raftproof.prove.quorum.rule_sizes import QuorumRule, executed, function_of
-from raftproof.prove.quorum.search import Servers
 from raftproof.prove.quorum.system_text import EXPECTED, is_expression, read_system
 from raftproof.prove.quorum.systems import QuorumSystem, Weighted, all_of, any_of, at_least
 
 MAX_SERVERS = 100
 MAX_WEIGHT = 10**6
 
-NAME = r"[A-Za-z][A-Za-z0-9_.-]{0,39}"
+NAME = r"[A-Za-z][A-Za-z0-9_.-]{0,62}"
+PATH = rf"{NAME}(?:/{NAME})*"
 
 Rule = QuorumRule | QuorumSystem
 """A formula or a function of n, the weight of all voters; or a system, perhaps as an expression."""
-
-Zones = Mapping[str, Sequence[str]]
 
 
 @dataclass(frozen=True)
@@ -32,7 +31,8 @@ class Deployment:
 
     Args:
         zones: The servers of each zone; `read_zones` reads them from a text. Without zones, the servers are those in
-            `weights`, or else those that the rules name.
+            `weights`, or else those that the rules name. Names such as "eu/a" or "eu/a/r1" nest regions, zones and
+            racks.
         rule: The rule for elections and commits.
         election_rule: The rule for elections, instead of `rule`.
         commit_rule: The rule for commits, instead of `rule`.
@@ -41,6 +41,7 @@ class Deployment:
         weights: The weights of the servers, by default 1.
         witnesses: Servers that vote and acknowledge, but store no data, and so never lead.
         learners: Servers that are in no quorum.
+        down: Servers that have failed. They still count for the size of a quorum.
 
     Raises:
         UsageError: A name, a weight or a rule is invalid.
@@ -61,9 +62,10 @@ class Deployment:
     weights: Mapping[str, int] = field(default_factory=dict)
     witnesses: Collection[str] = ()
     learners: Collection[str] = ()
+    down: Collection[str] = ()
 
     def __post_init__(self) -> None:
-        for fault in chain(self._placement_faults(), self._role_faults()):
+        for fault in chain(self._placement_faults(), self._domain_faults(), self._role_faults()):
             raise UsageError(fault)
         for system in self.quorums.values():
             for server in system.servers:
@@ -75,17 +77,23 @@ class Deployment:
                 yield f"invalid rule {rule!r}: {EXPECTED}"  # not a cluster of one server with this name
         if not 1 <= len(self.servers) <= MAX_SERVERS:
             yield f"invalid deployment: expected 1 to {MAX_SERVERS} servers, got {len(self.servers)}"
-        for name, times in Counter((*self.zones, *self.servers)).items():
-            if not isinstance(name, str) or not re.fullmatch(NAME, name) or name == "n":
+        for name in (*self.zones, *self.servers):
+            if not isinstance(name, str) or not re.fullmatch(PATH if name in self.zones else NAME, name) or name == "n":
                 yield f"invalid name {name!r}: expected a letter, then letters, digits and _.- but not just n"
-            if times > 1:
-                yield f"invalid placement: {name} occurs twice; expected a name of its own for each server and zone"
         for zone, servers in self.zones.items():
             if not servers or isinstance(servers, str):
                 yield f"invalid zone {zone}: expected a list of at least one server"
 
+    def _domain_faults(self) -> Iterator[str]:
+        depths = {zone.count("/") + 1 for zone in self.zones}
+        if len(depths) > 1 or depths - LEVELS_BY_DEPTH.keys():
+            yield "invalid zones: expected the same form for all names: ZONE, REGION/ZONE or REGION/ZONE/RACK"
+        for name, times in Counter(each.name for each in with_parts(self.domains)).items():
+            if times > 1:
+                yield f"invalid placement: {name} occurs twice; expected a name of its own for each server and zone"
+
     def _role_faults(self) -> Iterator[str]:
-        for server in (*self.weights, *self.witnesses, *self.learners):
+        for server in (*self.weights, *self.witnesses, *self.learners, *self.down):
             if server not in self.servers:
                 raise unknown_name("server", server, self.servers)
             if server in self.witnesses and server in self.learners:
@@ -107,6 +115,26 @@ class Deployment:
         if self.zones:
             return tuple(server for servers in self.zones.values() for server in servers)
         return tuple(self.weights or dict.fromkeys(self.names_in_rules))
+
+    @cached_property
+    def domains(self) -> tuple[Domain, ...]:
+        """The outermost failure domains; without zones, the servers."""
+        return nested(self.zones) or single_servers(self.servers)
+
+    @cached_property
+    def domains_by_name(self) -> dict[str, Domain]:
+        """The domains of all levels, and the servers."""
+        return {domain.name: domain for domain in with_parts(self.domains)}
+
+    def servers_of(self, name: str) -> Servers:
+        """Return the servers of a domain, or the one of this name. Raises UsageError."""
+        if name not in self.domains_by_name:
+            raise unknown_name("server or zone", name, self.domains_by_name)
+        return self.domains_by_name[name].servers
+
+    def zone_of(self, server: str) -> str:
+        """Return the innermost domain of a server; "" if there are none."""
+        return next((zone for zone, servers in self.zones.items() if server in servers), "")
 
     @cached_property
     def names_in_rules(self) -> Servers:
@@ -150,17 +178,18 @@ class Deployment:
         """Return the voters that a name in a rule stands for."""
         if name in self.learners:
             raise UsageError(f"invalid rule: it names the learner {name}; expected voters")
-        if name not in self.servers and name not in self.zones:
-            raise unknown_name("server or zone in a rule", name, (*self.zones, *self.servers))
-        servers = self.zones.get(name, (name,))
-        return [(self.weights.get(server, 1), server) for server in servers if server not in self.learners]
+        if name not in self.domains_by_name:
+            raise unknown_name("server or zone in a rule", name, self.domains_by_name)
+        return [
+            (self.weights.get(server, 1), server) for server in self.servers_of(name) if server not in self.learners
+        ]
 
     def with_replaced(self, servers: Sequence[str]) -> "Deployment":
         """Return the deployment with a new server in the place of each of these. Raises UsageError."""
         for server in servers:
             if server not in self.servers:
                 raise unknown_name("server", server, self.servers)
-        names = dict(zip(dict.fromkeys(servers), new_names({*self.servers, *self.zones}), strict=False))
+        names = dict(zip(dict.fromkeys(servers), new_names(self.domains_by_name), strict=False))
 
         def renamed(old: Collection[str]) -> Servers:
             return tuple(names.get(server, server) for server in old)
@@ -174,6 +203,7 @@ class Deployment:
             weights=dict(zip(renamed(self.weights), self.weights.values(), strict=True)),
             witnesses=renamed(self.witnesses),
             learners=renamed(self.learners),
+            down=[server for server in self.down if server not in names],
             **rules,
         )
 
@@ -194,7 +224,8 @@ def read_zones(text: str, earlier: Zones | None = None) -> dict[str, Servers]:
 
     Args:
         text: For each zone, a number of servers or their names, perhaps after a name for the zone: "2,2,1",
-            "east=2,west=1" or "east=a+b,west=c". By default, zones are z0, z1, ... and servers s0, s1, ...
+            "east=2,west=1", "east=a+b,west=c" or "eu/a=2,eu/b=1,us/a=2". By default, zones are z0, z1, ... and
+            servers s0, s1, ...
         earlier: The placement before a change. A zone with a number keeps its first servers.
 
     Returns:
@@ -220,7 +251,7 @@ def zones_in(text: str, earlier: Zones) -> dict[str, Servers]:
     names = new_names({*re.findall(NAME, text), *(server for servers in earlier.values() for server in servers)})
     zones: dict[str, Servers] = {}
     for position, item in enumerate(items):
-        found = re.fullmatch(rf"(?:({NAME})=)?(?:([0-9]{{1,3}})|({NAME}(?:\+{NAME})*))", item)
+        found = re.fullmatch(rf"(?:({PATH})=)?(?:([0-9]{{1,3}})|({NAME}(?:\+{NAME})*))", item)
         if not found:
             raise UsageError(f"invalid zone {item!r} in {text!r}: expected a list such as 2,2,1 or east=a+b,west=c")
         name, size, servers = found.groups()

@@ -2,17 +2,23 @@
 
 A new server first catches up as a learner, which changes no quorum. So a plan has only the steps that change voters.
 While a step is not committed, either configuration may be in force: their quorums must overlap (thesis 4.1).
+
+While a voter is down, a step must not make the quorum depend on a server that it adds. If that one failed, too, no
+quorum would be left to undo the step (etcd's FAQ: "Should I add a member before removing an unhealthy member?").
 """
 
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import chain
+from heapq import heappop, heappush
+from itertools import chain, count
 from typing import Any, NamedTuple
 
 from raftproof.errors import UsageError
-from raftproof.prove.quorum.deployments import Deployment, Rule, names_servers
+from raftproof.prove.quorum.deployments import MAX_SERVERS, PATH, Deployment, Rule, names_servers
+from raftproof.prove.quorum.domains import Failure, Loss
 from raftproof.prove.quorum.overlaps import QuorumKind, across_a_change, required_overlaps
-from raftproof.prove.quorum.search import Failure, Loss, QuorumSearch, SearchLimitError
+from raftproof.prove.quorum.search import QuorumSearch, SearchLimitError
 from raftproof.prove.quorum.survival import (
     SplitQuorums,
     assumptions_of,
@@ -25,8 +31,13 @@ from raftproof.prove.quorum.survival import (
 )
 from raftproof.prove.quorum.systems import all_of
 from raftproof.verdict import Verdict
+from raftproof.wording import listed
 
 JOINT = "joint consensus"
+TEMPORARY = "with temporary servers"
+
+MAX_STAGES = 10_000
+"""The limit of a search for an order."""
 
 TOO_MANY_ORDERS = "there are too many orders for the search"
 NO_RULE_BETWEEN = "no one formula in n gives the quorums before and after, so those in between are unknown"
@@ -64,14 +75,17 @@ class PlanResult:
         plans: Those that were tried, the simplest first. If the first or the last deployment has a flaw, only that one.
         has_no_order: Whether all orders of single changes were tried, and none works.
         inconclusive_reason: For "inconclusive", the reason why other plans were not tried.
+        temporary: A zone for each temporary server that a plan may use.
     """
 
     verdict: Verdict
     start: Deployment
+    end: Deployment
     survive: tuple[Loss, ...]
     plans: tuple[ChangePlan, ...]
     has_no_order: bool = False
     inconclusive_reason: str = ""
+    temporary: tuple[str, ...] = ()
 
     @property
     def plan(self) -> ChangePlan | None:
@@ -81,27 +95,38 @@ class PlanResult:
     @property
     def assumptions(self) -> list[str]:
         """The assumptions of the verdict."""
-        return [
-            "a new server catches up before it votes, and each step is committed before the next",
-            "no other servers join or leave for a while",
-            *assumptions_of(self.start),
-        ]
+        assumptions = ["a new server catches up as a learner, and each step is committed before the next"]
+        if not self.start.down:
+            assumptions.insert(0, "every server is running, also one that leaves")
+        else:
+            assumptions.append("while a voter is down, a step is safe only if the servers that it adds may fail")
+        if self.verdict != "proved":
+            places = listed([f"one in {zone}" if zone else "one" for zone in self.temporary] or ["none"])
+            assumptions.append(f"temporary servers that a plan may use: {places}")
+        return [*assumptions, *assumptions_of(self.start)]
 
 
 def plan_change(
-    start: Deployment, end: Deployment, survive: Iterable[Loss | str] | None = None, joint: bool = True
+    start: Deployment,
+    end: Deployment,
+    survive: Iterable[Loss | str] | None = None,
+    joint: bool = True,
+    temporary: Sequence[str] | None = None,
 ) -> PlanResult:
     """Find a safe order of changes from one deployment to another, or prove that there is none.
 
     Args:
-        start: The deployment before. A server with the same name in both is the same server.
+        start: The deployment before, with the servers that are down. A server with the same name in both
+            deployments is the same server.
         end: The deployment after.
-        survive: The losses that every stage must survive; by default those of a server, a zone and both that the two
-            deployments survive.
+        survive: The losses that every stage must survive; by default those of one server or domain, and of a zone and
+            a server, that both deployments survive.
         joint: Whether the system has joint consensus. etcd's API has only single changes.
+        temporary: A zone for each server that may join and leave again if nothing else works; by default each zone
+            of the two deployments once. A zone may be new.
 
     Returns:
-        The verdict and the plans: add first, remove first, any other order, and joint consensus.
+        The verdict and the plans: add first, remove first, any other order, joint consensus, and temporary servers.
 
     Raises:
         UsageError: A loss is invalid, nothing changes, or a server changes its zone.
@@ -111,8 +136,20 @@ def plan_change(
         >>> three = Deployment(read_zones("1,1,1"))
         >>> [(plan.name, plan.flaw is None) for plan in plan_change(three, three.with_replaced(["s0"])).plans]
         [('add first', False), ('remove first', False), ('joint consensus', True)]
+        >>> broken = Deployment(three.zones, down=["s0"])
+        >>> [stage.step for stage in plan_change(broken, broken.with_replaced(["s0"])).plan.stages]
+        ['remove s0', 'add s3 in z0']
     """
-    planner = Planner(start, end)
+    require_related(start, end)
+    end = replace(end, down=[server for server in start.down if server in end.servers])
+    zones = tuple({**start.zones, **end.zones} or [""]) if temporary is None else tuple(temporary)
+    example = start.zone_of(start.servers[0])
+    for zone in zones:
+        if not re.fullmatch(PATH if example else "", zone) or zone.count("/") != example.count("/"):
+            raise UsageError(
+                f"invalid zone {zone!r} for a temporary server: expected {example or 'no zone'} or the like"
+            )
+    planner = Planner(start, end, zones)
     plans: list[ChangePlan] = []
     try:
         planner.require(None if survive is None else required_losses(start, survive))
@@ -121,14 +158,14 @@ def plan_change(
         planner.inconclusive_reason = TOO_MANY_ORDERS
     is_found = any(plan.flaw is None for plan in plans)
     verdict: Verdict = "proved" if is_found else "inconclusive" if planner.inconclusive_reason else "refuted"
-    return PlanResult(verdict, start, planner.losses, tuple(plans), planner.has_no_order, planner.inconclusive_reason)
+    reason = planner.inconclusive_reason
+    return PlanResult(verdict, start, end, planner.losses, tuple(plans), planner.has_no_order, reason, zones)
 
 
 class Planner:
-    """Checks the stages between two deployments. Raises UsageError if they do not belong together."""
+    """Checks the stages between two deployments."""
 
-    def __init__(self, start: Deployment, end: Deployment) -> None:
-        require_related(start, end)
+    def __init__(self, start: Deployment, end: Deployment, temporary: Sequence[str]) -> None:
         self.losses: tuple[Loss, ...] = ()
         self.has_no_order = False
         self.inconclusive_reason = ""
@@ -139,6 +176,9 @@ class Planner:
         self._removed = [server for server in start.voters if server not in end.voters]
         self._flaws: dict[object, Flaw | None] = {}
         self._rules = common_rules(start, end)
+        self._temporary = temporary
+        self._spares: dict[str, str] = {}
+        """The zone of each temporary server that the stages have."""
 
     def require(self, losses: Sequence[Loss] | None) -> None:
         if losses is None:
@@ -164,11 +204,16 @@ class Planner:
             self._search = QuorumSearch()  # joint consensus has only two stages, and gets a limit of its own
         if joint and not found:
             both = {kind: all_of(self._start.quorums[kind], new) for kind, new in self._end.quorums.items()}
+            joined = self._with_voters({*self._start.voters, *self._end.voters}, both)
             stages = [
-                Stage("enter joint consensus", self._with_voters({*self._start.voters, *self._end.voters}, both)),
+                Stage(f"enter joint consensus{arrivals_text(self._added, joined)}", joined),
                 Stage("leave joint consensus", self._with_voters(set(self._end.voters), self._end.quorums)),
             ]
-            yield self._checked(JOINT, stages)
+            plan = self._checked(JOINT, stages)
+            found = plan.flaw is None
+            yield plan
+        if self.has_no_order and not found:
+            yield from self._with_temporary_servers()
 
     def _one_step(self, allows_several: bool) -> Iterator[ChangePlan]:
         """Rules that name servers ask whether they can follow each other directly."""
@@ -176,21 +221,38 @@ class Planner:
         is_asked = self._rules is None or (bool(self._end.names_in_rules) and not is_single)
         if is_asked and (is_single or allows_several):
             after = self._with_voters(set(self._end.voters), self._end.quorums)
-            yield self._checked(
-                "in one step", [Stage("change the rules" if is_single else "change all at once", after)]
-            )
+            step = "change the rules" if is_single else "change all at once"
+            yield self._checked("in one step", [Stage(step + arrivals_text(self._added, after), after)])
 
     def _single_changes(self) -> Iterator[ChangePlan]:
         if self._rules is None:
             self.inconclusive_reason = NO_RULE_BETWEEN
             return
-        orders = {"add first": self._added + self._removed, "remove first": self._removed + self._added}
-        if not (self._added and self._removed):
-            orders = {"one at a time": self._added + self._removed}
+        removed = sorted(self._removed, key=lambda server: server not in self._start.down)
+        orders = {"add first": self._added + removed, "remove first": removed + self._added}
+        if not (self._added and removed):
+            orders = {"one at a time": self._added + removed}
+        elif removed[0] in self._start.down:
+            orders = dict(reversed(orders.items()))
         plans = [self._checked(name, self._stages(order)) for name, order in orders.items()]
         yield from plans
-        if all(plan.flaw for plan in plans) and (order := self._safe_order()):
-            yield ChangePlan("another order", tuple(filter(None, self._stages(order))))
+        if all(plan.flaw for plan in plans):
+            order = self._safe_order()
+            self.has_no_order = order is None
+            if order is not None:
+                yield self._checked("another order", self._stages(order))
+
+    def _with_temporary_servers(self) -> Iterator[ChangePlan]:
+        used = {*self._start.domains_by_name, *self._end.domains_by_name}
+        if len({*self._start.servers, *self._end.servers}) + len(self._temporary) > MAX_SERVERS:
+            raise SearchLimitError
+        names = [name for number in range(len(used) + len(self._temporary)) if (name := f"temp{number}") not in used]
+        self._spares = dict(zip(names, self._temporary, strict=False))
+        if order := self._safe_order():
+            renamed = dict(zip(dict.fromkeys(each for each in order if each in self._spares), names, strict=False))
+            self._spares = {new: self._spares[old] for old, new in renamed.items()}
+            self._flaws.clear()
+            yield self._checked(TEMPORARY, self._stages([renamed.get(each, each) for each in order]))
 
     def _with_voters(self, voters: set[str], quorums: Any = None) -> Deployment:
         """Return the servers of both deployments, with these voters; by default under their common rules."""
@@ -201,6 +263,9 @@ class Planner:
             for zone in {**start.zones, **end.zones}
         }
         weights = {server: each.weights.get(server, 1) for each in (start, end) for server in each.servers}
+        for server, zone in self._spares.items():
+            weights[server] = 1
+            zones |= {zone: (*zones.get(zone, ()), server)} if zone else {}
         rules = as_arguments(quorums or self._rules or start.quorums)
         witnesses = [server for server in (*start.witnesses, *end.witnesses) if server in voters]
         learners = [server for server in weights if server not in voters]
@@ -208,10 +273,13 @@ class Planner:
 
     def _stage(self, changed: Sequence[str]) -> Stage | None:
         """Return the stage after the last of some single changes; None if it has no voter that can lead."""
-        voters = set(self._start.voters) ^ set(changed)
-        if not voters & {*self._start.leaders, *self._end.leaders}:
+        voters = set(self._start.voters)
+        for server in changed:
+            voters ^= {server}
+        if not voters & {*self._start.leaders, *self._end.leaders, *self._spares}:
             return None
-        return Stage(f"{'add' if changed[-1] in voters else 'remove'} {changed[-1]}", self._with_voters(voters))
+        after = self._with_voters(voters)
+        return Stage(f"add {placed(server, after)}" if server in voters else f"remove {server}", after)
 
     def _stages(self, order: Sequence[str]) -> Iterator[Stage | None]:
         return (self._stage(order[:length]) for length in range(1, len(order) + 1))
@@ -230,43 +298,57 @@ class Planner:
         return ChangePlan(name, tuple(done))
 
     def _safe_order(self) -> list[str] | None:
-        """Search depth first. Servers of the same zone, weight and role are alike, so they keep their order."""
+        """Return single changes that add the fewest temporary servers; None if there is no safe order.
+
+        This is Dijkstra's algorithm, in which all other steps are free. Among equals, it goes depth first.
+        """
+        groups = self._groups()
+        goal = frozenset(self._added + self._removed)
+        ages = count()
+        waiting: list[tuple[int, int, list[str], frozenset[str], Deployment]] = [(0, 0, [], frozenset(), self._start)]
+        reached = set()
+        while waiting:
+            cost, _, order, changed, before = heappop(waiting)
+            if changed in reached:
+                continue
+            stage = self._stage(order) if order else Stage("", self._start)
+            if stage is None or (order and self._flaw_of_step(before, stage.deployment)):
+                continue
+            if changed == goal:
+                return order
+            reached.add(changed)
+            if len(reached) > MAX_STAGES:
+                raise SearchLimitError
+            following = (next((server for server in group if server not in changed), "") for group in groups)
+            for server in reversed([*filter(None, following), *self._spares]):
+                more = server in self._spares and server not in changed
+                heappush(waiting, (cost + more, -next(ages), [*order, server], changed ^ {server}, stage.deployment))
+        return None
+
+    def _groups(self) -> Iterable[list[str]]:
+        """Return the servers that change, in groups of equals. The search keeps the order within a group."""
         everyone = self._with_voters({*self._start.voters, *self._end.voters})
-        zone_of = {server: zone for zone, servers in everyone.zones.items() for server in servers}
         groups: dict[object, list[str]] = {}
         for server in self._added + self._removed:
-            traits = (
-                zone_of.get(server),
-                everyone.weights[server],
-                server in everyone.witnesses,
-                server in self._added,
-            )
-            groups.setdefault(traits, []).append(server)
-        reached: set[frozenset[str]] = set()
-
-        def continued(order: list[str], now: Deployment) -> list[str] | None:
-            reached.add(frozenset(order))
-            following = [next((server for server in group if server not in order), None) for group in groups.values()]
-            if not any(following):
-                return order
-            for longer in ([*order, server] for server in following if server):
-                stage = None if frozenset(longer) in reached else self._stage(longer)
-                is_allowed = stage and not self._flaw_of_step(now, stage.deployment)
-                if stage and is_allowed and (found := continued(longer, stage.deployment)):
-                    return found
-            return None
-
-        found = continued([], self._start)
-        self.has_no_order = found is None
-        return found
+            roles = (server in servers for servers in (everyone.witnesses, everyone.down, self._added))
+            groups.setdefault((everyone.zone_of(server), everyone.weights[server], *roles), []).append(server)
+        return groups.values()
 
     def _flaw_of_step(self, before: Deployment, after: Deployment) -> Flaw | None:
-        if flaw := self._flaw_of(after):
+        if flaw := self._flaw_of(after) or self._dependence(before, after):
             return flaw
         has_one_rule = all(each.quorums.get("election") == each.quorums.get("commit") for each in (before, after))
         for overlap in across_a_change(required_overlaps(after.quorums, has_one_rule)):
             if split := split_quorums(self._search, overlap, before, after):
                 return Flaw(f"before and after it, {split}", split)
+        return None
+
+    def _dependence(self, before: Deployment, after: Deployment) -> Flaw | None:
+        new = tuple(server for server in after.voters if server not in before.voters)
+        running = {*after.voters} - {*after.down, *new}
+        if {*after.down} & {*after.voters} and not all(q.is_quorum(running) for q in after.usable_quorums.values()):
+            fails = f"{listed(new)} {'fails or does' if len(new) == 1 else 'fail or do'} not start"
+            return Flaw(f"if {fails}, no quorum is left, not even to undo this step", Failure(servers=new, lost=new))
         return None
 
     def _flaw_of(self, deployment: Deployment) -> Flaw | None:
@@ -282,6 +364,15 @@ class Planner:
         for _, split in check_overlaps(self._search, deployment):
             if split:
                 yield Flaw(str(split), split)
+
+
+def placed(server: str, deployment: Deployment) -> str:
+    zone = deployment.zone_of(server)
+    return f"{server} in {zone}" if zone else server
+
+
+def arrivals_text(servers: Sequence[str], deployment: Deployment) -> str:
+    return f", with {listed([placed(server, deployment) for server in servers])}" if servers else ""
 
 
 def as_arguments(rules: Mapping[QuorumKind, Rule | None]) -> dict[str, Any]:
@@ -307,9 +398,9 @@ def common_rules(start: Deployment, end: Deployment) -> Mapping[QuorumKind, Rule
 
 
 def require_related(start: Deployment, end: Deployment) -> None:
-    if start.quorums.keys() != end.quorums.keys() or bool(start.zones) != bool(end.zones):
+    if start.quorums.keys() != end.quorums.keys() or usual_losses(start) != usual_losses(end):
         raise UsageError(
-            "invalid change: expected the same kinds of quorums before and after, and zones in both or none"
+            "invalid change: expected the same kinds of quorums and of domains before and after: zones in both or none"
         )
     before, after = (
         {

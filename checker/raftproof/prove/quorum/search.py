@@ -11,44 +11,23 @@ from fractions import Fraction
 from heapq import nlargest
 from typing import NamedTuple
 
+from raftproof.prove.quorum.domains import LEVELS, Domain, Failure, Loss, Servers, single_servers, with_parts
 from raftproof.prove.quorum.systems import ALWAYS, NEVER, QuorumSystem
 
 MAX_STEPS = 100_000_000
 """The limit of a search, in visits of a server in an expression: about twenty seconds."""
-
-Servers = tuple[str, ...]
 
 
 class SearchLimitError(Exception):
     """A search has taken MAX_STEPS. The answer is "inconclusive"."""
 
 
-class Loss(NamedTuple):
-    """A kind of failure: at most `zones` whole zones, and `servers` other servers."""
+class PartialFailure(NamedTuple):
+    """The condition on the undecided servers, what may still fail, and what has failed."""
 
-    zones: int = 0
-    servers: int = 0
-
-    def __str__(self) -> str:
-        counts = {"zone": self.zones, "server": self.servers}
-        words = [f"a {noun}" if count == 1 else f"{count} {noun}s" for noun, count in counts.items() if count]
-        return " and ".join(words) or "nothing"
-
-
-class Failure(NamedTuple):
-    """Whole `zones` and other `servers` that fail. `lost` has all their servers."""
-
-    zones: tuple[str, ...] = ()
-    servers: Servers = ()
-    lost: Servers = ()
-
-    @property
-    def size(self) -> tuple[int, int, int]:
-        """Fewer causes are a smaller failure; then fewer lost servers, then fewer zones."""
-        return len(self.zones) + len(self.servers), len(self.lost), len(self.zones)
-
-    def __str__(self) -> str:
-        return ", ".join((*self.zones, *self.servers)) or "nothing"
+    rest: QuorumSystem
+    allowed: Loss
+    failure: Failure
 
 
 class QuorumSearch:
@@ -63,39 +42,34 @@ class QuorumSearch:
         if self.steps > MAX_STEPS:
             raise SearchLimitError
 
-    def smallest_failure(self, fatal: QuorumSystem, zones: Mapping[str, Sequence[str]], most: Loss) -> Failure | None:
+    def smallest_failure(self, fatal: QuorumSystem, domains: Sequence[Domain], most: Loss) -> Failure | None:
         """Return the smallest failure within a limit whose lost servers are a quorum of `fatal`, if there is one."""
         self._count(1, fatal)
-        if is_too_light(most, zones, fatal):
+        if is_too_light(most, domains, fatal):
             return None
-        level = smallest_by_condition([(fatal.given((), True), Failure())])
-        for zone, servers in zones.items():
-            self._count(len(level), fatal)
-            without_zone = [
-                (
-                    rest.given(servers, True),
-                    failure._replace(zones=(*failure.zones, zone), lost=(*failure.lost, *servers)),
-                )
-                for rest, failure in level
-                if len(failure.zones) < most.zones
-            ]
-            for server in servers:
+
+        def decided(level: list[PartialFailure], domains: Sequence[Domain]) -> list[PartialFailure]:
+            for domain in domains:
                 self._count(len(level), fatal)
-                one = (server,)
                 down = [
-                    (rest.given(one, True), Failure(failure.zones, failure.servers + one, failure.lost + one))
-                    for rest, failure in level
-                    if len(failure.servers) < most.servers and rest is not ALWAYS
+                    PartialFailure(rest.given(domain.servers, True), allowed.after(domain.level), failure.plus(domain))
+                    for rest, allowed, failure in level
+                    if allowed.of(domain.level) and rest is not ALWAYS
                 ]
-                up = [(rest.given(one, False), failure) for rest, failure in level]
+                if domain.parts:
+                    up = decided(level, domain.parts)
+                else:
+                    up = [each._replace(rest=each.rest.given(domain.servers, False)) for each in level]
                 level = smallest_by_condition(up + down)
-            level = smallest_by_condition(level + without_zone)
-        return min((failure for rest, failure in level if rest is ALWAYS), key=lambda each: each.size, default=None)
+            return level
+
+        ends = decided([PartialFailure(fatal.given((), True), most, Failure())], domains)
+        return min((each.failure for each in ends if each.rest is ALWAYS), key=lambda each: each.size, default=None)
 
     def smallest_quorum(self, system: QuorumSystem) -> Servers | None:
         """Return a quorum with the fewest servers; None if there is no quorum."""
         servers = system.servers
-        found = self.smallest_failure(system, {"": servers}, Loss(servers=len(servers)))
+        found = self.smallest_failure(system, single_servers(servers), Loss(servers=len(servers)))
         return None if found is None else found.servers
 
     def disjoint_quorums(
@@ -124,35 +98,36 @@ class QuorumSearch:
         one_quorum = self.smallest_quorum(first.given(servers.keys() - {*chosen_for_first, *shared}, False)) or ()
         return one_quorum, self.smallest_quorum(second.given(set(one_quorum) - set(shared), False)) or ()
 
-    def probability(self, fatal: QuorumSystem, zones: Sequence["ZoneRisk"]) -> Fraction:
-        """Return the probability that the lost servers are a quorum of `fatal`. All failures are independent."""
-        level = {fatal.given((), True): Fraction(1)}
-        for zone in zones:
-            without_zone = [(rest.given(zone.servers, True), p * zone.probability) for rest, p in level.items()]
-            level = {rest: p * (1 - zone.probability) for rest, p in level.items()}
-            for server, fails in zone.servers.items():
+    def probability(self, fatal: QuorumSystem, domains: Sequence[Domain], risks: Mapping[str, Fraction]) -> Fraction:
+        """Return the probability that the lost servers are a quorum of `fatal`.
+
+        `risks` has the probability that each domain or server fails. All failures are independent.
+        """
+
+        def decided(level: dict[QuorumSystem, Fraction], domains: Sequence[Domain]) -> dict[QuorumSystem, Fraction]:
+            for domain in domains:
                 self._count(len(level), fatal)
-                down = [(rest.given((server,), True), p * fails) for rest, p in level.items()]
-                up = [(rest.given((server,), False), p * (1 - fails)) for rest, p in level.items()]
-                level = summed_by_condition(down + up)
-            level = summed_by_condition([*level.items(), *without_zone])
-        return level.get(ALWAYS, Fraction(0))
+                risk = risks[domain.name]
+                down = [(rest.given(domain.servers, True), p * risk) for rest, p in level.items()]
+                up = {rest: p * (1 - risk) for rest, p in level.items()}
+                if domain.parts:
+                    level = summed_by_condition([*down, *decided(up, domain.parts).items()])
+                else:
+                    level = summed_by_condition(down + [(rest.given(domain.servers, False), up[rest]) for rest in up])
+            return level
+
+        return decided({fatal.given((), True): Fraction(1)}, domains).get(ALWAYS, Fraction(0))
 
 
-class ZoneRisk(NamedTuple):
-    """The probability that a zone is down as a whole, and otherwise that of each server."""
-
-    probability: Fraction
-    servers: Mapping[str, Fraction]
-
-
-def is_too_light(loss: Loss, zones: Mapping[str, Sequence[str]], fatal: QuorumSystem) -> bool:
-    """Return whether even the heaviest zones and the heaviest servers together stay below a plain threshold."""
+def is_too_light(loss: Loss, domains: Sequence[Domain], fatal: QuorumSystem) -> bool:
+    """Return whether even the heaviest domains of all levels together stay below a plain threshold."""
     weights = fatal.weights
     if weights is None:
         return False
-    of_zones = (sum(weights[server] for server in servers) for servers in zones.values())
-    return sum(nlargest(loss.zones, of_zones) + nlargest(loss.servers, weights.values())) < fatal.threshold
+    by_level: dict[str, list[int]] = defaultdict(list)
+    for domain in with_parts(domains):
+        by_level[domain.level].append(sum(weights[server] for server in domain.servers))
+    return sum(sum(nlargest(loss.of(level), by_level[level])) for level in LEVELS) < fatal.threshold
 
 
 def are_too_heavy(first: QuorumSystem, second: QuorumSystem) -> bool:
@@ -162,14 +137,14 @@ def are_too_heavy(first: QuorumSystem, second: QuorumSystem) -> bool:
     return ones is not None and others is not None and (ones | others).total() < first.threshold + second.threshold
 
 
-def smallest_by_condition(level: Iterable[tuple[QuorumSystem, Failure]]) -> list[tuple[QuorumSystem, Failure]]:
+def smallest_by_condition(level: Iterable[PartialFailure]) -> list[PartialFailure]:
     """Keep the first smallest of the failures that can continue in the same ways."""
-    kept: dict[tuple[QuorumSystem, int, int], Failure] = {}
-    for rest, failure in level:
-        key = (rest, len(failure.zones), len(failure.servers))
-        if rest is not NEVER and (key not in kept or len(failure.lost) < len(kept[key].lost)):
-            kept[key] = failure
-    return [(rest, failure) for (rest, _, _), failure in kept.items()]
+    kept: dict[tuple[QuorumSystem, Loss], PartialFailure] = {}
+    for each in level:
+        key = (each.rest, each.allowed)
+        if each.rest is not NEVER and (key not in kept or len(each.failure.lost) < len(kept[key].failure.lost)):
+            kept[key] = each
+    return list(kept.values())
 
 
 def summed_by_condition(level: Iterable[tuple[QuorumSystem, Fraction]]) -> dict[QuorumSystem, Fraction]:

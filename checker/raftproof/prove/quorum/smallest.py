@@ -12,10 +12,9 @@ import z3
 
 from raftproof.errors import UsageError
 from raftproof.prove.queries import Query, ask
+from raftproof.prove.quorum.domains import Loss, read_loss
 from raftproof.prove.quorum.overlaps import WITHOUT_ELECTIONS, QuorumKind, required_overlaps, rules_by_kind
 from raftproof.prove.quorum.rule_sizes import QuorumRule, least_size, n, require_defined, sizes_of
-from raftproof.prove.quorum.search import Loss
-from raftproof.prove.quorum.survival import read_loss
 from raftproof.verdict import Verdict
 
 MAX_ZONES = 20
@@ -91,6 +90,8 @@ def smallest_deployment(
     losses = tuple(map(read_loss, [survive] if isinstance(survive, str | Loss) else survive))
     if not losses or not 1 <= max_zones <= MAX_ZONES:
         raise UsageError(f"invalid requirement: expected a loss to survive, and 1 to {MAX_ZONES} zones")
+    if any(loss.regions or loss.racks for loss in losses):
+        raise UsageError("invalid requirement: this search has one level of domains, so expected zones and servers")
     rules = rules_by_kind(rule, election_rule, commit_rule, read_rule, write_rule)
     sizes = {kind: sizes_of(each) for kind, each in rules.items()}
     is_unsure = any(map(require_defined, sizes.values()))

@@ -9,8 +9,9 @@ from typing import Literal, NamedTuple
 
 from raftproof.errors import UsageError, unknown_name
 from raftproof.prove.quorum.deployments import Deployment
+from raftproof.prove.quorum.domains import LEVELS, Failure, Level, Loss, Servers, read_loss
 from raftproof.prove.quorum.overlaps import WITHOUT_ELECTIONS, Overlap, QuorumKind, required_overlaps
-from raftproof.prove.quorum.search import Failure, Loss, QuorumSearch, SearchLimitError, Servers, ZoneRisk
+from raftproof.prove.quorum.search import QuorumSearch, SearchLimitError
 from raftproof.prove.quorum.systems import QuorumSystem, any_of
 from raftproof.prove.results import TheoremResult, verdict_of
 from raftproof.verdict import Verdict
@@ -21,7 +22,7 @@ Ability = Literal["elect", "commit", "read", "write", "durability"]
 
 ABILITY_OF: dict[QuorumKind, Ability] = {"election": "elect", "commit": "commit", "read": "read", "write": "write"}
 
-USUAL_LOSSES = (Loss(servers=1), Loss(zones=1), Loss(zones=1, servers=1))
+USUAL_LOSSES = (Loss(servers=1), Loss(racks=1), Loss(zones=1), Loss(regions=1), Loss(zones=1, servers=1))
 
 Probability = Fraction | float | str
 """A number from 0 to 1; as text also a percentage. A float stands for its shortest decimal digits."""
@@ -81,12 +82,21 @@ class DeploymentResult:
 
 def assumptions_of(deployment: Deployment) -> Iterator[str]:
     yield "a lost server stops and loses its disk, but is not Byzantine; the others reach each other"
+    if deployment.down:
+        yield f"{down_text(deployment)} for good, and each loss comes on top of that"
     if "write" in deployment.quorums:
         yield WITHOUT_ELECTIONS
     if deployment.witnesses:
         yield "a witness stores no data and never leads; in an election, a server with data has as new a log"
     if deployment.learners:
         yield "a learner may lack any write"
+
+
+def down_text(deployment: Deployment) -> str:
+    """Return a clause such as "s0 is down"."""
+    if not deployment.down:
+        return "all servers are running"
+    return f"{listed(list(deployment.down))} {'is' if len(deployment.down) == 1 else 'are'} down"
 
 
 def check_deployment(
@@ -101,7 +111,8 @@ def check_deployment(
         deployment: The servers and their rules.
         survive: The losses that it must survive, such as "zone", "zone+server" or "2 servers".
         server_failure: The probability that a server is down, for all of them or by name.
-        zone_failure: The same for whole zones. With either, the result has the availability.
+        zone_failure: The same for whole zones; by name also for regions and racks. With either, the result has the
+            availability.
 
     Returns:
         The verdict, and the answers for a server, a zone, both, and the required losses.
@@ -126,6 +137,9 @@ def check_deployment(
         for outcome, split in check_overlaps(search, deployment):
             result.outcomes.append(outcome)
             splits += [split] if split else []
+        if deployment.down:
+            failures = failures_of(search, deployment, Loss())
+            result.outcomes.append(survival_outcome(listed(list(deployment.down)), failures, 0))
         for loss in dict.fromkeys((*usual_losses(deployment), *required)):
             started = time.perf_counter()
             result.failures[loss] = failures_of(search, deployment, loss)
@@ -149,26 +163,22 @@ LIMIT_REACHED = TheoremResult(
 )
 
 
+def missing_levels(deployment: Deployment, loss: Loss) -> list[Level]:
+    present = {domain.level for domain in deployment.domains_by_name.values()}
+    return [level for level in LEVELS if loss.of(level) and level not in present]
+
+
 def usual_losses(deployment: Deployment) -> list[Loss]:
-    return [loss for loss in USUAL_LOSSES if deployment.zones or not loss.zones]
+    return [loss for loss in USUAL_LOSSES if not missing_levels(deployment, loss)]
 
 
 def required_losses(deployment: Deployment, survive: Iterable[Loss | str]) -> list[Loss]:
     losses = [read_loss(loss) for loss in ([survive] if isinstance(survive, str | Loss) else survive)]
-    if not deployment.zones and any(loss.zones for loss in losses):
-        raise UsageError("invalid requirement: it is about zones, but the deployment has none")
+    for loss in losses:
+        for level in missing_levels(deployment, loss):
+            hint = "" if level == "zone" else "; name them as in eu/a=2 for regions, or eu/a/r1=2 for racks"
+            raise UsageError(f"invalid requirement: it is about {level}s, but the deployment has none{hint}")
     return losses
-
-
-def read_loss(loss: Loss | str) -> Loss:
-    """Read a text such as "zone+server" or "2 zones". Raises UsageError."""
-    if isinstance(loss, Loss):
-        return loss
-    items = [re.fullmatch(r"\s*([0-9]{0,3})[ -]?(zone|server)s?\s*", item) for item in loss.split("+")]
-    counts = {item[2]: int(item[1] or 1) for item in items if item}
-    if len(counts) != len(items):
-        raise UsageError(f"invalid loss {loss!r}: expected server, zone, zone+server, or with numbers such as 2servers")
-    return Loss(counts.get("zone", 0), counts.get("server", 0))
 
 
 def check_overlaps(search: QuorumSearch, deployment: Deployment) -> Iterator[tuple[TheoremResult, SplitQuorums | None]]:
@@ -199,13 +209,13 @@ def fatal_sets(deployment: Deployment) -> dict[Ability, QuorumSystem]:
     fatal = {ABILITY_OF[kind]: system.dual() for kind, system in quorums.items()}
     # A write may be on just one quorum, and its witnesses have no copy.
     acknowledging = quorums["write" if "write" in quorums else "commit"]
-    return fatal | {"durability": acknowledging.given(deployment.witnesses, True)}
+    fatal["durability"] = acknowledging.given(deployment.witnesses, True)
+    return {ability: system.given(deployment.down, True) for ability, system in fatal.items()}
 
 
 def failures_of(search: QuorumSearch, deployment: Deployment, loss: Loss) -> Failures:
-    zones = deployment.zones or {"": deployment.servers}
     fatal = fatal_sets(deployment)
-    found = {system: search.smallest_failure(system, zones, loss) for system in set(fatal.values())}
+    found = {system: search.smallest_failure(system, deployment.domains, loss) for system in set(fatal.values())}
     return {ability: found[system] for ability, system in fatal.items()}
 
 
@@ -219,11 +229,11 @@ def inability(failures: Failures) -> tuple[str, Failure] | None:
     effects = [f"cannot {listed(verbs, 'or')}"] if verbs else []
     if "durability" in ended:
         effects.append("may lose data")
-    when = f"without {listed((*smallest.zones, *smallest.servers))}" if smallest.lost else "even with all servers"
-    return f"{when}, it {', and '.join(effects)}", smallest
+    when = f"without {listed((*smallest.zones, *smallest.servers))}, " if smallest.lost else ""
+    return f"{when}it {', and '.join(effects)}", smallest
 
 
-def survival_outcome(loss: Loss, failures: Failures, seconds: float) -> TheoremResult:
+def survival_outcome(loss: Loss | str, failures: Failures, seconds: float) -> TheoremResult:
     meaning = "The other servers have every kind of quorum, and every acknowledged write."
     detail, failure = inability(failures) or ("", None)
     return TheoremResult(
@@ -231,11 +241,11 @@ def survival_outcome(loss: Loss, failures: Failures, seconds: float) -> TheoremR
     )
 
 
-def availability_of(search: QuorumSearch, deployment: Deployment, risks: Sequence[ZoneRisk]) -> dict[str, Fraction]:
+def availability_of(search: QuorumSearch, deployment: Deployment, risks: Mapping[str, Fraction]) -> dict[str, Fraction]:
     fatal = fatal_sets(deployment)
     stopping = dict.fromkeys(system for ability, system in fatal.items() if ability != "durability")
     systems: dict[str, QuorumSystem] = {"serve": any_of(*stopping), **{str(name): fatal[name] for name in fatal}}
-    found = {system: 1 - search.probability(system, risks) for system in set(systems.values())}
+    found = {system: 1 - search.probability(system, deployment.domains, risks) for system in set(systems.values())}
     return {name: found[system] for name, system in systems.items()}
 
 
@@ -243,26 +253,23 @@ def risks_of(
     deployment: Deployment,
     server_failure: Probability | Mapping[str, Probability] | None,
     zone_failure: Probability | Mapping[str, Probability] | None,
-) -> list[ZoneRisk]:
+) -> dict[str, Fraction]:
     if zone_failure is not None and not deployment.zones:
         raise UsageError("invalid probability of a zone's failure: the deployment has no zones")
-    of_servers = probabilities("server", deployment.servers, server_failure)
-    of_zones = probabilities("zone", tuple(deployment.zones), zone_failure)
-    zones = deployment.zones or {"": deployment.servers}
-    return [
-        ZoneRisk(of_zones.get(zone, Fraction(0)), {server: of_servers[server] for server in servers})
-        for zone, servers in zones.items()
-    ]
+    domains = deployment.domains_by_name.values()
+    if not isinstance(zone_failure, Mapping):
+        zone_failure = {each.name: zone_failure or 0 for each in domains if each.level == "zone"}
+    if not isinstance(server_failure, Mapping):
+        server_failure = dict.fromkeys(deployment.servers, server_failure or 0)
+    of_zones = probabilities("zone", [each.name for each in domains if each.parts], zone_failure)
+    return probabilities("server", deployment.servers, server_failure) | of_zones
 
 
-def probabilities(
-    kind: str, names: Sequence[str], given: Probability | Mapping[str, Probability] | None
-) -> dict[str, Fraction]:
-    by_name = given if isinstance(given, Mapping) else dict.fromkeys(names, 0 if given is None else given)
-    for name in by_name:
+def probabilities(kind: str, names: Sequence[str], given: Mapping[str, Probability]) -> dict[str, Fraction]:
+    for name in given:
         if name not in names:
             raise unknown_name(kind, name, names)
-    return {name: read_probability(by_name.get(name, 0)) for name in names}
+    return {name: read_probability(given.get(name, 0)) for name in names}
 
 
 def read_probability(value: Probability) -> Fraction:

@@ -1,6 +1,6 @@
 """Random deployments, and the answers about them by trying all sets. It shares no code with the product."""
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
 from fractions import Fraction
 from itertools import combinations, product
 from math import prod
@@ -11,6 +11,8 @@ from hypothesis import strategies as st
 from raftproof.prove import Deployment, Loss
 
 NAMES = "abcdefgh"
+ZONES = ("z0", "z1", "z2", "z3")
+RACKS = ("eu/x/r1", "eu/x/r2", "eu/y/r1", "us/x/r1", "us/y/r1")
 
 Tree = Any
 """A name, or a threshold and a list of pairs of a weight and a tree."""
@@ -47,11 +49,9 @@ def trees(draw: st.DrawFn, names: str, depth: int = 2, most_weight: int = 2) -> 
 
 
 @st.composite
-def zones_of(draw: st.DrawFn, names: str) -> dict[str, tuple[str, ...]]:
-    places = draw(st.lists(st.integers(0, 3), min_size=len(names), max_size=len(names)))
-    return {
-        f"z{zone}": tuple(name for name, at in zip(names, places, strict=True) if at == zone) for zone in set(places)
-    }
+def zones_of(draw: st.DrawFn, names: str, paths: Sequence[str] = ZONES) -> dict[str, tuple[str, ...]]:
+    places = draw(st.lists(st.sampled_from(paths), min_size=len(names), max_size=len(names)))
+    return {zone: tuple(name for name, at in zip(names, places, strict=True) if at == zone) for zone in places}
 
 
 class Case(NamedTuple):
@@ -64,6 +64,7 @@ class Case(NamedTuple):
         return self.quorums[kind](chosen) and bool(chosen - {*self.deployment.witnesses, *self.deployment.learners})
 
     def can(self, ability: str, lost: Set) -> bool:
+        lost |= {*self.deployment.down}
         everyone = frozenset(self.deployment.servers)
         with_data = everyone - {*self.deployment.witnesses}
         if ability == "durability":
@@ -99,7 +100,7 @@ def overlap(first: Test, second: Test, names: Collection[str], useless: Collecti
 
 
 @st.composite
-def cases(draw: st.DrawFn, most: int = len(NAMES)) -> Case:
+def cases(draw: st.DrawFn, most: int = len(NAMES), has_down: bool = False) -> Case:
     names = NAMES[: draw(st.integers(1, most))]
     roles = ["voter", *(draw(st.sampled_from(["voter"] * 4 + ["witness", "learner"])) for _ in names[1:])]
     voters = "".join(name for name, role in zip(names, roles, strict=True) if role != "learner")
@@ -117,4 +118,5 @@ def cases(draw: st.DrawFn, most: int = len(NAMES)) -> Case:
     witnesses, learners = (
         [name for name, each in zip(names, roles, strict=True) if each == role] for role in ("witness", "learner")
     )
-    return Case(Deployment(draw(zones_of(names)), **rules, witnesses=witnesses, learners=learners), quorums)
+    down = draw(st.lists(st.sampled_from(names), unique=True, max_size=2)) if has_down else ()
+    return Case(Deployment(draw(zones_of(names)), **rules, witnesses=witnesses, learners=learners, down=down), quorums)

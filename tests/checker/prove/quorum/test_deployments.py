@@ -1,11 +1,11 @@
 """Every kind of answer about deployments, against trying all sets of up to eight servers."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from fractions import Fraction
 from functools import partial
-from itertools import pairwise, permutations, product
+from itertools import islice, pairwise, permutations, product, starmap
 from random import Random
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 from hypothesis import assume, given
@@ -27,6 +27,7 @@ from raftproof.prove.quorum.rule_text import RuleText
 from raftproof.prove.quorum.system_text import read_system
 from tests.checker.prove.quorum.brute_force import (
     NAMES,
+    RACKS,
     Case,
     Set,
     Test,
@@ -39,8 +40,10 @@ from tests.checker.prove.quorum.brute_force import (
     trees,
     zones_of,
 )
+from tests.support.marks import thorough
 
-LOSSES = st.builds(Loss, st.integers(0, 2), st.integers(0, 2))
+LOSSES = st.tuples(st.integers(0, 2), st.integers(0, 2)).map(lambda counts: Loss(*counts))
+SMALL_LOSSES = st.sampled_from([Loss(), Loss(servers=1), Loss(zones=1), Loss(zones=1, servers=1)])
 PAIRS = [("election", "election"), ("election", "commit"), ("read", "commit"), ("read", "write")]
 RULES = [
     ("n // 2 + 1", "n // 2 + 1"),
@@ -78,7 +81,7 @@ def test_overlaps(case: Case) -> None:
             assert [quorums[kind](chosen) for chosen in subsets(servers)].count(True) == 1, "a minimal quorum"
 
 
-@given(cases(), LOSSES)
+@given(cases(has_down=True), LOSSES)
 def test_smallest_failures_and_resilience(case: Case, required: Loss) -> None:
     result = check_deployment(case.deployment, [required])
     everyone = case.deployment.servers
@@ -99,13 +102,35 @@ def test_smallest_failures_and_resilience(case: Case, required: Loss) -> None:
 PROBABILITIES = st.fractions(0, 1, max_denominator=10)
 
 
-@given(cases(), st.lists(PROBABILITIES, min_size=8, max_size=8), PROBABILITIES)
+@given(cases(has_down=True), st.lists(PROBABILITIES, min_size=8, max_size=8), PROBABILITIES)
 def test_availability(case: Case, of_servers: list[Fraction], of_zone: Fraction) -> None:
     by_server = dict(zip(case.deployment.servers, of_servers, strict=False))
     found = check_deployment(case.deployment, server_failure=by_server, zone_failure=of_zone).availability
     quorums = found.keys() - {"serve", "durability"}
     assert found["serve"] == case.probability(quorums, by_server, of_zone)
     assert found["durability"] == case.probability(["durability"], by_server, of_zone)
+
+
+@given(zones_of(NAMES, RACKS), trees(NAMES), st.builds(Loss, *[st.integers(0, 1)] * 4), PROBABILITIES)
+def test_nested_domains(racks: dict[str, tuple[str, ...]], tree: Tree, loss: Loss, risk: Fraction) -> None:
+    regions, zones = ({"/".join(rack.split("/")[:depth]) for rack in racks} for depth in (1, 2))
+
+    def is_stopped(failed: Iterable[str]) -> bool:
+        lost = {server for name in failed for rack in racks if rack.startswith(name) for server in racks[rack]}
+        return not satisfies(tree, frozenset(NAMES) - lost - {*failed})
+
+    risks = dict.fromkeys([*regions, *zones, *racks], risk)
+    result = check_deployment(Deployment(racks, text_of(tree)), [loss], zone_failure=risks)
+    levels = ((zones, loss.zones), (NAMES, loss.servers), (regions, loss.regions), (racks, loss.racks))
+    choices = product(*([each for each in subsets(names) if len(each) <= most] for names, most in levels))
+    causes = [sum(map(len, each)) for each in choices if is_stopped(frozenset[str]().union(*each))]
+    found = result.failures[loss]["commit"]
+    assert (found and found.size[0]) == min(causes, default=None)
+    assert not found or is_stopped((*found.zones, *found.servers))
+    stopping = (
+        risk ** len(each) * (1 - risk) ** (len(risks) - len(each)) for each in subsets(risks) if is_stopped(each)
+    )
+    assert result.availability["commit"] == 1 - sum(stopping)
 
 
 def of_size(rule: str, voters: Set) -> Test:
@@ -133,7 +158,7 @@ def may_follow(before: dict[str, Test], after: dict[str, Test], names: str) -> b
     return not any(before[a](some) and after[b](frozenset(names) - some) for a, b in pairs for some in subsets(names))
 
 
-@given(st.data(), st.sampled_from(RULES), st.builds(Loss, st.integers(0, 1), st.integers(0, 1)))
+@given(st.data(), st.sampled_from(RULES), SMALL_LOSSES)
 def test_plans(data: st.DataObject, rules: tuple[str, str], loss: Loss) -> None:
     names = NAMES[: data.draw(st.integers(3, 8))]
     zones = data.draw(zones_of(names))
@@ -169,24 +194,112 @@ def test_plans(data: st.DataObject, rules: tuple[str, str], loss: Loss) -> None:
         for voters in (first, last)
     )
     has_order = any(works(path_of(order)) for order in permutations(changed))
-    single = plan_change(start, end, [loss], joint=False)
+    single = plan_change(start, end, [loss], joint=False, temporary=())
     assert single.verdict == ("proved" if has_order else "refuted")
     if single.plan:
         order = [stage.step.split()[1] for stage in single.plan.stages]
         assert sorted(order) == sorted(changed)
         assert works(path_of(order))
     has_plan = has_order or works([(first,), (first, last), (last,)])
-    assert plan_change(start, end, [loss]).verdict == ("proved" if has_plan else "refuted")
+    assert plan_change(start, end, [loss], temporary=()).verdict == ("proved" if has_plan else "refuted")
+
+
+class Change(NamedTuple):
+    """Single changes from `first` to `last`, with servers that are down, and `spares` that may come and go."""
+
+    zones: dict[str, tuple[str, ...]]
+    first: Set
+    last: Set
+    down: Set
+    spares: Set
+    rules: tuple[str, str]
+    loss: Loss
+
+    def is_allowed(self, voters: Set) -> bool:
+        quorums = quorums_of(self.rules, voters)
+        failures = (lost | self.down for _, lost in Case(Deployment(self.zones), quorums).failures(self.loss))
+        return may_follow(quorums, quorums, "".join(voters)) and all(
+            all(test(voters - lost) for test in quorums.values()) and not quorums["commit"](lost) for lost in failures
+        )
+
+    def may_step(self, before: Set, after: Set) -> bool:
+        (server,) = before ^ after
+        quorums = quorums_of(self.rules, after)
+        return (
+            (server in self.spares or (server in after) == (server in self.last))
+            and bool(after)
+            and self.is_allowed(after)
+            and may_follow(quorums_of(self.rules, before), quorums, "".join(before | after))
+            and (not after & self.down or all(test((after & before) - self.down) for test in quorums.values()))
+        )
+
+    def is_possible(self) -> bool:
+        reached = [self.first] if self.is_allowed(self.first) else []
+        for voters in reached:
+            following = (voters ^ {server} for server in (self.first ^ self.last) | self.spares)
+            reached += [each for each in following if each not in reached and self.may_step(voters, each)]
+        return self.last in reached
+
+    def deployment(self, voters: Set) -> Deployment:
+        zones = {zone: kept for zone, servers in self.zones.items() if (kept := [s for s in servers if s in voters])}
+        return Deployment(zones, None, *self.rules, down=sorted(self.down & voters))
+
+    def zone_of(self, server: str) -> str:
+        return next(zone for zone, servers in self.zones.items() if server in servers)
+
+
+def assert_plan_as_by_brute_force(change: Change) -> None:
+    start, end = map(change.deployment, (change.first, change.last))
+    temporary = [change.zone_of(each) for each in sorted(change.spares)]
+    result = plan_change(start, end, [change.loss], joint=False, temporary=temporary)
+    assert result.verdict == ("proved" if change.is_possible() else "refuted")
+    if result.plan:
+        unused = sorted(change.spares)
+        names = {}
+        for server in {*result.plan.stages[0].deployment.servers} - change.first - change.last:
+            zone = result.plan.stages[0].deployment.zone_of(server)
+            names[server] = unused.pop([*map(change.zone_of, unused)].index(zone))
+        path = [frozenset(names.get(each, each) for each in stage.deployment.voters) for stage in result.plan.stages]
+        assert all(starmap(change.may_step, pairwise([change.first, *path])))
+        assert path[-1] == change.last
+        assert bool(names) != change._replace(spares=frozenset()).is_possible()
+
+
+@given(st.data(), st.sampled_from(RULES[:1] * 4 + RULES), SMALL_LOSSES)
+def test_plans_with_failed_and_temporary_servers(data: st.DataObject, rules: tuple[str, str], loss: Loss) -> None:
+    first = NAMES[: data.draw(st.integers(2, 7))]
+    some = st.frozensets(st.sampled_from(first), max_size=2)
+    last = {*first} - data.draw(some) | {*"vw"[: data.draw(st.integers(0, 2))]}
+    assume(last and last != {*first})
+    spares = frozenset("xy"[: data.draw(st.integers(0, 2))])
+    zones = data.draw(zones_of("".join(sorted({*first, *last, *spares}))))
+    assert_plan_as_by_brute_force(
+        Change(zones, frozenset(first), frozenset(last), data.draw(some), spares, rules, loss)
+    )
+
+
+@pytest.mark.parametrize("servers", [3, 4, thorough(5), thorough(6), thorough(7)])
+def test_every_replacement_in_three_zones(servers: int) -> None:
+    first = frozenset(NAMES[:servers])
+    for sizes in filter(lambda each: sum(each) == servers, product(range(1, servers), repeat=3)):
+        names = iter(NAMES)
+        zones = {
+            f"z{n}": (*islice(names, size), *extra)
+            for n, (size, extra) in enumerate(zip(sizes, ["vx", "y", "w"], strict=True))
+        }
+        last = first - {"a"} | {"v"}
+        for down, loss in product(["", "a", NAMES[servers - 1], "ab"], [Loss(), Loss(servers=1), Loss(zones=1)]):
+            assert_plan_as_by_brute_force(Change(zones, first, last, frozenset(down), frozenset("xyw"), RULES[0], loss))
 
 
 def test_an_order_that_neither_adds_nor_removes_first() -> None:
     start = Deployment(read_zones("2,2,1"))
-    result = plan_change(start, Deployment(read_zones("4,4,1", start.zones)), joint=False)
+    result = plan_change(start, Deployment(read_zones("4,4,1", start.zones)), joint=False, temporary=())
     assert [(plan.name, plan.flaw is None) for plan in result.plans] == [("one at a time", False)]
     assert (result.verdict, result.has_no_order) == ("refuted", True)
     result = plan_change(start, Deployment(read_zones("3,3,3", start.zones)), ["zone"], joint=False)
     assert result.plan is not None
-    assert (result.plan.name, result.plan.stages[0].step) == ("another order", "add s7")
+    assert (result.plan.name, result.plan.stages[0].step) == ("another order", "add s7 in z2")
 
 
 def test_a_change_of_named_quorums_needs_steps_in_between() -> None:
@@ -275,7 +388,7 @@ def test_twenty_large_weights() -> None:
 
 
 def test_a_search_that_gives_up_is_no_proof(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(search, "MAX_STEPS", 3_000)
+    monkeypatch.setattr(search, "MAX_STEPS", 1_000)
     five = Deployment(read_zones("2,2,1"))
     assert check_deployment(five, ["zone"]).verdict == "inconclusive"
     assert plan_change(five, five.with_replaced(["s0"]), ["zone"]).verdict == "inconclusive"
@@ -289,6 +402,10 @@ def test_a_search_that_gives_up_is_no_proof(monkeypatch: pytest.MonkeyPatch) -> 
         {"zones": {"east": ()}},
         {"weights": {"a": 1.5}},
         {"weights": {"a": -1}},
+        {"zones": {"eu/a": ("x",), "us": ("y",)}},
+        {"zones": {"a/b/c/d": ("x",)}},
+        {"zones": {"eu/a": ("eu",)}},
+        {"weights": {"a": 1}, "down": ["b"]},
         {"zones": {"east": ("a",)}, "rule": majority_of("a", "b")},
     ],
 )
