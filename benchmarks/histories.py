@@ -3,6 +3,7 @@
     python -m benchmarks.histories                  # Porcupine's own test data; medians of three
     python -m benchmarks.histories grid             # generated histories with timeouts, valid and invalid
     python -m benchmarks.histories transactions     # a long history of list-append, and its memory; raftproof alone
+    python -m benchmarks.histories etcd             # long histories of etcd with many timeouts; raftproof alone
 
 Times include the start. A program gets MAX_CPU_SECONDS for a history of the grid. Fails if the answers differ, or if
 Porcupine decides a history and raftproof does not.
@@ -21,9 +22,13 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
+from tests.checker.history.etcd_clients import LONG, etcd_history
 from tests.checker.history.long_histories import Shape
 
 from adapters.toolchains import go_program
+from raftproof.history import ClientEvent
+from raftproof.history.formats.json_lines import JsonEvent, event_line
+from raftproof.history.values import ResultAtRevision, from_hashable
 
 MODULE = Path(__file__).parent / "porcupine"
 
@@ -103,12 +108,31 @@ def measure_transactions(directory: Path) -> None:
     print(f"{TRANSACTIONS.operations:,} transactions: {ours} of CPU, {peak / 2**20:.0f} MiB")
 
 
+def measure_etcd(directory: Path) -> None:
+    print("| traffic | keys | verdict | CPU |\n|---|--:|---|--:|")
+    for name, traffic in LONG.items():
+        events = etcd_history(traffic._replace(operations=10_000, clients=8, timeouts=0.1), seed=1)
+        file = directory / "history.jsonl"
+        file.write_bytes(b"".join(map(json_line, events)))
+        ours = measure([*RAFTPROOF, file], 6 * MAX_CPU_SECONDS)
+        print(f"| {name} | {traffic.keys:,} | {''.join(ours.answers).lower()} | {ours} |", flush=True)
+
+
+def json_line(event: ClientEvent) -> bytes:
+    line = JsonEvent(event.type, event.process, event.function, event.key, event.value)
+    if event.type == "ok":
+        has_revision = isinstance(event.result, ResultAtRevision)
+        line.result = from_hashable(event.result.result if has_revision else event.result)
+        line.revision = event.result.revision if has_revision else None
+    return event_line(line)
+
+
 def main() -> None:
-    if sys.argv[1:] not in ([], ["grid"], ["transactions"]):
+    if sys.argv[1:] not in ([], ["grid"], ["transactions"], ["etcd"]):
         sys.exit(__doc__)
-    if sys.argv[1:] == ["transactions"]:
+    if sys.argv[1:] in (["transactions"], ["etcd"]):
         with TemporaryDirectory() as directory:
-            measure_transactions(Path(directory))
+            (measure_etcd if sys.argv[1] == "etcd" else measure_transactions)(Path(directory))
         return
     if shutil.which("go") is None:
         sys.exit("this benchmark needs Go, which is not installed")

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from raftproof.errors import unknown_name
 from raftproof.history.events import ClientEvent, ClientHistory
-from raftproof.history.formats import jepsen
+from raftproof.history.formats import jepsen, robustness
 from raftproof.history.formats.edn import edn_value
 from raftproof.history.formats.json_lines import json_text, json_value, read_json_history
 from raftproof.history.models import workloads
@@ -39,6 +39,9 @@ FORMATS: dict[str, HistoryFormat] = {
     "jepsen-json": HistoryFormat("Jepsen's events in JSON", jepsen.read_jepsen_json, "register", json_value, json_text),
     "json": HistoryFormat(
         "lines of JSON, see docs/reference/histories.md", read_json_history, "etcd", json_value, json_text
+    ),
+    "etcd-robustness": HistoryFormat(
+        "the folder of a report of etcd's robustness tests", robustness.refuse_one_file, "etcd", json_value, json_text
     ),
 }
 
@@ -95,6 +98,10 @@ def format_of(lines: Lines) -> str:
         return "jepsen"
     if jepsen.PORCUPINE_LINE.fullmatch(line):
         return "porcupine"
+    if re.match(r'\{"(ClientId|Request)"', line) or (
+        line == "{" and lines.name.endswith(("operations.json", "watch.json"))
+    ):
+        return "etcd-robustness"
     if re.match(r'\[?\s*\{\s*"', line) or (line == "[" and ".json" in lines.name):
         return "jepsen-json" if line[0] == "[" or re.match(r'\{[^{]*"index"\s*:', line) else "json"
     return "edn" if line[:1] in "[({#;" else "text"

@@ -180,6 +180,7 @@ class ClientHistory:
         independent: Whether Jepsen's values are pairs [key value]; None lets the reader decide.
         assumptions: What the reader had to guess.
         times: The time of each event, or None.
+        ordered_by: What has decided the order of the events.
     """
 
     name: str
@@ -194,6 +195,7 @@ class ClientHistory:
     independent: bool | None = None
     assumptions: list[str] = field(default_factory=list)
     times: list[Any] = field(default_factory=list)
+    ordered_by: Literal["lines", "times"] = "lines"
 
     def add(self, invocation: Invocation, completion: ClientEvent | None) -> None:
         """Add an operation. Its completion, if it has one, is the next event."""

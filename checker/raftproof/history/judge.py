@@ -53,10 +53,7 @@ AIMS = {
     FINAL_READS: "its final reads only",
 }
 
-ASSUMPTIONS = (
-    "the events happened in the order of their lines",
-    "operations of unknown outcome took effect at any time after their invocation, or never",
-)
+UNKNOWN_OUTCOMES = "operations of unknown outcome took effect at any time after their invocation, or never"
 
 
 def judge_history(
@@ -76,9 +73,11 @@ def judge_history(
     """Judge whether a history is linearizable (Herlihy & Wing 1990), or has another of its model's `consistencies`.
 
     Args:
-        source: A file (maybe with gzip; "-" is stdin), the directory of a Jepsen test, or the events themselves.
+        source: A file (maybe with gzip; "-" is stdin), the directory of a Jepsen test or of a report of etcd's
+            robustness tests, or the events themselves.
         format: The name of one of the `FORMATS`. By default, the first line decides.
-        model: The name of one of the `MODELS`, or a `Model` of your own. By default, that of the format.
+        model: The name of one of the `MODELS`, or a `Model` of your own. By default, that of the format, or else
+            the only one that fits.
         consistency: One of the model's `consistencies`. By default, the strongest.
         initial: The initial value of the store, or of each key.
         independent: Whether Jepsen's values are pairs [key value]. By default, the history shows it.
@@ -133,7 +132,12 @@ def blank_judgement(history: ClientHistory, model: Model, consistency: str | Non
         checked=len(history.calls),
         unit="operations",
         against=f"the {model.name} model, for {aim}",
-        assumptions=(*ASSUMPTIONS, *model.assumptions(), *history.assumptions),
+        assumptions=(
+            f"the events happened in the order of their {history.ordered_by}",
+            UNKNOWN_OUTCOMES,
+            *model.assumptions(),
+            *history.assumptions,
+        ),
         inconclusive_reason="" if history.calls else "the history has no operation that can be judged",
         model=model,
         history=history,

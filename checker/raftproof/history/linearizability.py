@@ -9,6 +9,9 @@ The search is depth first. For the operations of unknown outcome, it takes turns
 - *Greedy*: to use one costs as much as to go back a few completions. This finds a linearization of a long history.
 - *Rounds*: in the first, none takes effect, in the second one, and so on. This is faster if there is no linearization.
 
+If the model has `hints`, only the operations that they allow are tried. If they also say when these take effect, as
+etcd's revisions do, none costs anything, and the search is plainly depth first.
+
 These reductions keep it exact:
 
 - Parts without common keys are searched separately (see `parts`).
@@ -27,7 +30,7 @@ operations are integers with a bit for each, because the search hashes and compa
 
 import math
 from bisect import bisect_left
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from heapq import heappop, heappush
@@ -252,6 +255,7 @@ class LinearizationSearch:
         self._unknown = [call for call in calls if call.completed is None]
         self._effects = [steps.effect(call) for call in self._known]
         self._unknown_writes = equal_writes(self._unknown, steps)
+        self._hints = steps.model.hints(calls) if self._unknown_writes else None
         self._opened_at = opened_operations(self._known)
         # By position: how many unknown operations were invoked before the next completion.
         invocations = [call.invoked for call in self._unknown]
@@ -262,7 +266,7 @@ class LinearizationSearch:
         self._rounds: list[Candidates] = []
         self._greedy: list[Candidates] = []
         self._serials = count(0, -1)
-        self._reachable = self._explore()
+        self._reachable = self._explore_forced() if self._hints and self._hints.are_forced else self._explore()
         self._progress_at = 0  # the number of configurations when the furthest position was reached
         self._furthest: list[SearchConfiguration] = []
         self._furthest_position = 0
@@ -327,7 +331,7 @@ class LinearizationSearch:
         while True:
             if found:
                 yield found
-                self._push(self._known_steps(found), found.position, found.used.bit_count())
+                self._push(self._known_steps(found, self._push_unknown_steps), found.position, found.used.bit_count())
             stuck = self.configurations - self._progress_at
             heap = self._greedy if self._unknown_writes and (stuck < GREEDY_STEPS or stuck % 4 == 0) else self._rounds
             if not heap:
@@ -335,6 +339,26 @@ class LinearizationSearch:
             found = next(heap[0][-1], None)  # what it pushes costs more, so it stays at the top
             if found is None:
                 heappop(heap)
+
+    def _explore_forced(self) -> Iterator[SearchConfiguration]:
+        """Yield all reachable configurations, depth first."""
+        first = SearchConfiguration(0, self._opened_at[0], INITIAL_STATE, used=0, call=None, parent=None)
+        stack: list[Iterator[SearchConfiguration]] = [iter([first])]
+        while stack:
+            found = next(stack[-1], None)
+            if found is None:
+                stack.pop()
+            else:
+                yield found
+                stack.append(self._known_steps(found, lambda before: stack.insert(-1, self._unknown_steps(before))))
+
+    def _push_unknown_steps(self, before: SearchConfiguration) -> None:
+        if self._unknown_writes:
+            unknown = before.used.bit_count() + 1
+            self._push(self._unknown_steps(before), before.position, unknown, DELAY)
+            heappush(
+                self._greedy, (PRICE * unknown - before.position, next(self._serials), self._helpful_steps(before))
+            )
 
     def _push(self, steps: Iterator[SearchConfiguration], position: int, unknown: int, delay: int = 0) -> None:
         serial = next(self._serials)
@@ -353,8 +377,13 @@ class LinearizationSearch:
         self._seen[key] = (*others, used)
         return True
 
-    def _known_steps(self, before: SearchConfiguration) -> Iterator[SearchConfiguration]:
-        """Yield the new configurations after an open operation. The first to complete is tried first."""
+    def _known_steps(
+        self, before: SearchConfiguration, postpone_unknown: Callable[[SearchConfiguration], None]
+    ) -> Iterator[SearchConfiguration]:
+        """Yield the new configurations after an open operation. The first to complete is tried first.
+
+        If operations of unknown outcome are a choice as well, `postpone_unknown` is called.
+        """
         state = before.state
         choices: dict[int, int] = {}  # for each effect, the bit of the first open operation that has it
         rest = before.pending
@@ -368,12 +397,7 @@ class LinearizationSearch:
                 choices = {effect.number: bit}  # a possible read is the only choice, also in later rounds
                 break
         else:
-            if self._unknown_writes:
-                unknown = before.used.bit_count() + 1
-                self._push(self._unknown_steps(before), before.position, unknown, DELAY)
-                heappush(
-                    self._greedy, (PRICE * unknown - before.position, next(self._serials), self._helpful_steps(before))
-                )
+            postpone_unknown(before)
 
         for bit in choices.values():
             number = before.position + bit
@@ -402,7 +426,7 @@ class LinearizationSearch:
         """Yield the new configurations after one more unknown operation; with `blocked`, if one is then possible."""
         invoked = (1 << self._unknown_count_at[before.position]) - 1
         unused = invoked & ~before.used
-        for writes in self._unknown_writes:
+        for writes in self._hinted(before, unused) if self._hints else self._unknown_writes:
             free = unused & writes.members
             if not free:
                 continue
@@ -414,6 +438,21 @@ class LinearizationSearch:
             if self._is_new(before.position, before.pending, after, used):
                 call = self._originals[self._unknown[first.bit_length() - 1].number]
                 yield SearchConfiguration(before.position, before.pending, after, used, call, before)
+
+    def _hinted(self, before: SearchConfiguration, unused: int) -> list[EqualWrites]:
+        assert self._hints is not None
+        groups: dict[int, EqualWrites] = {}
+
+        def first_unused() -> Iterator[ClientCall]:
+            for writes in self._unknown_writes:
+                if free := unused & writes.members:
+                    call = self._unknown[(free & -free).bit_length() - 1]
+                    groups[call.number] = writes
+                    yield call
+
+        pending = [self._known[before.position + bit] for bit in bits_of(before.pending)]
+        allowed = self._hints.next_writes(self._steps.states[before.state], first_unused(), pending)
+        return [groups[call.number] for call in allowed]
 
 
 def bits_of(number: int) -> Iterator[int]:

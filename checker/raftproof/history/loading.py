@@ -6,6 +6,7 @@ such a history is invalid, not accepted.
 
 import os
 from collections.abc import Iterable, Iterator
+from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -21,6 +22,7 @@ from raftproof.history.events import (
     Unknown,
     paired,
 )
+from raftproof.history.formats import robustness
 from raftproof.history.formats.jepsen import quoted
 from raftproof.history.formats.json_lines import READS
 from raftproof.history.models.base import Model, SingleValueModel
@@ -68,6 +70,11 @@ def load(
 def read_file(
     source: str | Path, given_format: str | None, given_model: str | Model | None, independent: bool | None
 ) -> LoadedHistory:
+    if given_format in (None, "etcd-robustness") and os.path.isdir(source) and robustness.is_report(source):
+        history = ClientHistory(str(source))
+        return with_model(
+            history, robustness.read_report(Path(source), history), "etcd-robustness", given_model or "etcd"
+        )
     path = Path(source, "history.edn") if os.path.isdir(source) else source
     with open_lines(str(path)) as lines:
         if not lines.peek():
@@ -77,23 +84,39 @@ def read_file(
         format = given_format or format_of(lines)
         if not given_format:
             history.assumptions.append(f"the format {format}, because of the first line")
-        model = model_of(given_model, format)
         try:
-            paired(history, with_refusals(FORMATS[format].read(lines, history), model, history))
+            return with_model(history, FORMATS[format].read(lines, history), format, given_model)
         except FormatError as error:
             hint = "" if given_format else f" (read as --format {format})"
             raise lines.error(error.what + hint, error.line) from None
-    return LoadedHistory(history, FORMATS[format], model)
 
 
 def read_events(source: Iterable[ClientEvent], format: str, given_model: str | Model | None) -> LoadedHistory:
     events = (replace(event, value=to_hashable(event.value), result=to_hashable(event.result)) for event in source)
-    history = ClientHistory("events")
+    loaded = with_model(ClientHistory("events"), events, format, given_model)
+    if not loaded.history.events:
+        raise FormatError(loaded.history.name, 0, NO_OPERATIONS)
+    return loaded
+
+
+def with_model(
+    blank: ClientHistory, events: Iterable[ClientEvent], format: str, given_model: str | Model | None
+) -> LoadedHistory:
+    """Add events to a history. By default, the model is that of the format, or else the only one that fits."""
     model = model_of(given_model, format)
+    if given_model is not None:
+        return LoadedHistory(paired(blank, with_refusals(events, model, blank)), FORMATS[format], model)
+    events = list(events)  # a model decides what failures mean, so another one needs the events again
+    history = deepcopy(blank)
     paired(history, with_refusals(events, model, history))
-    if not history.events:
-        raise FormatError(history.name, 0, NO_OPERATIONS)
+    if any(unsupported(model, history)) and len(names := fitting_models(history)) == 1:
+        blank.assumptions.append(f"the model {names[0]}, because no other one knows these operations")
+        return with_model(blank, events, format, names[0])
     return LoadedHistory(history, FORMATS[format], model)
+
+
+def fitting_models(history: ClientHistory) -> list[str]:
+    return [name for name, create in MODELS.items() if not any(unsupported(create(""), history))]
 
 
 def model_of(model: str | Model | None, format: str) -> Model:
@@ -118,7 +141,7 @@ def with_refusals(events: Iterable[ClientEvent], model: Model, history: ClientHi
 def fitted(model: Model, history: ClientHistory, line_of_initial: int) -> Model:
     """Return the model for a history. Raises FormatError, with the line, for an unsupported operation."""
     for line, problem in unsupported(model, history):
-        others = [name for name, create in MODELS.items() if not any(unsupported(create(""), history))]
+        others = fitting_models(history)
         advice = f"these models know its operations: {', '.join(others)}" if others else "no model knows all of it"
         raise FormatError(history.name, line, f"unreadable for model {model.name}: {problem}; {advice}")
     try:

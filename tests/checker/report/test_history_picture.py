@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from raftproof.errors import UsageError
 from raftproof.history import ClientEvent, HistoryJudgement, KeyValue, judge_history
 from raftproof.report.history_picture import page, picture, require_picture
-from raftproof.report.history_picture.content import MAX_CONTEXT, MAX_DRAWN, MAX_MARKED
+from raftproof.report.history_picture.content import MAX_DRAWN, MAX_MARKED, overwritten
 from tests.checker.history.simulated import WORLDS, faulty
 from tests.checker.report.contradictions import CONTRADICTIONS, lost_elements
 from tests.conftest import ROOT
@@ -61,6 +61,15 @@ def test_unknown_outcomes_are_dashed_and_points_follow_the_order() -> None:
         "process 0: write 7 -> ?",
         "process 2: read -> 7",
     ]
+
+
+def test_a_stale_read_is_drawn_without_the_old_writes_of_its_value() -> None:
+    events = []
+    for value in [0, 1] * 13 + [0, 2]:
+        events += [ClientEvent("invoke", 1, "write", value=value), ClientEvent("ok", 1, "write")]
+    svg = picture(judge_history([*events, ClientEvent("invoke", 2, "read"), ClientEvent("ok", 2, "read", result=0)]))
+    assert [text.split(": ")[1].split(" (")[0] for _, text in bars(svg)] == ["write 0", "write 2", "read -> 0"]
+    assert "13 earlier writes" in svg
 
 
 def test_only_the_failing_key_is_drawn() -> None:
@@ -143,7 +152,7 @@ def test_a_large_history_is_cut_to_a_readable_size() -> None:
     judgement = judge_history(events, model=WORLDS["register"].model)
     svg = picture(judgement)
     found = bars(svg)
-    assert len(found) <= len(judgement.explanation.needed) + MAX_CONTEXT
+    assert len(found) == len(judgement.explanation.needed)
     assert [text for styles, text in found if "impossible" in styles] == ["process 2: read -> 7 (line 0-)"]
     assert f"{401 - len(found)} of 401 operations are not drawn" in svg
 
@@ -156,9 +165,12 @@ def test_every_picture_is_xml_with_a_bar_for_each_operation(name: str, seed: int
     judgement = judge_history(faulty(WORLDS[name], random, 8, 3), model=WORLDS[name].model)
     found = bars(picture(judgement))
     explanation = judgement.explanation
-    assert sum("impossible" in styles for styles, _ in found) == (explanation is not None)
-    if explanation:
-        assert sum("needed" in styles for styles, _ in found) == len(explanation.needed)
+    assert sum("impossible" in styles for styles, _ in found) == (judgement.verdict == "reject")
+    if judgement.verdict == "reject":
+        needed = (
+            len(explanation.needed) - len(overwritten(explanation)) if explanation else len(judgement.anomaly.calls)
+        )
+        assert sum("needed" in styles for styles, _ in found) == len(found) == needed
     else:
         assert len(found) == len(judgement.history.calls)
 

@@ -26,12 +26,17 @@ from raftproof.tasks import Tasks, tasks_on
 HISTORY = o.OptionGroup("The history")
 STORE = o.OptionGroup("A correct store")
 
-FILES = typer.Argument(metavar="FILE...", help='Histories, plain or gzipped; "-" reads stdin.')
+FILES = typer.Argument(
+    metavar="FILE...",
+    help='Histories, plain or gzipped, or folders of Jepsen or of etcd\'s robustness tests; "-" is stdin.',
+)
 FORMAT = HISTORY.option(
     "FORMAT", "; ".join(f"{name}: {form.title}" for name, form in FORMATS.items()) + ". [default: by the first line]"
 )
 INDEPENDENT = HISTORY.flag("Values are pairs [key value]. [default: as the history shows]")
-MODEL = STORE.option("MODEL", f"Its behaviour: {', '.join(MODELS)}. [default: that of the format]")
+MODEL = STORE.option(
+    "MODEL", f"Its behaviour: {', '.join(MODELS)}. [default: that of the format, or the only one that fits]"
+)
 CONSISTENCY = STORE.option(
     "LEVEL",
     "linearizable; sequential; invariants (weaker checks of a counter, queue, set or bank, similar to Jepsen's); "

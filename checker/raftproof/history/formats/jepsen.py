@@ -208,6 +208,7 @@ def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) ->
     if events and all(event.type != "invoke" for event in events):
         history.assumptions.append("there are only completions, so an operation began when its process was free")
         events = list(with_invocations(lines, events))
+    rename_transactions(events)
     has_keys = are_independent(events) if history.independent is None else history.independent
     if has_keys:
         history.assumptions.append("values are pairs [key value] (otherwise give --no-independent)")
@@ -222,6 +223,21 @@ def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) ->
                 raise lines.error(f"the :key {short_text(event.key, 60)} differs from that in the :value", event.line)
             event.key, event.value = pair
         yield with_result(lines, event)
+
+
+def rename_transactions(events: Sequence[ClientEvent]) -> None:
+    """If all requests are lists of steps such as [:r key nil], they are transactions: Elle ignores their :f."""
+
+    def is_step(step: Any) -> bool:
+        return isinstance(step, tuple) and len(step) in (2, 3) and name_of(step[0]) in ("r", "w", "append")
+
+    if any(event.function != "txn" for event in events) and all(
+        isinstance(event.value, tuple) and all(map(is_step, event.value)) and (event.value or event.function == "txn")
+        for event in events
+        if event.type == "invoke"
+    ):
+        for event in events:
+            event.function = "txn"
 
 
 def require_processes(lines: Lines, history: ClientHistory, events: Sequence[ClientEvent]) -> None:

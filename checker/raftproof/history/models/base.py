@@ -3,7 +3,7 @@
 from bisect import bisect_left
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
-from typing import Any, ClassVar, NamedTuple
+from typing import Any, ClassVar, NamedTuple, Protocol
 
 from raftproof.history.events import (
     SILENT,
@@ -90,6 +90,23 @@ def require(is_valid: object, expected: str, value: Any) -> None:
         raise ValueError(f"expected {expected}, not {short_text(value)}")
 
 
+class SearchHints(Protocol):
+    """What the results of a history say about its writes of unknown outcome."""
+
+    are_forced: bool
+    """Whether the results say how many of them take effect, and when. Then the search need not try fewer first."""
+
+    def next_writes(
+        self, state: State, unused: Iterable[ClientCall], pending: Sequence[ClientCall]
+    ) -> list[ClientCall]:
+        """Return those of the `unused` writes that may take effect in a state, the likeliest first.
+
+        If there is a linearization, there must be one that keeps to this. `pending` are the open operations with a
+        result that have not taken effect.
+        """
+        ...
+
+
 class Model:
     """The sequential behaviour of a store. Derive your own models from this class.
 
@@ -165,6 +182,10 @@ class Model:
 
     def guided(self, calls: Sequence[ClientCall]) -> "Model | None":
         """Return this model without steps that later results rule out. It is searched first, and can only accept."""
+        return None
+
+    def hints(self, calls: Sequence[ClientCall]) -> SearchHints | None:
+        """Return what these operations say about their writes of unknown outcome. This makes the search faster."""
         return None
 
     def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:

@@ -6,8 +6,9 @@ from string import ascii_lowercase, ascii_uppercase
 
 from raftproof.history import ClientCall, HistoryJudgement
 from raftproof.history.details import NOT_MINIMAL
-from raftproof.history.events import cut
+from raftproof.history.explanation import HistoryExplanation
 from raftproof.history.models.base import Anomaly, Precedence
+from raftproof.wording import counted
 
 MAX_DRAWN = 150
 """Operations in a picture without a contradiction. It shows the first ones, and is as wide as they need."""
@@ -17,10 +18,6 @@ MAX_MARKED = 50
 
 MAX_LISTED = 15
 """Operations of a contradiction that the search found. This many lanes fit on a screen with the list below them."""
-
-MAX_CONTEXT = 8
-MAX_CONTEXT_DISTANCE = 6
-"""Other operations in the picture of a contradiction: how many, and how many events away from it."""
 
 LETTERS = ascii_uppercase + ascii_lowercase
 
@@ -34,7 +31,7 @@ class PictureContent:
         subtitle: The file, and the place of the fault in it.
         reason: Why the history is rejected or inconclusive.
         total: The number of operations in the history.
-        context: Operations to draw where there is room, the most important first.
+        context: The operations to draw if there is no violation.
         order: A possible order in which operations took effect; for a violation, of those before the fault.
         marked: The operations that contradict each other, by their letters. They are always drawn.
         impossible: The marked operation whose response is rejected.
@@ -46,7 +43,7 @@ class PictureContent:
     subtitle: str
     reason: str
     total: int
-    context: Sequence[ClientCall]
+    context: Sequence[ClientCall] = ()
     order: Sequence[ClientCall] = ()
     marked: Mapping[ClientCall, str] = field(default_factory=dict)
     impossible: ClientCall | None = None
@@ -79,11 +76,13 @@ def content_of(judgement: HistoryJudgement) -> PictureContent:
     arrows: Sequence[Precedence] = ()
     if judgement.explanation:
         explanation = judgement.explanation
-        contradiction = {*explanation.needed, impossible}
-        marked = lettered(set(explanation.nearest(MAX_LISTED)), impossible)
-        related = list(cut(explanation.part.calls, explanation.position))
+        earlier = overwritten(explanation)
+        contradiction = {*explanation.needed, impossible}.difference(earlier)
+        marked = lettered(set(sorted(contradiction, key=lambda call: call.end)[-MAX_LISTED:]), impossible)
         order = explanation.found.order
         notes = [f"Possible state before {marked[impossible]}: {violation.before['state']}"]
+        if earlier:
+            notes.append(f"Not drawn: {counted(len(earlier), 'earlier write')}, which had ended and been overwritten.")
         if len(contradiction) > len(marked):
             notes.append(f"{marked[impossible]} is impossible. The others are the operations nearest to it.")
         if explanation.needed and not explanation.is_minimal:
@@ -99,9 +98,6 @@ def content_of(judgement: HistoryJudgement) -> PictureContent:
         notes = list(cycle_notes(anomaly, marked))
         if anomaly.cycles:
             arrows = [edge for edge in anomaly.cycles[0].edges if edge.earlier in marked and edge.later in marked]
-            related = []  # a cycle is complete in itself, and its arrows need the room
-        else:
-            related = [call for call in calls if call.operation.key == impossible.operation.key]
 
     reason = violation.reason
     if len(contradiction) > len(marked):
@@ -111,7 +107,6 @@ def content_of(judgement: HistoryJudgement) -> PictureContent:
         subtitle=f"{judgement.subject}, {violation.where}",
         reason=reason,
         total=len(calls),
-        context=neighbours(marked, [call for call in related if call not in contradiction]),
         order=order,
         marked=marked,
         impossible=impossible,
@@ -127,21 +122,17 @@ def lettered(contradiction: set[ClientCall], impossible: ClientCall) -> dict[Cli
     return dict(zip(kept, LETTERS, strict=False))
 
 
-def neighbours(marked: Mapping[ClientCall, str], others: Sequence[ClientCall]) -> list[ClientCall]:
-    """Return a few operations that begin or end near an event of a marked one, the nearest first."""
-    distances: dict[int, int] = {}  # by position: the distance to the nearest event of a marked operation
-    for distance in range(MAX_CONTEXT_DISTANCE + 1):
-        for call in marked:
-            for position in call.positions:
-                distances.setdefault(position - distance, distance)
-                distances.setdefault(position + distance, distance)
+def overwritten(explanation: HistoryExplanation) -> list[ClientCall]:
+    """Return the needed writes that had ended before a later needed one began, except for the last of them.
 
-    def distance_of(call: ClientCall) -> int:
-        return min(distances.get(position, MAX_CONTEXT_DISTANCE + 1) for position in call.positions)
-
-    if len(others) > MAX_CONTEXT:
-        others = [call for call in others if distance_of(call) <= MAX_CONTEXT_DISTANCE]
-    return sorted(others, key=distance_of)[:MAX_CONTEXT]
+    The contradiction of a stale read has every earlier write of its value, but only to say that it was over.
+    """
+    before = [call for call in explanation.needed if call.end < explanation.call.invoked]
+    resets = [call.invoked for call in before if call.operation.function in ("write", "put")]
+    if len(explanation.part.keys) != 1 or not resets:
+        return []
+    writes = (call for call in before if call.operation.function in ("write", "put", "cas") and call.end < max(resets))
+    return sorted(writes, key=lambda call: call.end)[:-1]
 
 
 def cycle_notes(anomaly: Anomaly, marked: Mapping[ClientCall, str]) -> Iterator[str]:

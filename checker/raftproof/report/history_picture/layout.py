@@ -4,7 +4,7 @@ Only the order of the events matters for a verdict, so the time axis keeps their
 gets the width of its label. Where many events are left out, the axis has a visible *gap* of a fixed width. So a
 contradiction takes the same room whether its operations are ten events apart or a million.
 
-If the room is short, the context goes first, then the labels shrink. The list below the bars has the longer texts.
+If the room is short, the labels shrink. The list below the bars has the longer texts.
 """
 
 import math
@@ -39,7 +39,6 @@ MIN_LANE_HEIGHT = 13
 MIN_ANNOTATED_LANE_HEIGHT = 36
 LANE_HEIGHT = 42
 ARROW_LANE_HEIGHT = 76
-MAX_LANES_WITH_CONTEXT = 10
 
 EVENT_DISTANCE = 10
 GAP_WIDTH = 56
@@ -145,12 +144,7 @@ def layout_of(content: PictureContent) -> Layout:
 
 
 def fit_to_screen(content: PictureContent) -> tuple[list[ClientCall], dict[float, float]]:
-    """Return the marked operations with as much context as fits, and the offsets of their events."""
-    for count in range(len(content.context), 0, -1):
-        calls = [*content.marked, *content.context[:count]]
-        offsets = axis_offsets(calls, content, MAX_LABEL_COLUMNS)
-        if offsets[END] <= AXIS_WIDTH and len(lanes_of(calls)) <= MAX_LANES_WITH_CONTEXT:
-            return calls, offsets
+    """Return the marked operations, and the offsets of their events with the longest labels that fit."""
     calls = list(content.marked)
     for label_columns in range(MAX_LABEL_COLUMNS, 0, -1):
         offsets = axis_offsets(calls, content, label_columns)

@@ -6,6 +6,7 @@ import pytest
 
 from raftproof.errors import FormatError, UsageError
 from raftproof.history import judge_history
+from raftproof.history.catalogue import FORMATS
 
 JEPSEN = "INFO  jepsen.util - {}\t:{}\t:{}\t{}\n".format
 INVOKE = JEPSEN(0, "invoke", "write", 1)
@@ -109,7 +110,7 @@ def test_a_fault_names_its_line(form: str, text: str, line: int, words: str, tmp
     path = tmp_path / "history"
     path.write_text(text, encoding="utf-8")
     with pytest.raises(FormatError) as caught:
-        judge_history(path, format=form)
+        judge_history(path, format=form, model=FORMATS[form].model)
     assert caught.value.line == line, caught.value
     assert words in str(caught.value)
     assert str(path) in str(caught.value)

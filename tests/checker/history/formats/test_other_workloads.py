@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from raftproof.errors import FormatError
-from raftproof.history import judge_history
+from raftproof.history import ClientEvent, judge_history
 
 REFUSED = {
     "bank": (":f :transfer, :value {:from 3, :to 0, :amount 1}", "", "operation 'transfer'; these models .*: bank"),
@@ -23,8 +23,8 @@ REFUSED = {
         "operation 'txn'",
     ),
     "rw-register": (":f :txn, :value [[:w 3 1] [:r 4 nil]]", ":value [[:w 3 1] [:r 4 1]]", "operation 'txn'"),
-    "long-fork": (":f :read, :value [[:r 0 nil] [:r 1 nil] [:r 2 nil]]", "", "no model supports read"),
-    "long-fork of two": (":f :read, :value [[:r 0 nil] [:r 1 nil]]", "", "no model supports read"),
+    "long-fork": (":f :read, :value [[:r 0 nil] [:r 1 nil] [:r 2 nil]]", "", "operation 'txn'"),
+    "long-fork of two": (":f :read, :value [[:r 0 nil] [:r 1 nil]]", "", "operation 'txn'"),
     "versioned register": (":f :read, :value [1 [nil nil]]", ":value [1 [3 4]]", r"no model supports read \[nil nil\]"),
     "causal": (":f :read-init", ":value 0", "operation 'read-init'"),
     "keyvalue": (":f :get, :value nil", ":value 0", "know its operations: keyvalue"),
@@ -39,7 +39,41 @@ def test_a_history_that_the_register_does_not_know(invoked: str, told: str, comp
         f"{{:process 0, :type :invoke, {invoked}}}\n{{:process 0, :type :ok, {function}, {told}}}\n", encoding="utf-8"
     )
     with pytest.raises(FormatError, match=complaint):
-        judge_history(file, format="edn")
+        judge_history(file, format="edn", model="register")
+
+
+@pytest.mark.parametrize(
+    ("name", "model"), [("queue", "queue"), ("mutex", "mutex"), ("list-append", "list-append"), ("bank", None)]
+)
+def test_the_only_model_that_fits_is_taken(name: str, model: str | None, tmp_path: Path) -> None:
+    invoked, told, _ = REFUSED[name]
+    file = tmp_path / "history.edn"
+    events = f"{{:process 0, :type :invoke, {invoked}}}\n{{:process 0, :type :ok, {invoked.partition(',')[0]}, {told}}}"
+    file.write_text(events, encoding="utf-8")
+    if model is None:
+        with pytest.raises(FormatError, match="know its operations: bank, overdraft-bank"):
+            judge_history(file)
+    else:
+        assert f"assuming the model {model}, because no other one" in str(judge_history(file))
+
+
+def test_an_inferred_model_judges_the_reasons_of_failures() -> None:
+    events = [ClientEvent("invoke", 0, "enqueue", value=1), ClientEvent("ok", 0, "enqueue")]
+    events += [ClientEvent("invoke", 0, "dequeue"), ClientEvent("fail", 0, "dequeue", error="empty")]
+    assert judge_history(events).verdict == "reject"
+
+
+@pytest.mark.parametrize(("seen", "verdict"), [("1", "accept"), ("nil", "reject")])
+def test_transactions_may_be_named_read_and_write(seen: str, verdict: str, tmp_path: Path) -> None:
+    file = tmp_path / "history.edn"
+    file.write_text(
+        f"""{{:process 0, :type :invoke, :f :write, :value [[:w 9 1]]}}
+        {{:process 0, :type :ok,     :f :write, :value [[:w 9 1]]}}
+        {{:process 1, :type :invoke, :f :read,  :value [[:r 9 nil] [:r 8 nil]]}}
+        {{:process 1, :type :ok,     :f :read,  :value [[:r 9 {seen}] [:r 8 nil]]}}""",
+        encoding="utf-8",
+    )
+    assert judge_history(file, model="rw-register").verdict == verdict
 
 
 def test_writes_beside_reads_of_sets(tmp_path: Path) -> None:

@@ -11,8 +11,9 @@ from hypothesis import strategies as st
 from raftimpl.store.store import Store as ReplicatedStore
 from raftproof.errors import FormatError, ModelError
 from raftproof.history import UNKNOWN, ClientEvent, Model, Operation, judge_history
-from raftproof.history.models.etcd import Etcd, EtcdStore
-from raftproof.history.models.etcd_messages import request_of
+from raftproof.history.models.etcd import Etcd
+from raftproof.history.models.etcd.messages import request_of
+from raftproof.history.models.etcd.store import EtcdStore
 from raftproof.history.values import Name, ResultAtRevision, distinct, same, text_of, to_hashable
 from raftspec import keyvalue as spec
 from tests.conftest import ROOT
@@ -60,7 +61,8 @@ def test_the_etcd_model_agrees_with_the_specification_and_the_implementation(
     replicated = ReplicatedStore()
     state: Any = model.initial()
     for operation in operations:
-        wanted = request_of(operation).success[0]
+        wanted: Any = request_of(operation).success[0]
+        wanted = spec.ListPrefix(wanted.start) if operation.function == "list" else wanted
         store, result = spec.apply(store, wanted)
         assert carry_out(replicated, wanted) == result
         answer = to_hashable(told(operation, result))
@@ -73,10 +75,10 @@ def test_the_etcd_model_agrees_with_the_specification_and_the_implementation(
         assert not model.is_read(operation, answer) or after == state
         state = after
     assert isinstance(state, EtcdStore)
-    assert {key: record.document for key, record in state.records} == dict(store)
+    assert {key: record.document for key, record in zip(state.keys, state.records, strict=True)} == dict(store)
     assert {
         key: (record.document, record.create_revision, record.mod_revision, record.version)
-        for key, record in state.records
+        for key, record in zip(state.keys, state.records, strict=True)
     } == {
         kv.key.decode(): (kv.value.decode(), kv.create_revision, kv.mod_revision, kv.version)
         for kv in all_at(replicated)

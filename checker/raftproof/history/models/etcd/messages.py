@@ -1,9 +1,10 @@
-"""The requests and results of the model `etcd`, as types. The docstring of `etcd` has their forms.
+"""The requests and results of the model `etcd`, as types. docs/reference/histories.md has their forms.
 
 Unknown fields are errors: a misspelled one would never be compared, and so could hide a fault.
 """
 
 import operator
+import sys
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass
 from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
@@ -12,8 +13,8 @@ from typing import Annotated, Any, Literal, NamedTuple
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from raftproof.history.events import Operation
-from raftproof.history.values import from_hashable, text_of
+from raftproof.history.events import UNKNOWN, Operation
+from raftproof.history.values import ResultAtRevision, from_hashable, text_of
 from raftspec import keyvalue as spec
 
 NUMBERS = ("version", "create_revision", "mod_revision")
@@ -35,14 +36,14 @@ MAX_DIGITS = 400
 """Larger decimals keep their exponent: 1e999999999 would fill the memory."""
 
 
-@dataclass(frozen=True)
-class EtcdRecord:
+class EtcdRecord(NamedTuple):
     """A document and its numbers; numbers that the history does not record are 0."""
 
     document: spec.Document
     create_revision: int = 0
     mod_revision: int = 0
     version: int = 0
+    lease: int = 0
 
 
 class Document(str):
@@ -80,6 +81,14 @@ class InnerOperation(msgspec.Struct, forbid_unknown_fields=True):
     f: Literal["get", "put", "delete"]
     key: str
     value: Any = None
+    lease: int = 0
+
+
+class RangeOptions(msgspec.Struct, forbid_unknown_fields=True):
+    """The first key after a range, or None; the most records to return, or 0."""
+
+    end: str | None = None
+    limit: Number = 0
 
 
 class Transaction(msgspec.Struct, forbid_unknown_fields=True):
@@ -103,6 +112,19 @@ class ListedRecord(RecordResult, kw_only=True):
     """A record with its key."""
 
     key: str
+
+
+class RangeRecord(ListedRecord, kw_only=True):
+    """A record of a range. A client may ask for the keys only."""
+
+    value: Document | UnsetType = UNSET  # type: ignore[assignment]
+
+
+class RangeResult(msgspec.Struct, forbid_unknown_fields=True):
+    """The first records of a range, and the number of all."""
+
+    records: tuple[RangeRecord, ...]
+    count: Number | UnsetType = UNSET
 
 
 class InitialStore(msgspec.Struct, forbid_unknown_fields=True):
@@ -153,15 +175,85 @@ RESULTS: dict[str, Any] = {
     "cas": bool | CasResult,
     "list": tuple[ListedRecord, ...],
     "txn": TransactionResult,
+    "range": RangeResult,
+    "compact": Literal["compacted", "future"] | None,
+    "has_revision": bool,
+    "grant": None,
+    "revoke": None,
 }
+
+
+@dataclass(frozen=True)
+class LeasedPut(spec.PutDocument):
+    """A put whose key is deleted when the lease is revoked."""
+
+    lease: int
+
+
+class KeyRange(NamedTuple):
+    """A read of the keys from `start` to before `end`."""
+
+    start: str
+    end: str | None
+    limit: int = 0
+
+    def covers(self, key: str) -> bool:
+        return self.start <= key and (self.end is None or key < self.end)
+
+
+class Maintenance(NamedTuple):
+    """An operation on a revision or a lease, which is the `number`."""
+
+    function: str
+    number: int
+
+
+EtcdOperation = spec.Write | spec.GetDocument | KeyRange | Maintenance
 
 
 class EtcdRequest(NamedTuple):
     """A transaction. Other requests are transactions without comparisons."""
 
     compare: tuple[Comparison, ...]
-    success: tuple[spec.Operation, ...]
-    failure: tuple[spec.Operation, ...] = ()
+    success: tuple[EtcdOperation, ...]
+    failure: tuple[EtcdOperation, ...] = ()
+
+
+class EtcdResponse(NamedTuple):
+    """A result in the form of a transaction's.
+
+    Attributes:
+        revision: That of the store afterwards; None if it is not recorded.
+        succeeded: Whether the comparisons were true.
+        results: One for each operation of that branch; None if they are not recorded.
+    """
+
+    revision: int | None
+    succeeded: bool
+    results: tuple[Any, ...] | None
+
+
+class EtcdMessages:
+    """Converts each request and result of a history once. It goes by identity, because 1 equals True."""
+
+    def __init__(self) -> None:
+        self._requests: dict[int, tuple[Operation, EtcdRequest]] = {}
+        self._responses: dict[tuple[str, int], tuple[Any, EtcdResponse]] = {}
+
+    def request(self, operation: Operation) -> EtcdRequest:
+        """Raises ValueError if it is invalid."""
+        if id(operation) not in self._requests:
+            self._requests[id(operation)] = operation, request_of(operation)
+        return self._requests[id(operation)][1]
+
+    def response(self, operation: Operation, result: Any) -> EtcdResponse | None:
+        """Return None for an unknown result. Raises ValueError if it is invalid."""
+        if result is UNKNOWN:
+            return None
+        key = (operation.function, id(result))
+        if key not in self._responses:
+            self._responses[key] = result, response_of(operation.function, result)
+        return self._responses[key][1]
 
 
 def converted(value: Any, kind: Any) -> Any:
@@ -184,16 +276,24 @@ def document_of(value: Any) -> spec.Document:
     return spec.document(value)
 
 
-def require_own_fields(branch: Sequence[spec.Operation], responses: Sequence[InnerResult | None]) -> None:
+def require_own_fields(branch: Sequence[EtcdOperation], responses: Sequence[InnerResult | None]) -> None:
     """Raise ValueError if a response in a transaction has a field of another function, which nothing would compare."""
     if len(branch) != len(responses):
         return  # a wrong result, not an invalid one
     for wanted, response in zip(branch, responses, strict=True):
-        function = {spec.GetDocument: "get", spec.PutDocument: "put", spec.DeleteDocument: "delete"}[type(wanted)]
+        function = {spec.GetDocument: "get", spec.DeleteDocument: "delete"}.get(type(wanted), "put")
         own = {"get": RecordResult, "put": PutResult, "delete": DeleteResult}[function].__struct_fields__
         for name in InnerResult.__struct_fields__:
             if name not in own and getattr(response, name, UNSET) is not UNSET:
                 raise ValueError(f"the response to {function} has no field `{name}`")
+
+
+def response_of(function: str, result: Any) -> EtcdResponse:
+    revision, result = (result.revision, result.result) if isinstance(result, ResultAtRevision) else (None, result)
+    found = converted(result, RESULTS[function])
+    if function == "txn":
+        return EtcdResponse(revision, found.succeeded, None if found.responses is UNSET else found.responses)
+    return EtcdResponse(revision, True, (RangeResult(found) if function == "list" else found,))
 
 
 def request_of(operation: Operation) -> EtcdRequest:
@@ -201,19 +301,32 @@ def request_of(operation: Operation) -> EtcdRequest:
     if operation.function != "txn":
         return EtcdRequest((), (single_of(operation.function, operation.key, operation.value),))
     transaction: Transaction = converted(operation.value, Transaction)
-    success, failure = (
-        tuple(single_of(inner.f, inner.key, inner.value) for inner in inners)
-        for inners in (transaction.success, transaction.failure)
-    )
+    success, failure = (tuple(map(inner_of, inners)) for inners in (transaction.success, transaction.failure))
     return EtcdRequest(transaction.compare, success, failure)
 
 
-def single_of(function: str, key: Hashable, value: Any) -> spec.Operation:
-    """Return an operation of the specification. Raises ValueError if it is invalid."""
+def inner_of(inner: InnerOperation) -> EtcdOperation:
+    if inner.lease and inner.f != "put":
+        raise ValueError(f"expected no lease of {inner.f}")
+    if inner.lease:
+        return LeasedPut(inner.key, converted(inner.value, Document), inner.lease)
+    return single_of(inner.f, inner.key, inner.value)
+
+
+def single_of(function: str, key: Hashable, value: Any) -> EtcdOperation:
+    """Raises ValueError if an operation is invalid."""
+    if function in ("compact", "has_revision", "grant", "revoke"):
+        if key is not None:
+            raise ValueError(f"expected no key of {function}, not {text_of(key)}")
+        return Maintenance(function, converted(value, int))
     if not isinstance(key, str):
         raise ValueError(f"{function} needs a string as its key, not {text_of(key)}")
     if value is not None and function in ("get", "delete", "list"):
         raise ValueError(f"expected no value of {function}, not {text_of(value)}")
+    return keyed_of(function, key, value)
+
+
+def keyed_of(function: str, key: str, value: Any) -> EtcdOperation:
     match function:
         case "get":
             return spec.GetDocument(key)
@@ -222,7 +335,11 @@ def single_of(function: str, key: Hashable, value: Any) -> spec.Operation:
         case "delete":
             return spec.DeleteDocument(key)
         case "list":
-            return spec.ListPrefix(key)
+            stem = key.rstrip(chr(sys.maxunicode))
+            return KeyRange(key, stem[:-1] + chr(ord(stem[-1]) + 1) if stem else None)
+        case "range":
+            options: RangeOptions = converted(value, RangeOptions)
+            return KeyRange(key, options.end, options.limit)
     if not (isinstance(value, tuple) and len(value) == 2):
         raise ValueError(f"cas needs [expected, new], not {text_of(value)}")
     return spec.CompareAndSet(key, *converted(value, tuple[Document | None, Document]))

@@ -1,0 +1,15 @@
+"""A model of etcd: documents under keys, revisions and transactions.
+
+`raftspec.keyvalue` defines put, get, delete and compare-and-set. This package adds the numbers that etcd counts (see
+"Revisions", "Key-Value pair" and "Transaction" in the documentation of its API). docs/reference/histories.md has the
+forms of all requests and results.
+
+- `messages` has these forms as types, `store` executes a request, and `model` compares its result.
+- `facts` reads from the responses what each key held at which revisions, and `timelines` puts that together.
+- From these, `anomalies` finds most violations without a search, and `hints` tells the search which of the writes that
+  timed out can have made a revision.
+"""
+
+from raftproof.history.models.etcd.model import Changes, Etcd
+
+__all__ = ["Changes", "Etcd"]
