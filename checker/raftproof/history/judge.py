@@ -239,7 +239,9 @@ class HistoryJudge:
         impossible = [first_impossible(part, found, searcher) for part, found in rejected]
         first = min(impossible, key=lambda explanation: explanation.position)
         if shrink:
-            first = explain(first, model, LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS))
+            first = explain(
+                first, model, LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS // model.search_cost)
+            )
         limit = min(self.max_configurations or MAX_EXPLANATION_STEPS, MAX_EXPLANATION_STEPS)
         advice = initial_value_advice(first, parts, model, self.value_text, self.budget, limit)
         return replace(

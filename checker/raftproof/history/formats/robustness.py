@@ -23,7 +23,8 @@ START_OF_OBJECT = re.compile(r"\S")
 
 ASSUMPTIONS = (
     "a line is one of the client's operations.json, or of its watch.json",
-    "events of watches count as reads; whether a watch misses, repeats or reorders any is not checked",
+    "events of watches count as reads, up to the last revision of a response",
+    "whether a watch misses, repeats or reorders events is not checked",
     "no lease has expired",
 )
 
@@ -200,8 +201,10 @@ def read_report(folder: Path, history: ClientHistory) -> Iterator[ClientEvent]:
     history.assumptions += ASSUMPTIONS
     history.ordered_by = "times"
     timed: list[TimedEvents] = []
+    last_revision = 0
     for file in sorted(folder.glob("client-*/operations.json")):
         for line, operation in objects_in(file, GoOperation):
+            last_revision = max(last_revision, operation.output.revision)
             if operation.input.type == "defragment":
                 history.other_lines += 1
                 continue
@@ -209,20 +212,23 @@ def read_report(folder: Path, history: ClientHistory) -> Iterator[ClientEvent]:
                 timed += events_of(file.parent.name, line, operation)
             except ValueError as error:
                 raise FormatError(str(file), line, f"invalid operation: {error}") from error
-    timed += watched_events(folder)
+    timed += watched_events(folder, last_revision)
     for each in sorted(timed, key=lambda each: each[:2]):
         yield from each.events
 
 
-def watched_events(folder: Path) -> Iterator[TimedEvents]:
-    """Many clients watch the same keys. The first arrival of an event says the most."""
+def watched_events(folder: Path, last_revision: int) -> Iterator[TimedEvents]:
+    """Many clients watch the same keys. The first arrival of an event says the most.
+
+    Events after the last revision of any response are left out: a test that is aborted does not record its last writes.
+    """
     first: dict[bytes, tuple[int, str, int, GoWatchEvent]] = {}
     for file in sorted(folder.glob("client-*/watch.json")):
         for line, watch in objects_in(file, GoWatch):
             for response in watch.responses or ():
                 for event in response.events or ():
                     key = msgspec.json.encode(event)
-                    if key not in first or response.time < first[key][0]:
+                    if event.revision <= last_revision and (key not in first or response.time < first[key][0]):
                         first[key] = response.time, f"{file.parent.name} watch", line, event
     for time, process, line, event in first.values():
         yield from (TimedEvents(time, True, serializable_read(process, line, *read)) for read in reads_in(event))

@@ -147,6 +147,9 @@ class Model:
     together: str = ""
     """Why all operations must be judged together; "" if keys can be judged separately."""
 
+    search_cost: int = 1
+    """How much more a configuration costs than one of a register. It lowers the limit of shrinking."""
+
     def initial(self) -> State:
         """Return the initial state. States must be hashable and immutable."""
         raise NotImplementedError

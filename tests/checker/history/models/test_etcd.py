@@ -112,6 +112,7 @@ UPDATE = {"compare": [{"key": "a", "target": "mod_revision", "value": 43}], "suc
         (("list", "a", None, [], 44), "incompatible-records"),
         (("get", "a", None, {"value": 2, "mod_revision": 44}, 43), "future-revision"),
         (("get", "b0", None, {"value": "never"}, 43), "unwritten-record"),
+        (("range", "c", {}, {"records": [], "count": 1}, 43), "malformed-range"),
         (("put", "a", 3, None, 43), "revision-goes-back"),
         (("put", "a", 3, None, 10**15), "unexplained-revision"),
         (("txn", None, UPDATE, {"succeeded": False}, 43), "wrong-branch"),

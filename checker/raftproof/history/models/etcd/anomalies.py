@@ -74,11 +74,16 @@ def wrong_revisions(timelines: Timelines) -> Iterator[Anomaly]:
 
 def wrong_records(timelines: Timelines) -> Iterator[Anomaly]:
     """A key has one record at each revision."""
+    for call in timelines.facts.malformed:
+        yield anomaly(
+            "malformed-range", "expected the keys of the range in their order, as many as count and limit say", call
+        )
     for key, span, fact in timelines.clashes:
         at = max(span.first, fact.first)
         reason = (
             f"at revision {at}, {text_of(key)} cannot be both {described(span.record)} and {described(fact.record)}"
         )
+        reason += "" if span.calls else ": no write has changed it since the start"
         yield anomaly("incompatible-records", reason, *span.calls, fact.call)
 
 

@@ -77,6 +77,7 @@ class Facts:
     Attributes:
         of_key: The facts about each key.
         listings: The reads of ranges.
+        malformed: Those whose records are not what their range, limit and count allow.
         answered: The operations with results.
         outcomes: The comparisons of transactions, and whether they were all true.
         loose: The loose writes.
@@ -88,6 +89,7 @@ class Facts:
     def __init__(self, calls: Sequence[ClientCall], messages: EtcdMessages) -> None:
         self.of_key: dict[str, list[KeyFact]] = defaultdict(list)
         self.listings: list[Listing] = []
+        self.malformed: list[ClientCall] = []
         self.answered: list[Answered] = []
         self.outcomes: list[tuple[Answered, Sequence[Comparison], bool]] = []
         self.loose: list[ClientCall] = []
@@ -162,12 +164,16 @@ class Facts:
                 self._add(each.key, record, answered.before, answered.call)
 
     def _add_range(self, wanted: KeyRange, result: RangeResult, revision: int | None, call: ClientCall) -> None:
+        keys = [item.key for item in result.records]
+        total = len(keys) if result.count is UNSET else result.count
+        if keys != sorted(set(filter(wanted.covers, keys))) or len(keys) != min(total, wanted.limit or total):
+            self.malformed.append(call)
         for item in result.records:
             self._add(item.key, partial_record(item), revision, call)
         if result.records and len(result.records) == wanted.limit and result.count != wanted.limit:
             wanted = wanted._replace(end=min(result.records[-1].key, wanted.end or result.records[-1].key))
         if revision is not None:
-            self.listings.append(Listing(revision, wanted, frozenset(item.key for item in result.records), call))
+            self.listings.append(Listing(revision, wanted, frozenset(keys), call))
 
     def _add(self, key: str, record: PartialRecord | None, revision: int | None, call: ClientCall) -> None:
         """Add that a key had a record at a revision, or at some unknown one."""

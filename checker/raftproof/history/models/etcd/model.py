@@ -68,6 +68,7 @@ class Etcd(Model):
         self._numbers = [name for name in NUMBERS if name in recorded]
         self._counts_revisions = bool(recorded - {"version"})
         self._initial = initial
+        self.search_cost = 8 if self._counts_revisions else 1
         self.together = "revisions are recorded, which count the writes of all keys" if self._counts_revisions else ""
 
     def initial(self) -> EtcdStore:
