@@ -98,7 +98,9 @@ def test_a_textbook_algorithm_holds_with_the_published_number_of_states(name: st
     ],
 )
 def test_parameters_change_the_verdict(name: str, settings: list[str], verdict: str) -> None:
-    assert textbook_report(name, *(f"--set={each}" for each in settings))["verdict"] == verdict
+    report = textbook_report(name, *(f"--set={each}" for each in settings))
+    assert report["verdict"] == verdict
+    assert verdict == "holds" or report["counterexample"]["initial"]
 
 
 def test_every_example_is_short_and_in_the_guide() -> None:

@@ -93,6 +93,8 @@ class VariablesSearch:
 
     def _explore(self) -> None:
         for start in self._process.starts:
+            if len(self.states) % STATES_PER_BUDGET_CHECK == 0:
+                self._require_budget()
             if broken := self._add(start):
                 self.counterexample = self._behaviour(broken, len(self.states) - 1, [])
                 return

@@ -10,7 +10,7 @@ from raftproof.history.events import (
 from raftproof.history.explanation import (
     HistoryExplanation,
 )
-from raftproof.history.models.base import INVARIANTS, Anomaly, Model
+from raftproof.history.models.base import INVARIANTS, LINEARIZABLE, Anomaly, Model
 from raftproof.history.parts import HistoryPart
 from raftproof.history.result import HistoryJudgement, PartVerdict
 from raftproof.history.values import short_text, text_of
@@ -47,7 +47,8 @@ def search_violation(explanation: HistoryExplanation, model: Model, advice: str)
 def anomaly_violation(anomaly: Anomaly, consistency: str) -> Violation:
     call = anomaly.last_call
     where = f"line {call.completion_line or call.line}: anomaly {anomaly.name}"
-    return Violation(where, call_line(call), consistency, anomaly.reason)
+    rule = "linearizability" if consistency == LINEARIZABLE else consistency
+    return Violation(where, call_line(call), rule, anomaly.reason)
 
 
 def limit_text(judged: Sequence[PartVerdict], model: Model) -> str:

@@ -433,25 +433,26 @@ class LinearizationSearch:
             after = writes.effect[before.state]
             if after in (before.state, IMPOSSIBLE) or (blocked and all(each[after] == IMPOSSIBLE for each in blocked)):
                 continue
-            first = free & -free  # the lowest bit
-            used = before.used | first
+            # All of them have begun, so any will do. Hints prefer recent ones, and must see when one is used.
+            chosen = 1 << (free.bit_length() - 1) if self._hints else free & -free
+            used = before.used | chosen
             if self._is_new(before.position, before.pending, after, used):
-                call = self._originals[self._unknown[first.bit_length() - 1].number]
+                call = self._originals[self._unknown[chosen.bit_length() - 1].number]
                 yield SearchConfiguration(before.position, before.pending, after, used, call, before)
 
     def _hinted(self, before: SearchConfiguration, unused: int) -> list[EqualWrites]:
         assert self._hints is not None
         groups: dict[int, EqualWrites] = {}
 
-        def first_unused() -> Iterator[ClientCall]:
+        def latest_unused() -> Iterator[ClientCall]:
             for writes in self._unknown_writes:
                 if free := unused & writes.members:
-                    call = self._unknown[(free & -free).bit_length() - 1]
+                    call = self._unknown[free.bit_length() - 1]
                     groups[call.number] = writes
                     yield call
 
         pending = [self._known[before.position + bit] for bit in bits_of(before.pending)]
-        allowed = self._hints.next_writes(self._steps.states[before.state], first_unused(), pending)
+        allowed = self._hints.next_writes(self._steps.states[before.state], latest_unused(), pending)
         return [groups[call.number] for call in allowed]
 
 

@@ -75,6 +75,8 @@ def read_file(
         return with_model(
             history, robustness.read_report(Path(source), history), "etcd-robustness", given_model or "etcd"
         )
+    if os.path.isdir(source) and (inner := next(filter(robustness.is_report, sorted(Path(source).glob("*/"))), None)):
+        raise FormatError(str(source), 0, f"expected the folder of one report, such as {inner}")
     path = Path(source, "history.edn") if os.path.isdir(source) else source
     with open_lines(str(path)) as lines:
         if not lines.peek():

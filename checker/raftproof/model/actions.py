@@ -1,6 +1,16 @@
 """Models in the manner of TLA+: initial states, and named actions on their variables."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import (
+    Callable,
+    ItemsView,
+    Iterable,
+    Iterator,
+    KeysView,
+    Mapping,
+    MappingView,
+    Sequence,
+    ValuesView,
+)
 from copy import copy
 from dataclasses import replace
 from types import GeneratorType
@@ -42,7 +52,10 @@ class SharedVariables:
 
     def initial(self, pid: int) -> Value:
         if len(self.starts) > 1:
-            raise UsageError(f"this needs one initial state, but the model has {len(self.starts):,}")
+            raise UsageError(
+                f"the model has {len(self.starts):,} initial states, but a named mode and a state graph take only one: "
+                "leave out the mode, or give one state"
+            )
         return Step(self.starts[0])
 
     def inputs(self, state: Any) -> Iterator[str | ActionChoice]:
@@ -78,8 +91,9 @@ def valid(name: str, state: Value, answer: Any) -> Sequence[Value]:
             raise ModelError(
                 f"the action {name} returned {after}: expected the next state, or None if it is not enabled"
             )
-        if isinstance(after, Iterator) or not is_hashable(after):
-            raise ModelError(f"the action {name} returned {after!r}, {UNHASHABLE}; for several states, yield each")
+        if isinstance(after, Iterator | range | MappingView) or not is_hashable(after):
+            problem = "which is no state" if is_hashable(after) else UNHASHABLE
+            raise ModelError(f"the action {name} returned {after!r}, {problem}; for several states, yield each")
     return successors
 
 
@@ -140,7 +154,11 @@ def shared_variables(
 
 
 def initial_states(initial: Any) -> tuple[Value, ...]:
-    states = listed(initial, "`initial`") if isinstance(initial, list | set | range | Iterator) else [initial]
+    states = (
+        listed(initial, "`initial`")
+        if isinstance(initial, list | set | range | KeysView | ValuesView | ItemsView | Iterator)
+        else [initial]
+    )
     if not states:
         raise ModelError("there is no initial state, so every property would hold")
     for state in states:

@@ -106,7 +106,7 @@ def _assign(tree: ast.Module, setting: str, path: Path) -> None:
         value = text
     if default is not None and type(value) is not type(default) and (type(default), type(value)) != (float, int):
         raise InvalidSettingError(f"invalid --set {setting!r}: expected a value such as {default!r}")
-    new = ast.parse(repr(value), mode="eval").body
+    new = ast.Constant(value) if isinstance(value, str) else ast.parse(text.strip(), mode="eval").body
     for node in ast.walk(new):
         ast.copy_location(node, assignment)
     assignment.value = new

@@ -112,6 +112,7 @@ def counterexample_document(found: Counterexample, narration: Narration) -> dict
         "cause": msgspec.to_builtins(narration.cause),
         "length": found.length,
         **({} if found.loop_start is None else {"loop_start": found.loop_start}),
+        **({"initial": narration.start[0].fields} if narration.has_variables else {}),
         "events": events,
     }
 

@@ -51,6 +51,7 @@ LONG = {
     "late": Traffic(0, functions=("get", "put"), keys=100, late=0.5),
     "late values": Traffic(0, functions=("get", "put", "cas"), keys=20, numbers=(), late=0.5),
     "few values": Traffic(0, functions=("get", "put", "cas", "delete"), keys=5, values=5, numbers=()),
+    "late deletions": Traffic(0, functions=("get", "get", "put", "put", "delete"), keys=10, late=0.5),
     "everything": Traffic(0, keys=10),
 }
 """Kinds of long histories."""

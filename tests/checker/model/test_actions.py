@@ -95,6 +95,8 @@ def only_the_first_time(limit: int, state: int) -> int | None:
         ({"once": partial(only_the_first_time, 1)}, "not deterministic"),
         ({"int": lambda state: (1,), "bool": lambda state: (True,)}, "equal, but of different types"),
         ({"list": lambda state: [state]}, "not hashable"),
+        ({"range": lambda state: range(5)}, "for several states, yield each"),
+        ({"values": lambda state: {"a": 1}.values()}, "for several states, yield each"),
         ({"no function": 1}, "expected a name, and a function"),
     ],
 )
@@ -133,7 +135,15 @@ def test_fairness_does_not_choose_among_the_successors_of_an_action() -> None:
 
 
 @pytest.mark.parametrize(
-    ("initial", "states"), [([1, 2, 2], 2), ({1, 2, 3}, 3), (range(4), 4), ((1, 2), 1), (frozenset({1, 2}), 1)]
+    ("initial", "states"),
+    [
+        ([1, 2, 2], 2),
+        ({1, 2, 3}, 3),
+        (range(4), 4),
+        ({"a": 1, "b": 2}.values(), 2),
+        ((1, 2), 1),
+        (frozenset({1, 2}), 1),
+    ],
 )
 def test_several_initial_states(initial: Any, states: int) -> None:
     assert check(shared_variables(initial, {}), ANYTHING).states == states

@@ -61,7 +61,7 @@ ZONE_FAILURE = FAILURES.option(
 SMALLEST = FAILURES.flag("Find the smallest deployment for --survive.", "--smallest")
 MAX_ZONES = FAILURES.option("N", "The zones that --smallest may use. [default: 5]")
 REPLACE = CHANGE.option("SERVER", "Put a new server in the place of this one (repeatable).", "--replace")
-TO = CHANGE.option("ZONES", "The zones afterwards. A zone with a number keeps its first servers.")
+TO = CHANGE.option("ZONES", "The zones afterwards. A zone with a number keeps its first running servers.")
 TO_RULE = CHANGE.option("RULE", "The rule for elections and commits afterwards.")
 PROMOTE = CHANGE.option("SERVER", "Make this learner a voter (repeatable).")
 NO_JOINT = CHANGE.flag("Allow only changes of one server, as etcd's API does.", "--no-joint")
@@ -188,9 +188,11 @@ def answer_change(start: Deployment, end: Deployment, options: Mapping[str, Any]
     temporary = None
     if "temporary" in options:
         temporary = [] if options["temporary"] == "none" else names_in(options["temporary"])
+    if temporary and not start.zones:
+        raise UsageError("invalid --temporary: without zones, a plan may use one server; expected none")
     plan = partial(plan_change, start, end, joint="no_joint" not in options, temporary=temporary)
     result = plan(options.get("survive"))
-    # Somebody with a failed server must act, even if no plan is as good as asked.
+    # An operator with a failed server must act, even if no plan is as good as asked.
     weaker = None
     if start.down and result.verdict == "refuted":
         weaker = next((each for each in map(plan, (None, ())) if each.plan), None)
@@ -243,7 +245,8 @@ def zones_before(options: Mapping[str, Any]) -> Zones:
 def zones_after(options: Mapping[str, Any]) -> Zones:
     if "to" not in options:
         return {}
-    before = zones_before(options)
+    down = {name for text in options.get("down", ()) for name in names_in(text)}
+    before = {zone: sorted(servers, key=down.__contains__) for zone, servers in zones_before(options).items()}
     return in_one_zone("--to", options["to"], before) if "servers" in options else read_zones(options["to"], before)
 
 

@@ -294,11 +294,22 @@ def plan_report(result: PlanResult, weaker: PlanResult | None = None) -> ProofRe
         lines += ["", wrapped(f"If you require less, {plan_claim(weaker)}.", hang=0), *plans_lines(weaker)]
     lines += command_lines(weaker or result)
     lines += assumption_lines(result.assumptions)
-    if not result.start.down and {*result.start.voters} - {*result.end.voters}:
-        lines.append("\nIf a server has failed, say so with --down. Another order may be right then.")
-    if result.end.down and not (weaker or result).plan:
-        lines.append(f"\nThis change keeps a server that is down. Try --replace {next(iter(result.end.down))} first.")
+    lines += [f"\n{wrapped(each, hang=0)}" for each in advice(result, has_plan=bool((weaker or result).plan))]
     return ProofReport(result.verdict, proof_document("plan", result.verdict, (), **more), "\n".join(lines))
+
+
+def advice(result: PlanResult, has_plan: bool) -> Iterator[str]:
+    start, end = result.start, result.end
+    running = {*start.voters} - {*start.down}
+    if start.down and not all(each.is_quorum(running) for each in start.usable_quorums.values()):
+        yield "No change can be committed without a quorum. Bring servers back, or see docs/guides/recover.md."
+    elif kept := [server for server in end.voters if server in start.down]:
+        yield f"This change keeps a server that is down. Consider --replace {kept[0]} first."
+    elif not has_plan and result.has_no_order and start.zones:
+        other = "/".join(["other"] * (start.zone_of(start.servers[0]).count("/") + 1))
+        yield f"A temporary server in a further zone may help: --temporary {other}."
+    if not start.down and {*start.voters} - {*end.voters}:
+        yield "If a server has failed, say so with --down. Another order may be right then."
 
 
 def plans_document(result: PlanResult) -> dict[str, Any]:
@@ -328,8 +339,7 @@ def plans_lines(result: PlanResult) -> Iterator[str]:
     for plan in later:
         yield from plan_lines(plan)
     if result.has_no_order and result.verdict == "refuted" and result.temporary:
-        hint = " A further zone may help: --temporary other." if result.start.zones else ""
-        yield f"\n✗ every order with temporary servers.{hint}"
+        yield "\n✗ every order with temporary servers"
 
 
 def command_lines(result: PlanResult) -> list[str]:
@@ -350,7 +360,7 @@ def plan_goal(result: PlanResult) -> str:
 
 def plan_claim(result: PlanResult) -> str:
     assert result.plan is not None
-    risk = "" if result.survive else ". It may not survive another failure"
+    risk = "" if result.survive else f". It may not survive {'another' if result.start.down else 'a'} failure"
     return f"the plan '{result.plan.name}' is safe, and {plan_goal(result)} at every step{risk}"
 
 

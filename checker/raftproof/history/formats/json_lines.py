@@ -18,7 +18,7 @@ from raftproof.history.events import UNKNOWN, ClientEvent, ClientHistory
 from raftproof.history.values import ResultAtRevision, from_hashable, json_object, number_of, to_hashable
 from raftproof.lines import Lines
 
-READS = frozenset({"read", "get", "list"})
+READS = frozenset({"read", "get", "list", "range"})
 
 TAKES = frozenset({"dequeue", "drain"})
 """Like reads, their ok needs a result."""

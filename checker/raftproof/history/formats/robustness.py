@@ -16,6 +16,7 @@ from raftproof.errors import FormatError
 from raftproof.history.events import ClientEvent, ClientHistory, Operation
 from raftproof.history.values import ResultAtRevision, to_hashable
 from raftproof.lines import Lines, open_lines
+from raftproof.wording import counted
 
 T = TypeVar("T")
 
@@ -23,7 +24,7 @@ START_OF_OBJECT = re.compile(r"\S")
 
 ASSUMPTIONS = (
     "a line is one of the client's operations.json, or of its watch.json",
-    "events of watches count as reads, up to the last revision of a response",
+    "events of watches count as reads",
     "whether a watch misses, repeats or reorders events is not checked",
     "no lease has expired",
 )
@@ -212,12 +213,12 @@ def read_report(folder: Path, history: ClientHistory) -> Iterator[ClientEvent]:
                 timed += events_of(file.parent.name, line, operation)
             except ValueError as error:
                 raise FormatError(str(file), line, f"invalid operation: {error}") from error
-    timed += watched_events(folder, last_revision)
+    timed += watched_events(folder, last_revision, history)
     for each in sorted(timed, key=lambda each: each[:2]):
         yield from each.events
 
 
-def watched_events(folder: Path, last_revision: int) -> Iterator[TimedEvents]:
+def watched_events(folder: Path, last_revision: int, history: ClientHistory) -> Iterator[TimedEvents]:
     """Many clients watch the same keys. The first arrival of an event says the most.
 
     Events after the last revision of any response are left out: a test that is aborted does not record its last writes.
@@ -228,9 +229,15 @@ def watched_events(folder: Path, last_revision: int) -> Iterator[TimedEvents]:
             for response in watch.responses or ():
                 for event in response.events or ():
                     key = msgspec.json.encode(event)
-                    if event.revision <= last_revision and (key not in first or response.time < first[key][0]):
+                    if key not in first or response.time < first[key][0]:
                         first[key] = response.time, f"{file.parent.name} watch", line, event
-    for time, process, line, event in first.values():
+    kept = [each for each in first.values() if each[-1].revision <= last_revision]
+    if len(kept) < len(first):
+        left_out = counted(len(first) - len(kept), "event")
+        history.assumptions.append(
+            f"the test ended at revision {last_revision}, which leaves out {left_out} of watches"
+        )
+    for time, process, line, event in kept:
         yield from (TimedEvents(time, True, serializable_read(process, line, *read)) for read in reads_in(event))
 
 
@@ -300,7 +307,8 @@ def operation_of(request: GoInput, output: GoOutput | None) -> tuple[Operation, 
 
 
 def range_of(wanted: GoRange, found: GoResult | None) -> tuple[Operation, Any]:
-    if not (wanted.end or wanted.keys_only):
+    # A read of one key that returns others is a range, so that it is rejected, and not refused.
+    if not (wanted.end or wanted.keys_only) and (found is None or is_one_record(wanted.start, found)):
         return Operation("get", wanted.start), found and record_of(wanted.start, found)
     end = None if wanted.end == "\0" else wanted.end or f"{wanted.start}\0"
     operation = Operation("range", wanted.start, to_hashable({"end": end, "limit": wanted.limit}))
@@ -312,9 +320,13 @@ def range_of(wanted: GoRange, found: GoResult | None) -> tuple[Operation, Any]:
     return operation, {"count": found.count, "records": records}
 
 
-def record_of(key: str, found: GoResult) -> dict[str, Any] | None:
+def is_one_record(key: str, found: GoResult) -> bool:
     keys = [each.key for each in found.records or ()]
-    if keys not in ([], [key]) or found.count != len(keys):
+    return keys in ([], [key]) and found.count == len(keys)
+
+
+def record_of(key: str, found: GoResult) -> dict[str, Any] | None:
+    if not is_one_record(key, found):
         raise ValueError(f"expected at most the record of {key!r}, and its Count")
     return found.records[0].fields() if found.records else None
 
@@ -361,7 +373,7 @@ def response_of(inner: dict[str, Any], found: GoResult) -> Any:
 
 
 def reads_in(event: GoWatchEvent) -> Iterator[tuple[Operation, Any, int]]:
-    """Yield what an event shows of its key, before and after its revision."""
+    """Yield the reads that an event stands for: of its key, before and after its revision."""
     get = Operation("get", event.key)
     if event.prev_value:
         yield get, event.prev_value.fields(), event.revision - 1

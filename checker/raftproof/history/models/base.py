@@ -91,7 +91,7 @@ def require(is_valid: object, expected: str, value: Any) -> None:
 
 
 class SearchHints(Protocol):
-    """What the results of a history say about its writes of unknown outcome."""
+    """Limits on the writes of unknown outcome, which follow from the results of a history."""
 
     are_forced: bool
     """Whether the results say how many of them take effect, and when. Then the search need not try fewer first."""

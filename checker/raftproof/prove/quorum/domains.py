@@ -20,7 +20,7 @@ Level = Literal["region", "zone", "rack", "server"]
 LEVELS: tuple[Level, ...] = ("region", "zone", "rack", "server")
 
 LEVELS_BY_DEPTH: dict[int, tuple[Level, ...]] = {1: ("zone",), 2: ("region", "zone"), 3: ("region", "zone", "rack")}
-"""What the parts of a name stand for, by their number."""
+"""The levels of the parts of a name, by their number."""
 
 
 class Domain(NamedTuple):
@@ -70,7 +70,7 @@ class Loss(NamedTuple):
         return most
 
     def after(self, level: Level) -> "Loss":
-        """Return what may still fail after one domain of a level."""
+        """Return the rest of this loss, after one domain of a level has failed."""
         return self._replace(**{f"{level}s": self.of(level) - 1})
 
     def __str__(self) -> str:

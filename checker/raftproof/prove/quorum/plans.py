@@ -231,7 +231,7 @@ class Planner:
         removed = sorted(self._removed, key=lambda server: server not in self._start.down)
         orders = {"add first": self._added + removed, "remove first": removed + self._added}
         if not (self._added and removed):
-            orders = {"one at a time": self._added + removed}
+            orders = {"one at a time" if self._added or removed else "change only learners": self._added + removed}
         elif removed[0] in self._start.down:
             orders = dict(reversed(orders.items()))
         plans = [self._checked(name, self._stages(order)) for name, order in orders.items()]
@@ -415,5 +415,7 @@ def require_related(start: Deployment, end: Deployment) -> None:
             raise UsageError(
                 f"invalid change: {server} cannot change its zone or become a witness; expected a new name"
             )
-    if start.quorums == end.quorums and set(start.voters) == set(end.voters):
-        raise UsageError("invalid change: expected other voters or other rules")
+    for server in {*start.down} & {*end.voters} - {*start.voters}:
+        raise UsageError(f"invalid change: {server} is down, so it cannot catch up and become a voter")
+    if start.quorums == end.quorums and ({*start.voters}, {*start.servers}) == ({*end.voters}, {*end.servers}):
+        raise UsageError("invalid change: expected other voters, other learners or other rules")

@@ -23,7 +23,7 @@ class SearchLimitError(Exception):
 
 
 class PartialFailure(NamedTuple):
-    """The condition on the undecided servers, what may still fail, and what has failed."""
+    """The condition on the undecided servers, the rest of the loss, and the failure so far."""
 
     rest: QuorumSystem
     allowed: Loss

@@ -59,6 +59,7 @@ OLD_READ = {"Type": "range", "Range": {"Start": "a", "Revision": 2}}
         ([read(ALL | {"Limit": 2}, [("a", "4", 5), ("b", "2", 4)], 3, 5)], "accept"),
         ([read(ALL | {"Limit": 2}, [("a", "4", 5), ("b", "2", 4)], 2, 5)], "reject"),
         ([read(ALL | {"Limit": 2}, [("a", "4", 5), ("c", "3", 4)], 3, 5)], "reject"),
+        ([read({"Start": "a"}, [("b", "2", 4)], 1, 5)], "reject"),
         ([read({"Start": "a", "KeysOnly": True}, [("a", "", 5)], 1, 5)], "accept"),
         ([read(ALL | {"Revision": 3}, [("a", "1", 2), ("c", "3", 3)], 2, 5)], "accept"),
         ([read(ALL | {"Revision": 3}, [("a", "1", 2)], 1, 5)], "reject"),

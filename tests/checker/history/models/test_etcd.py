@@ -99,6 +99,13 @@ def called(function: str, key: str | None, value: Any, result: Any, revision: in
     return [ClientEvent("invoke", 0, function, key, value), ClientEvent("ok", 0, function, result=answer)]
 
 
+def test_a_transaction_may_delete_a_key_and_create_it_again() -> None:
+    again = {"success": [{"f": "delete", "key": "a"}, {"f": "put", "key": "a", "value": 2}]}
+    events = [ClientEvent("invoke", 1, "put", "a", 1), *called("txn", None, again, {"succeeded": True}, 3)]
+    events += called("get", "a", None, {"value": 2, "version": 1}, 3)
+    assert judge_history(events, model="etcd").verdict == "accept"
+
+
 UPDATE = {"compare": [{"key": "a", "target": "mod_revision", "value": 43}], "success": []}
 
 

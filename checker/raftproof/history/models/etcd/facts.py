@@ -1,4 +1,4 @@
-"""What single responses say about the revisions of a store: who made one, and what a key held.
+"""Facts in single responses: which write made a revision, and which record a key had.
 
 All of it is true of every linearization. A response that leaves something open says less, or nothing.
 """

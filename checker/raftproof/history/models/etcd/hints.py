@@ -156,7 +156,8 @@ class RevisionHints:
             is_created = span.record.create_revision == span.first and not self._timelines.facts.writes_twice
             if version := 1 if is_created else span.record.version:
                 if with_it > version:
-                    return (HARMFUL, -span.first) if self._can_undo(key, None) else None
+                    may_restart = self._can_undo(key, None) or self._timelines.facts.writes_twice
+                    return (HARMFUL, -span.first) if may_restart else None
                 if without == with_it:
                     break
                 return (NEEDED, deadline) if without > version or with_it > without else (HARMFUL, -span.first)

@@ -144,20 +144,22 @@ class Etcd(Model):
 
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
         """The only put of a document precedes the first get that sees it. Unseen documents are all alike."""
-        if self._counts_revisions or all(call.completed for call in calls):
-            return calls  # with revisions, the hints do more
-        if any(call.operation.function not in ("get", "put") for call in calls):
+        if all(call.completed for call in calls):
             return calls
+        requests = [self._messages.request(call.operation) for call in calls]
         responses = ((self._messages.response(call.operation, call.result), call) for call in calls)
         seen = [(record.value, call) for each, call in responses if each for record in records_in(each.results or ())]
         documents = {document for document, _ in seen}
+        documents |= {compare.value for request in requests for compare in request.compare}
+        documents |= {getattr(request.success[0], "expected", None) for request in requests if request.success}
 
         def written(operation: Operation) -> list[Hashable]:
             return [each.document for each in request_of(operation).success if isinstance(each, spec.PutDocument)]
 
         calls = with_unseen_alike(calls, ["put"], lambda value: written(Operation("put", "any", value))[0] in documents)
-        initial = [record.document for record in self.initial().records]
-        return with_deadlines(calls, written, seen, initial)
+        if self._counts_revisions or any(call.operation.function not in ("get", "put") for call in calls):
+            return calls  # with revisions, the hints do more than deadlines
+        return with_deadlines(calls, written, seen, [record.document for record in self.initial().records])
 
     def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
         return {

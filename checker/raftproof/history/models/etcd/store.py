@@ -1,4 +1,4 @@
-"""The state of etcd's store, and what a request does to it."""
+"""The state of etcd's store, and the effect of a request on it."""
 
 from bisect import bisect_left
 from collections.abc import Mapping, Sequence
