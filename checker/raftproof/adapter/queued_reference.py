@@ -27,7 +27,7 @@ class QueuedWrite(NamedTuple):
 
 
 class QueuedServer(ReferenceServer):
-    """A server that holds each message until its disk has what the message promises.
+    """A server that holds each message until the promised writes are on its disk.
 
     Attributes:
         durable: It knows that its disk has its log up to this index, and that no pending write changes that.

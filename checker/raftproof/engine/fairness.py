@@ -153,7 +153,7 @@ class FairSearch(Generic[Label]):
                     yield component
 
     def _loop(self, entry: int, component: set[int], goals: Sequence[bool]) -> list[Label]:
-        """Return a fair loop with a state that lacks the goal. It pays what is due, the nearest first."""
+        """Return a fair loop with a state that lacks the goal. It takes the due actions, the nearest first."""
         strong = {action for state in component for action in self._enabled(state) if action in self._strong}
 
         def owed_at(state: int) -> set[Action]:

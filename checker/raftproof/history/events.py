@@ -180,7 +180,7 @@ class ClientHistory:
         independent: Whether Jepsen's values are pairs [key value]; None lets the reader decide.
         assumptions: What the reader had to guess.
         times: The time of each event, or None.
-        ordered_by: What has decided the order of the events.
+        ordered_by: The source of the order of the events.
     """
 
     name: str

@@ -76,7 +76,7 @@ class SharedVariables:
         return next(map(Step, self.successors(input, state)), None)
 
     def successors(self, name: str, state: Value) -> Sequence[Value]:
-        """Return the states after an action. Raises ModelError for an invalid one, and whatever the action raises."""
+        """Return the states after an action. Raises ModelError for an invalid one, and any error of the action."""
         return valid(name, state, vars(self.actions)[name](state))
 
 

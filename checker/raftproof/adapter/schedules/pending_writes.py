@@ -12,7 +12,7 @@ def forgotten_term(cluster: ScriptedCluster) -> None:
 
 
 def sole_voter(cluster: ScriptedCluster) -> None:
-    """The same with a sole voter, which asks nobody for a vote, and its learner."""
+    """The same with a sole voter, which needs no other vote, and its learner."""
     cluster.elect("1", "1")
     cluster.replicate("1", "1")
     cluster.ask("change", "1", member="2", to="learner")

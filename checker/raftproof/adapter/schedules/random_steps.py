@@ -229,7 +229,7 @@ class RandomMacroSteps:
         return iter(())
 
     def _write_slowly(self, server: str, group: Sequence[str]) -> Iterator[None]:
-        """Complete some writes of a server, one at a time. Its disk may be ahead of what it knows."""
+        """Complete some writes of a server, one at a time. Its disk may have writes whose completion it has not seen."""
         cluster = self._cluster
         rng = self._rng
         cluster.stalled.add(server)

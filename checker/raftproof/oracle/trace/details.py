@@ -38,7 +38,7 @@ class EtcdTraceDetails(Details):
 
 
 def queue_model_lines(within: int, beyond: int) -> Iterator[str]:
-    """Say by what the steps with pending writes were judged."""
+    """Name the model or the properties that judged the steps with pending writes."""
     if within or beyond:
         yield f"by the queue model, which is proved: {counted(within, 'step')} in which only entries may be pending"
         yield (

@@ -186,7 +186,7 @@ class DiskPromises:
                 yield "lead", f"it acts as the leader of term {term}", Promise(term, origin.server.voted_for)
 
     def _lack(self, promise: Promise, now: SpecServer) -> str:
-        """Return what the disk lacks of a promise; "" if nothing."""
+        """Return the part of a promise that the disk lacks, or ""."""
         disk = self._disk
         if disk.current_term < promise.term:
             return f"its disk has term {disk.current_term}"

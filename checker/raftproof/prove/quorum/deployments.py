@@ -133,7 +133,7 @@ class Deployment:
         return self.domains_by_name[name].servers
 
     def zone_of(self, server: str) -> str:
-        """Return the innermost domain of a server; "" if there are none."""
+        """Return the innermost domain of a server; "" in a deployment without zones."""
         return next((zone for zone, servers in self.zones.items() if server in servers), "")
 
     @cached_property

@@ -57,7 +57,7 @@ def with_parts(domains: Iterable[Domain]) -> Iterator[Domain]:
 
 
 class Loss(NamedTuple):
-    """A kind of failure: at most so many whole domains of each level, and other servers."""
+    """A kind of failure: the most domains of each level that fail as a whole, and the most other servers."""
 
     zones: int = 0
     servers: int = 0

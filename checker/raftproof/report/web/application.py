@@ -27,7 +27,7 @@ HEADERS = {"Content-Security-Policy": "frame-ancestors 'none'", "Cache-Control":
 
 
 class PageRequest(msgspec.Struct):
-    """A request for the page of an address; with a `condition`, for a path from there without what is down or cut."""
+    """A request for the page of an address; with a `condition`, for a path from there that avoids the outage."""
 
     address: Annotated[str, msgspec.Meta(max_length=4_000)]
     condition: Annotated[str, msgspec.Meta(max_length=500)] | None = None

@@ -256,7 +256,7 @@ class ObservedDiskMachine:
         checker.early_image = self._files.images[0]
 
     def _check_restart(self, index: int) -> None:
-        """Open the present files again, apply what they lack, and close them: a crash may happen there, too."""
+        """Open the present files again, apply the missing commands, and close them: a crash may happen there, too."""
         checker = self._checker
         if checker.violation:
             return
