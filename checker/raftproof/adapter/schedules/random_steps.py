@@ -229,7 +229,7 @@ class RandomMacroSteps:
         return iter(())
 
     def _write_slowly(self, server: str, group: Sequence[str]) -> Iterator[None]:
-        """Complete some writes of a server, one at a time. Its disk may have writes whose completion it has not seen."""
+        """Complete some writes of a server, one at a time. Its disk may be ahead of its completions."""
         cluster = self._cluster
         rng = self._rng
         cluster.stalled.add(server)
