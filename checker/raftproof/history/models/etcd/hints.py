@@ -85,7 +85,15 @@ class RevisionHints:
         def order(candidate: tuple[Urgency, ClientCall]) -> tuple[Any, ...]:
             (kind, deadline), call = candidate
             is_due = kind == NEEDED and deadline <= due
-            return kind == HARMFUL, not is_due, is_due and deadline, call.invoked < since, kind, deadline, -call.invoked
+            return (
+                kind == HARMFUL,  # last of all
+                not is_due,  # due ones first,
+                is_due and deadline,  # and of these the most urgent
+                call.invoked < since,  # then recent ones
+                kind,  # needed before harmless
+                deadline,
+                -call.invoked,
+            )
 
         return [call for _, call in sorted(candidates, key=order)]
 
