@@ -8,7 +8,7 @@ from itertools import count
 from typing import Any
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from raftproof import (
@@ -44,6 +44,7 @@ def follow(edges: dict[int, int], state: int) -> int | None:
     kinds=st.sets(st.integers(0, 5)),
     limits=st.fixed_dictionaries({}, optional={"max_states": st.integers(1, 5), "max_depth": st.integers(1, 4)}),
 )
+@example(graph={"a": {0: 1}}, bad=2, kinds={3, 4, 5}, limits={})
 def test_each_mode_has_the_result_of_the_reference(
     graph: dict[str, dict[int, int]], bad: int, kinds: set[int], limits: dict[str, Any]
 ) -> None:
@@ -65,7 +66,13 @@ def test_each_mode_has_the_result_of_the_reference(
         assert replace(bfs, mode="reference", seconds=reference.seconds, peak_memory=reference.peak_memory) == reference
     if default.complete and reference.complete:
         assert (default.states, default.depth, default.unused) == (reference.states, reference.depth, reference.unused)
-        assert default.properties == tuple(replace(each, goal_scope=None) for each in reference.properties)
+        expected = tuple(replace(each, goal_scope=None) for each in reference.properties)
+        if default.counterexample:
+            # A search ends at its first violation. Of several, the two may find different ones first.
+            violated = [each for each in properties if each.name == default.counterexample.violated]
+            assert check(system, violated, mode="reference").verdict == "violated"
+        for found, wanted in zip(default.properties, expected, strict=True):
+            assert found == wanted or {found.verdict, wanted.verdict} == {"violated", "inconclusive"}
 
 
 class Echo:
