@@ -24,10 +24,10 @@ from raftspec.proof import RAFT
 from raftspec.universe import cluster
 
 FOUND_BY_TLC = [
-    (TlcModel(servers=2, terms=1, indexes=1, with_changes=False), 823, 17),
+    (TlcModel(servers=2, terms=1, indexes=1, with_changes=False), 1_051, 17),
     (TlcModel(servers=2, terms=2, indexes=0, with_changes=False), 2_713, 18),
-    (TlcModel(when_appended=True), 2_103, 20),
-    (TlcModel(), 17_049, 21),
+    (TlcModel(when_appended=True), 3_091, 20),
+    (TlcModel(), 23_653, 21),
 ]
 """Models, their numbers of distinct states, and the depth of the search."""
 
