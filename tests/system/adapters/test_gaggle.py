@@ -36,7 +36,7 @@ def test_three_servers_deviate(command: Sequence[str]) -> None:
 
 
 def test_five_servers_are_rejected(command: Sequence[str]) -> None:
-    judgement = sampled(command, 5, fail_fast=True)
+    judgement = sampled(command, 5, effort=0.02)
     assert violated(judgement), str(judgement)
 
 

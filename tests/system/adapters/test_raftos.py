@@ -29,7 +29,7 @@ def test_an_injected_fault_is_noticed(command: Sequence[str]) -> None:
 
 
 def test_it_is_rejected(command: Sequence[str]) -> None:
-    judgement = sampled(command, fail_fast=True)
+    judgement = sampled(command)
     assert violated(judgement), str(judgement)
 
 

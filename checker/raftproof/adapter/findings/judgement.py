@@ -46,4 +46,6 @@ class SuiteJudgement(Judgement, Generic[R]):
     def _lines(self) -> Iterator[str]:
         yield self.headline
         for number, finding in enumerate(self.findings, 1):
-            yield f"  {number}. {finding.title}: {finding.main.violation.reason}"
+            # The title of a standstill is the beginning of its reason.
+            title = finding.kind if finding.kind == "standstill" else finding.title
+            yield f"  {number}. {title}: {finding.main.violation.reason}"
