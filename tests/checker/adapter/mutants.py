@@ -23,4 +23,9 @@ NOT_ABOUT_SAFETY = {
 }
 """Liveness, and the contract of our core with its driver. An adapter shows no timers, limits and next_index."""
 
-UNSAFE = [name for name, mutant in MUTANTS.items() if mutant.violates not in NOT_ABOUT_SAFETY]
+UNSAFE = [
+    name
+    for name, mutant in MUTANTS.items()
+    # The reference adapter always writes first. Writing last has the WRITE_MUTANTS of the queued adapter.
+    if mutant.violates not in NOT_ABOUT_SAFETY and not mutant.bounds.lost_entries
+]
