@@ -7,6 +7,7 @@ import pytest
 
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import ClusterEvent, ClusterSetup
+from raftproof.adapter.queued_reference import queued_adapter
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.suite.activity import NEEDED_REQUESTS
 from raftproof.model import Network
@@ -23,10 +24,12 @@ def test_the_reference_is_accepted(network: Network, servers: int) -> None:
 
 
 @pytest.mark.thorough
-def test_every_activity_occurs() -> None:
-    judgement = sampled(ReferenceAdapter(), 20_000, servers=None)
+@pytest.mark.parametrize("is_queued", [False, True])
+def test_every_activity_occurs(is_queued: bool) -> None:
+    judgement = sampled(queued_adapter() if is_queued else ReferenceAdapter(), 20_000, servers=None)
     assert judgement.is_accepted, str(judgement)
-    assert [name for name in NEEDED_REQUESTS if not judgement.statistics.get(name)] == []
+    missing = {needed for name, needed in NEEDED_REQUESTS.items() if not judgement.statistics.get(name)}
+    assert missing == (set() if is_queued else {"pending_writes"})
 
 
 def test_the_same_seed_asks_for_the_same() -> None:
