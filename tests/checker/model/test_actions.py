@@ -65,6 +65,7 @@ def test_each_mode_has_the_result_of_the_reference(
     if bfs.complete and reference.complete:
         assert replace(bfs, mode="reference", seconds=reference.seconds, peak_memory=reference.peak_memory) == reference
     if default.complete and reference.complete:
+        assert default.verdict == reference.verdict
         assert (default.states, default.depth, default.unused) == (reference.states, reference.depth, reference.unused)
         expected = tuple(replace(each, goal_scope=None) for each in reference.properties)
         if default.counterexample:
