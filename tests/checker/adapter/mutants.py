@@ -26,6 +26,6 @@ NOT_ABOUT_SAFETY = {
 UNSAFE = [
     name
     for name, mutant in MUTANTS.items()
-    # The reference adapter always writes first. Writing last has the WRITE_MUTANTS of the queued adapter.
+    # The reference adapter writes before it sends, so no crash loses entries. WRITE_MUTANTS has such bugs.
     if mutant.violates not in NOT_ABOUT_SAFETY and not mutant.bounds.lost_entries
 ]
