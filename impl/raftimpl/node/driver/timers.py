@@ -88,9 +88,9 @@ class Timers:
             self._leader_heard = self._loop.time()
 
     def heard_from(self, sender: int) -> None:
-        """Note that a server is alive, for example while it sends a snapshot. This delays an election."""
+        """Note that a server is alive, for example during a snapshot transfer. Only the leader delays an election."""
         self._last_heard[sender] = self._loop.time()
-        if self._state.leader_id in (None, sender):
+        if self._state.leader_id == sender:
             self.reset_election()
 
     def disconnected(self, sender: int) -> None:
@@ -116,15 +116,22 @@ class Timers:
         if isinstance(input, core.Receive) and isinstance(input.message, core.AppendEntriesResponse):
             self._last_heard[input.sender] = self._loop.time()
 
+    def _after_pause(self, seconds: float) -> None:
+        """Postpone each deadline by the length of this process's own pause, during which it could not read messages.
+
+        Restarting the timers instead would keep a process that pauses regularly from ever reaching a timeout.
+        """
+        now = self._loop.time()
+        self._election_due = min(self._election_due + seconds, now + 2 * self._timing.election_timeout)
+        self._last_heard = {peer: min(heard + seconds, now) for peer, heard in self._last_heard.items()}
+
     def _check(self) -> None:
         """Enqueue an input for each expired timer, then schedule the next check."""
         now = self._loop.time()
         timing = self._timing
         try:
             if now - self._next_check > timing.election_timeout / 2:
-                # This server itself was delayed, and has not read the latest messages yet.
-                self.reset_election()
-                self._last_heard.clear()
+                self._after_pause(now - self._next_check)
             if self._is_leader:
                 self._enqueue(core.HeartbeatTimeout())
                 answering = filter(self.has_answered, self._raft.peers(self._state))
