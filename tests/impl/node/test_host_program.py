@@ -24,7 +24,7 @@ import uvloop
 
 from raftimpl.core.types import RequestVote
 from raftimpl.net import forks
-from raftimpl.net.sockets import open_connection
+from raftimpl.net.sockets import Resolver
 from raftimpl.node import ConfigurationError, DiskError, Reason, RequestRefusedError, TlsFiles
 from raftimpl.node.storage.files import SystemCalls
 from raftimpl.node.transport.dialer import detect_broken_network
@@ -246,7 +246,7 @@ async def test_no_thread_can_be_started(cluster: Cluster) -> None:
 
 def test_an_invalid_host_name_is_a_failed_connection() -> None:
     with pytest.raises(OSError, match="invalid host name"):
-        asyncio.run(open_connection("a..b", 1, None))
+        asyncio.run(Resolver().addresses("a..b", 1))
 
 
 # File descriptors

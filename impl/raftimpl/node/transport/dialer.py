@@ -16,7 +16,7 @@ from raftimpl.core.raft import MAX_APPEND_BYTES
 from raftimpl.core.types import Message
 from raftimpl.logs import logger
 from raftimpl.net.failures import report
-from raftimpl.net.sockets import open_connection
+from raftimpl.net.sockets import Resolver, open_connection
 from raftimpl.node.configuration import parse_url
 from raftimpl.node.errors import ConfigurationError, DiskError
 from raftimpl.node.membership import MembershipView
@@ -98,6 +98,7 @@ class Dialer:
         self._client_urls = client_urls
         self._given_urls = given_urls or {}
         self._tls = tls
+        self.resolver = Resolver()
         self._random = random or SystemRandom()
         self._dialing: dict[int, int] = {}  # token -> the server to connect to
         self.distrusted_by: dict[int, str] = {}
@@ -178,8 +179,7 @@ class Dialer:
         url, *other_urls = peer.peer_urls
         self._dialing[token] = to
         try:
-            async with asyncio.timeout(protocol.HANDSHAKE_TIMEOUT_S):
-                reader, writer, answer = await shake_hands(url, handshake, self._tls)
+            reader, writer, answer = await shake_hands(url, handshake, self._tls, self.resolver)
             if answer.refusal:
                 writer.close()
             self._require_accepted(handshake, answer, is_verified=proof is not None and answer.proof == proof.response)
@@ -211,8 +211,14 @@ class Dialer:
         All are asked at once, because an old URL may not answer in time. Raises PeerError if none confirms.
         """
         question = self._handshake(sender.number, NO_EPOCHS, token_to_confirm=token)
-        timeout_s = protocol.CONFIRMATION_TIMEOUT_S
-        answers = {url: asyncio.create_task(ask(url, question, self._tls, timeout_s)) for url in sender.peer_urls}
+
+        async def ask_in_time(url: str) -> protocol.HandshakeAnswer:
+            with suppress(TimeoutError):  # the limit includes the name lookup, because the sender is waiting
+                async with asyncio.timeout(protocol.CONFIRMATION_TIMEOUT_S):
+                    return await ask(url, question, self._tls, self.resolver)
+            return protocol.HandshakeAnswer("no answer in time")
+
+        answers = {url: asyncio.create_task(ask_in_time(url)) for url in sender.peer_urls}
         reasons = []
         try:
             for url, answer in answers.items():
@@ -253,28 +259,29 @@ def valid_urls(member: Member) -> tuple[str, ...]:
 
 
 async def shake_hands(
-    url: str, handshake: protocol.Handshake, tls: ssl.SSLContext | None
+    url: str, handshake: protocol.Handshake, tls: ssl.SSLContext | None, resolver: Resolver
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter, protocol.HandshakeAnswer]:
     """Connect to a server, and return the connection with the answer. Raises the errors in NO_CONNECTION."""
     address = parse_url("URL", url)
-    reader, writer = await open_connection(address.host, address.port, tls)
-    try:
-        detect_broken_network(writer)
-        protocol.write_frame(writer, ENCODER.encode(handshake))
-        encoded = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
-        return reader, writer, protocol.decode_answer(encoded)
-    except BaseException:
-        writer.close()
-        raise
+    addresses = await resolver.addresses(address.host, address.port)  # a slow lookup must not shorten the handshake
+    async with asyncio.timeout(protocol.HANDSHAKE_TIMEOUT_S):
+        reader, writer = await open_connection(address.host, address.port, addresses, tls)
+        try:
+            detect_broken_network(writer)
+            protocol.write_frame(writer, ENCODER.encode(handshake))
+            encoded = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
+            return reader, writer, protocol.decode_answer(encoded)
+        except BaseException:
+            writer.close()
+            raise
 
 
 async def ask(
-    url: str, question: protocol.Handshake, tls: ssl.SSLContext | None, timeout_s: float = protocol.HANDSHAKE_TIMEOUT_S
+    url: str, question: protocol.Handshake, tls: ssl.SSLContext | None, resolver: Resolver | None = None
 ) -> protocol.HandshakeAnswer:
     """Return the answer to a handshake, and close the connection. Errors of the network are refusals."""
     try:
-        async with asyncio.timeout(timeout_s):
-            _, writer, answer = await shake_hands(url, question, tls)
+        _, writer, answer = await shake_hands(url, question, tls, resolver or Resolver())
     except protocol.NO_CONNECTION as error:
         return protocol.HandshakeAnswer(str(error) or "no answer in time")
     writer.close()

@@ -217,6 +217,7 @@ class TcpTransport:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
+        self._dialer.resolver.close()
 
     # Sending
 
