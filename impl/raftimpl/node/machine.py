@@ -2,12 +2,14 @@
 
 import inspect
 import reprlib
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from copy import deepcopy
-from typing import Any, Protocol, TypeVar, get_type_hints, runtime_checkable
+from itertools import zip_longest
+from typing import Any, NamedTuple, Protocol, TypeVar, get_type_hints, runtime_checkable
 
 import msgspec
+from msgspec import inspect as schema
 
 from raftimpl.codec import ENCODER
 from raftimpl.node.errors import ConfigurationError, Reason, RequestRefusedError, StateMachineError
@@ -239,6 +241,7 @@ class CommandEncoder:
     def __init__(self, command_type: Any) -> None:
         self._decode = msgspec.msgpack.Decoder(command_type).decode
         self._skip = msgspec.msgpack.Decoder(msgspec.Raw).decode
+        self._type = schema_of(command_type)
 
     def encode(self, command: object) -> msgspec.Raw:
         """Raises RequestRefusedError, also if the `__post_init__` of a command raises TypeError or ValueError."""
@@ -256,6 +259,8 @@ class CommandEncoder:
         if decoded != command and repr(decoded) != repr(command):  # NaN and some records equal only themselves
             got = reprlib.repr(decoded)
             raise refusal(command, f"the machine would get {got}: see the annotation of its method apply")
+        if field := dropped_field(encoded, decoded, self._type):  # every node would stop at this command
+            raise refusal(command, f"the annotation of the machine's method apply has no field {field}")
         return msgspec.Raw(encoded)
 
 
@@ -263,24 +268,73 @@ def refusal(command: object, detail: str) -> RequestRefusedError:
     return RequestRefusedError(Reason.INVALID_COMMAND, f"{reprlib.repr(command)}: {detail}")
 
 
-def dropped_field(encoded: bytes, decoded: object) -> str | None:
-    """Return the name of a field that decoding has dropped, if any. msgspec ignores the fields that a type lacks."""
-    again = ENCODER.encode(decoded)
-    if again == encoded:
-        return None
+def schema_of(annotation: Any) -> schema.Type:
+    """Return the description of a type. If msgspec can decode the type but not describe it, accept any field."""
     try:
-        sent, known = (Counter(paths_in(msgspec.msgpack.decode(each))) for each in (encoded, again))
+        return schema.type_info(annotation)
+    except (TypeError, RecursionError):  # such as a Literal that mixes numbers and strings
+        return schema.AnyType()
+
+
+def dropped_field(encoded: bytes, decoded: object, kind: schema.Type) -> str | None:
+    """Return the path of a field that the type of a value does not declare, if any. msgspec ignores such fields.
+
+    A different encoding of the `decoded` value proves nothing: decoding can turn an int into a float, reorder a set, or
+    produce a default that is then omitted. Only the type tells whether a field is unknown.
+    """
+    with suppress(TypeError, ValueError, OverflowError, RecursionError):
+        if ENCODER.encode(decoded) == encoded:
+            return None
+    try:
+        parts = [EncodedPart("", msgspec.msgpack.decode(encoded), kind)]
     except (msgspec.DecodeError, TypeError):  # a dict has records as keys
         return None
-    return next((path.strip(".") or "of a tuple" for path in sent - known), None)
+    while parts:  # no recursion, because a valid command may be nested deeply
+        part = parts.pop()
+        if part.kind is None:
+            return part.path.strip(".") or "of a tuple"
+        parts += parts_of(part)
+    return None
 
 
-def paths_in(value: object, path: str = "") -> Iterator[str]:
-    """Yield the keys that lead to each part of a value. Positions are left out, because sets have no order."""
-    yield path
-    if isinstance(value, dict):
-        for key, item in value.items():
-            yield from paths_in(item, f"{path}.{key}")
-    elif isinstance(value, list):
-        for item in value:
-            yield from paths_in(item, path)
+class EncodedPart(NamedTuple):
+    """A part of a command as plain lists and dicts, with its declared type; `kind` is None for an unknown field."""
+
+    path: str
+    value: Any
+    kind: schema.Type | None
+
+
+def parts_of(whole: EncodedPart) -> list[EncodedPart]:
+    """Return the parts directly inside a value. A type that does not fit the value, as in a union, gives none."""
+    path, value, kind = whole
+    match kind, value:
+        case schema.Metadata(type=inner), _:
+            return [EncodedPart(path, value, inner)]
+        case schema.UnionType(types=alternatives), _:
+            return [EncodedPart(path, value, alternative) for alternative in alternatives]
+        case schema.CollectionType(item_type=item_type), list():
+            return [EncodedPart(path, item, item_type) for item in value]
+        case schema.DictType(value_type=item_type), dict():
+            return [EncodedPart(f"{path}.{key}", item, item_type) for key, item in value.items()]
+        case schema.TupleType(item_types=item_types), list():
+            return positional_parts(path, value, item_types)
+        case schema.NamedTupleType(fields=fields) | schema.StructType(array_like=True, tag=None, fields=fields), list():
+            return positional_parts(path, value, [field.type for field in fields])
+        case schema.StructType(array_like=True, tag=tag, fields=fields), list() if value[:1] == [tag]:
+            return positional_parts(path, value[1:], [field.type for field in fields])
+        case schema.DataclassType(fields=fields) | schema.TypedDictType(fields=fields), dict():
+            return named_parts(path, value, fields)
+        case schema.StructType(array_like=False, tag=tag, tag_field=tag_field, fields=fields), dict():
+            untagged = dict(value)
+            return named_parts(path, untagged, fields) if untagged.pop(tag_field, tag) == tag else []
+    return []
+
+
+def positional_parts(path: str, items: list[Any], types: Iterable[schema.Type]) -> list[EncodedPart]:
+    return [EncodedPart(path, item, kind) for item, kind in zip_longest(items, types)]
+
+
+def named_parts(path: str, items: dict[Any, Any], fields: Iterable[schema.Field]) -> list[EncodedPart]:
+    types = {field.encode_name: field.type for field in fields}
+    return [EncodedPart(f"{path}.{name}", item, types.get(name)) for name, item in items.items()]

@@ -9,15 +9,17 @@ import reprlib
 from asyncio import CancelledError
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import suppress
+from functools import cached_property
 from typing import Any, NamedTuple
 
+from msgspec import inspect as schema
 from msgspec.structs import replace
 
 from raftimpl.codec import ENCODER, decoder
 from raftimpl.core.types import Configuration, InvariantViolationError, MalformedInputError
 from raftimpl.node.disk_machine import OnDisk
 from raftimpl.node.errors import StateMachineError
-from raftimpl.node.machine import InOneStep, SteppedMachine, dropped_field, failure, name_of, result_type_of
+from raftimpl.node.machine import InOneStep, SteppedMachine, dropped_field, failure, name_of, result_type_of, schema_of
 from raftimpl.node.records import (
     BatchWithIds,
     Member,
@@ -76,7 +78,12 @@ class Replica:
         self.cluster_id: int | None = None
         """None before the first entries, and in a cluster that an earlier version has bootstrapped."""
         self.requests = AppliedRequests(result_type_of(self.machine))
-        self.decode_batch = decoder(BatchWithIds[self.stepped.command_type], "invalid batch")  # type: ignore[name-defined]
+        self._batch_type: Any = BatchWithIds[self.stepped.command_type]  # type: ignore[name-defined]
+        self.decode_batch: Callable[[bytes], BatchWithIds[Any]] = decoder(self._batch_type, "invalid batch")
+
+    @cached_property
+    def _batch_schema(self) -> schema.Type:
+        return schema_of(self._batch_type)
 
     @property
     def awaits_cluster_id(self) -> bool:
@@ -137,7 +144,9 @@ class Replica:
             if self.stepped.skips_invalid_commands or not is_batch(content):
                 return None
             raise self._unknown_command(str(error)) from error
-        if not self.stepped.skips_invalid_commands and (field := dropped_field(content or b"", batch.as_sent())):
+        if self.stepped.skips_invalid_commands:
+            return batch
+        if field := dropped_field(content or b"", batch.as_sent(), self._batch_schema):
             raise self._unknown_command(f"unknown field {field}")
         return batch
 

@@ -111,7 +111,7 @@ class PendingWrites:
             write = self._pop()
             if not write.future.done():  # otherwise, it was abandoned
                 writes.append(write)
-                size += len(write.command)
+                size += len(write.command) + len(write.request_id or "")
         if not writes:
             return None
         self._last_batch_at = self._loop.time()
