@@ -33,6 +33,7 @@ from raftimpl.node.driver.pacing import BatchRetry, BatchTimer, CatchUpThrottle
 from raftimpl.node.driver.pending_changes import PendingChanges, change_in, request_for
 from raftimpl.node.driver.pending_requests import PendingReads, PendingWrites, first_read_id
 from raftimpl.node.driver.recorder import StepRecorder
+from raftimpl.node.driver.shared_entries import with_plain_entries, with_shared_entries
 from raftimpl.node.driver.snapshotter import Snapshotter, load_in_steps, replica_from_disk
 from raftimpl.node.driver.timers import Timers
 from raftimpl.node.driver.work_queue import WorkQueue
@@ -448,8 +449,8 @@ class Driver:
             self.transport.refuse(input.sender, str(error))
             self.enqueue(core.CheckQuorum())  # step down: if the sender leads, there must not be two leaders
             return
-        self.state = step.state
-        for output in step.outputs:
+        self.state = with_shared_entries(step.state)
+        for output in map(with_plain_entries, step.outputs):
             if isinstance(output, core.Persist):
                 self.disk.append(output)
             else:
