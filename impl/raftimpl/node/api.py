@@ -123,7 +123,8 @@ class Node(Generic[Machine]):
             timing: Heartbeats and timeouts.
             limits: The sizes of batches and queues, and the distance between snapshots.
             force_new_cluster: Make this node the only member, after a majority is lost permanently. The cluster loses
-                the commands that this node lacks.
+                the commands that this node lacks. Pass it for one start only. The start is refused while the members
+                that answer could still form a quorum.
 
         Raises:
             ConfigurationError: An argument is invalid, the port is in use, or the cluster refuses this node.
@@ -190,6 +191,7 @@ class Node(Generic[Machine]):
                 recorder,
                 members.servers,
             )
+            bootstrap.abandon_interrupted_force(directory, members, driver.replica)
             has_moved = bootstrap.has_moved(configuration, system)
             resources = stack.pop_all()  # until here, an error closes all that was opened
         node = cls(configuration, driver, transport, resources)

@@ -19,8 +19,9 @@ from raftimpl.node.driver.driver import Driver
 from raftimpl.node.errors import DiskError
 from raftimpl.node.records import Sessions
 from raftimpl.node.replica import encoded_header, split_snapshot
-from raftimpl.node.storage.data_dir import RESTORED_INDEX, Members, restore_directory
+from raftimpl.node.storage.data_dir import RESTORED_INDEX, Members
 from raftimpl.node.storage.files import TEMPORARY_SUFFIX, File, Files
+from raftimpl.node.storage.new_directory import restore_directory
 from raftimpl.node.storage.snapshots import SYNC_BYTES
 from raftimpl.steps import Steps, split
 

@@ -5,27 +5,30 @@ import os
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
 from functools import partial
+from itertools import compress
 from pathlib import Path
 from types import UnionType
 from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
-from raftimpl.core.types import Configuration, Persist, Snapshot
+from raftimpl.core.types import Configuration, Log, Persist, Snapshot
 from raftimpl.logs import logger
 from raftimpl.net.tls import TlsFiles
 from raftimpl.node.configuration import NodeConfiguration, Url, at_new_urls, initial_members, parse_url, urls_by_name
 from raftimpl.node.disk_machine import MachineThread, OnDisk
 from raftimpl.node.driver.snapshotter import replica_from_disk
-from raftimpl.node.errors import ConfigurationError
+from raftimpl.node.errors import ConfigurationError, DiskError
 from raftimpl.node.limits import Limits, Timing
-from raftimpl.node.machine import takes
+from raftimpl.node.machine import UnknownMachine, takes
+from raftimpl.node.membership import membership_view_of
 from raftimpl.node.replica import NewMachine, Replica
 from raftimpl.node.storage.data_dir import DataDir, Members, is_new_directory, recorded_members, require_not_salvaged
 from raftimpl.node.storage.files import SYSTEM_CALLS, SystemCalls
-from raftimpl.node.transport.dialer import NO_EPOCHS, ask
-from raftimpl.node.transport.protocol import VERSION, Handshake, HandshakeAnswer
+from raftimpl.node.transport.dialer import NO_EPOCHS, AppliedClusterId, Dialer, ask
+from raftimpl.node.transport.protocol import NO_CONNECTION, VERSION, Handshake, HandshakeAnswer
 from raftimpl.node.transport.tls import client_context, require_usable
+from raftspec.quorum import majority
 
 Numbers = TypeVar("Numbers", Timing, Limits)
 
@@ -138,14 +141,14 @@ async def identity(
     members = configuration.members
     if is_new_directory(configuration.data_dir, system):
         return await first_identity(configuration), True
-    if configuration.force_new_cluster:
-        with (
-            closing(directory_class.create_or_open(configuration.data_dir, members, system)) as directory,
-            opened_machine(machine, directory, system) as new_machine,
-        ):
-            members = await force_new_cluster(directory, members, new_machine, has_moved(configuration, system))
-    require_not_salvaged(configuration.data_dir, system)
-    return members, False
+    if not configuration.force_new_cluster:
+        require_not_salvaged(configuration.data_dir, system)
+        return members, False
+    with closing(directory_class.create_or_open(configuration.data_dir, members, system)) as directory:
+        require_survivor(directory, members)
+        await require_lost_quorum(configuration, directory, system)
+        with opened_machine(machine, directory, system) as new_machine:
+            return await force_new_cluster(directory, members, new_machine, has_moved(configuration, system)), False
 
 
 async def first_identity(configuration: NodeConfiguration) -> Members:
@@ -199,6 +202,59 @@ async def ask_others(configuration: NodeConfiguration, question: Handshake) -> d
     return by_url
 
 
+def require_survivor(directory: DataDir, own: Members) -> None:
+    """Raise ConfigurationError unless a server has the data to begin a new cluster."""
+    log = directory.durable.log
+    last = last_configuration(log, own)
+    was_member = own.number in last.members | last.removed or directory.is_salvaged  # it may have lost its own addition
+    if not (log.last_index and was_member):
+        raise ConfigurationError(
+            f"`force_new_cluster=True`: {directory.path} has never caught up: expected the data directory of a"
+            " surviving server"
+        )
+
+
+async def require_lost_quorum(configuration: NodeConfiguration, directory: DataDir, system: SystemCalls) -> None:
+    """Raise ConfigurationError if the old cluster can still work, because forcing a new one would destroy it."""
+    own = configuration.members
+    if directory.forced_from is not None:  # the old members only answer a server of their own generation
+        own = replace(own, generation=directory.forced_from)
+    log = directory.durable.log
+    last = last_configuration(log, own)
+    replica = replica_from_disk(directory, log.last_index, UnknownMachine)
+    dialer = Dialer(own, directory, (), client_context(configuration.tls), system.random, configuration.given_urls)
+    dialer.applied_cluster_id = lambda: AppliedClusterId(replica.cluster_id, replica.awaits_cluster_id)
+    dialer.set_membership_view(membership_view_of(own.number, own.servers, last, replica, log))
+
+    async def is_running(peer: int) -> bool:
+        for _ in dialer.peers[peer].peer_urls:  # each attempt uses the next URL
+            try:
+                _, writer = await dialer.dial(peer, question=0)
+            except DiskError:
+                raise
+            except NO_CONNECTION:
+                continue
+            writer.close()
+            return True
+        return False
+
+    peers = sorted(last.all_voters & dialer.peers.keys())
+    with closing(dialer.resolver):
+        running = list(compress(peers, await asyncio.gather(*map(is_running, peers))))
+    can_rejoin = own.generation == configuration.members.generation and not directory.is_salvaged
+    usable = {*running, own.number} if can_rejoin else set(running)
+    if running and all(len(voters & usable) >= majority(len(voters)) for voters in last.voter_sets):
+        advice = "start without that option" if can_rejoin else "replace this member instead"
+        raise ConfigurationError(
+            f"`force_new_cluster=True` would destroy a cluster that still has a quorum (running:"
+            f" {', '.join(dialer.names[peer] for peer in running)}): {advice}, or stop the other members first"
+        )
+
+
+def last_configuration(log: Log, own: Members) -> Configuration:
+    return log.configuration_at(log.last_index) or Configuration(frozenset(range(own.initial_size)))
+
+
 async def force_new_cluster(
     directory: DataDir, own: Members, new_machine: NewMachine, is_moved: bool = False
 ) -> Members:
@@ -207,17 +263,12 @@ async def force_new_cluster(
     Unlike etcd, it also keeps the entries that it does not know to be committed: the lost leader may have acknowledged
     them. The result is a snapshot, so that later members never apply a change that has removed this server.
 
-    Raises DiskError, and ConfigurationError for a server without the data. After a crash, it can be repeated.
+    Raises DiskError and StateMachineError. After an error or a crash, the call can be repeated.
     """
     log = directory.durable.log
-    last = log.configuration_at(log.last_index) or Configuration(frozenset(range(own.initial_size)))
-    was_member = own.number in last.members | last.removed or directory.is_salvaged  # it may have lost its own addition
-    if not (log.last_index and was_member):
-        raise ConfigurationError(
-            f"`force_new_cluster=True`: {directory.path} has never caught up: expected the data directory of a"
-            " surviving server"
-        )
+    last = last_configuration(log, own)
     me = frozenset({own.number})
+    directory.begin_force(own.generation)  # before a disk machine stores commands that may never be committed
     replica = replica_from_disk(directory, log.last_index, new_machine)
     replica.applied_index = log.last_index + 1
     replica.last_change = replica.applied_index
@@ -234,7 +285,7 @@ async def force_new_cluster(
     directory.append(Persist(term, None, replica.applied_index + 1, snapshot=snapshot))
     await directory.sync()
     directory.record_commit(replica.applied_index)
-    directory.end_salvage()
+    directory.end_force()
     logger.warning(
         "forced a new cluster with this server as its only member;"
         " leave out `force_new_cluster=True` at the next start",
@@ -242,6 +293,28 @@ async def force_new_cluster(
         applied=replica.applied_index,
     )
     return own
+
+
+def abandon_interrupted_force(directory: DataDir, own: Members, replica: Replica) -> None:
+    """Let a server return to its old cluster after an interrupted `force_new_cluster`, if that has left no trace.
+
+    `replica` has applied the entries that the server knows to be committed. Raises DiskError if a return is unsafe.
+    """
+    if directory.forced_from is None:
+        return
+    interrupted = f"a start of {directory.path} with `force_new_cluster=True` was interrupted"
+    if directory.forced_from != own.generation:
+        raise DiskError(
+            f"{interrupted} after this server had left its cluster: repeat that start. If the old cluster works"
+            " again, replace this member instead (`remove_member`, `add_member`, `join=True`)"
+        )
+    if replica.on_disk and replica.on_disk.is_ahead:
+        raise DiskError(
+            f"{interrupted} after the state machine had applied uncommitted commands: repeat that start. To return to"
+            f" the old cluster instead, delete {replica.on_disk.thread.directory}, which the node then rebuilds"
+        )
+    directory.end_force()
+    logger.warning(f"{interrupted} before it had any effect; this server remains in its old cluster")
 
 
 def has_moved(configuration: NodeConfiguration, system: SystemCalls) -> bool:

@@ -18,7 +18,10 @@ from raftimpl.node.replica import NewMachine, Replica
 from raftimpl.node.storage import data_dir, wal
 from raftimpl.node.storage.files import CHUNK_BYTES, SYSTEM_CALLS, Files, SystemCalls
 from raftimpl.node.storage.inspection import Inspection
+from raftimpl.node.storage.new_directory import empty_directory
 from raftimpl.node.storage.snapshots import Snapshots
+
+MACHINE_ADVICE = "machine/ is not salvaged, but may contain later commands: keep it, and read it with your own tools"
 
 
 def salvaged_replica(found: Inspection, new_machine: NewMachine) -> Replica:
@@ -46,7 +49,7 @@ def salvage(found: Inspection, target: Path, name: str | None = None, system: Sy
     if not found.log.last_index:
         raise DiskError(
             f"nothing in {found.path} can be saved: it has no intact snapshot, and no log from entry 1. Use the"
-            " directory of another server, or a backup"
+            f" directory of another server, or a backup{f'. {MACHINE_ADVICE}' if found.has_machine_files else ''}"
         )
     try:
         replica = salvaged_replica(found, UnknownMachine)
@@ -61,7 +64,7 @@ def salvage(found: Inspection, target: Path, name: str | None = None, system: Sy
 
     files = Files(system)
     target = target.absolute()
-    with data_dir.empty_directory(files, target):
+    with empty_directory(files, target):
         if log.snapshot.content and found.snapshots:
             chunks = found.snapshots.read(log.snapshot.content)
             Snapshots(files, target / data_dir.SNAPSHOTS).save(log.snapshot.last_included_index, chunks)

@@ -10,8 +10,9 @@ from raftimpl.core.types import MalformedInputError
 from raftimpl.etcd.services.maintenance import PAGE_BYTES
 from raftimpl.node.errors import ConfigurationError
 from raftimpl.node.replica import Replica
-from raftimpl.node.storage.data_dir import RESTORED_INDEX, Members, restore_directory
+from raftimpl.node.storage.data_dir import RESTORED_INDEX, Members
 from raftimpl.node.storage.files import CHUNK_BYTES, SYSTEM_CALLS, SystemCalls
+from raftimpl.node.storage.new_directory import restore_directory
 from raftimpl.node.storage.snapshots import MAX_SNAPSHOT_BYTES
 from raftimpl.server.config.options import ServerOptions, data_dir_of, members_of
 from raftimpl.store.contents import Contents

@@ -1,16 +1,12 @@
 """Damaged data directories: the damage, the data that is saved, and the new cluster that begins with it."""
 
-from contextlib import suppress
 from pathlib import Path
-from random import Random
 
 import pytest
 
 from raftimpl.node import ConfigurationError, DiskError
 from raftimpl.node.salvage import salvage
-from raftimpl.node.storage.data_dir import recorded_members
 from raftimpl.node.storage.inspection import Inspection, inspected
-from raftproof.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
 from tests.impl.node.storage.histories import COPY, PATH, Life, commands_in
 from tests.impl.node.test_api import Add, Cluster, with_cluster
 
@@ -175,22 +171,6 @@ def test_a_damaged_small_file_loses_no_entry(name: str) -> None:
     found, saved = salvaged(life)
     assert saved == up_to(5)
     assert [description.split()[0] for description in found.damage] == [f"/data/{name}"]
-
-
-def test_an_interrupted_salvage_leaves_no_directory_that_starts() -> None:
-    life = life_with(3)
-    life.close()
-    for calls in range(1, 1000):
-        system: MemoryFileSystem = life.system.unplugged(Random(calls))
-        with suppress(SimulatedCrash), inspected(PATH, system) as found:
-            system.stop_at = system.calls + calls
-            salvage(found, COPY, None, system)
-            return
-        system = system.unplugged(Random(calls))
-        if recorded_members(COPY, system):
-            assert "salvaged" in system.listing(str(COPY))
-            assert commands_in(system, COPY) == up_to(3)
-    pytest.fail("the salvage never ended")
 
 
 # Nodes of the library

@@ -18,7 +18,8 @@ from raftimpl.core.types import DurableState, Log, MalformedInputError, Snapshot
 from raftimpl.etcd.services.maintenance import snapshot_of
 from raftimpl.node.errors import ConfigurationError, DiskError
 from raftimpl.node.replica import Replica
-from raftimpl.node.storage.data_dir import DataDir, restore_directory
+from raftimpl.node.storage.data_dir import DataDir
+from raftimpl.node.storage.new_directory import restore_directory
 from raftimpl.server.backups import read_backup, restore
 from raftimpl.server.config.options import ServerOptions, configuration_of
 from raftimpl.store.errors import RequestError

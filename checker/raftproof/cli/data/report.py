@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from raftimpl.core.types import MalformedInputError
-from raftimpl.node.salvage import salvaged_replica
+from raftimpl.node.salvage import MACHINE_ADVICE, salvaged_replica
 from raftimpl.node.storage.inspection import Inspection
 from raftimpl.store.machine import StoreMachine
 from raftproof.wording import counted
@@ -32,6 +32,7 @@ class DirectoryReport(msgspec.Struct, frozen=True):
     path: str
     damage: list[str]
     is_salvaged: bool
+    has_machine_files: bool
     server: str | None
     cluster_id: str | None
     generation: int | None
@@ -53,6 +54,7 @@ def report_of(found: Inspection) -> DirectoryReport:
         path=str(found.path),
         damage=found.damage,
         is_salvaged=found.is_salvaged,
+        has_machine_files=found.has_machine_files,
         server=found.members.me.name if found.members else None,
         cluster_id=f"{found.identity.cluster:x}" if found.identity else None,
         generation=found.members.generation if found.members else None,
@@ -154,6 +156,8 @@ def directory_text(report: DirectoryReport) -> str:
         rows += [("lost", loss) for loss in losses(report)]
     if report.may_have_replaced_entries:
         rows.append(("warning", "lost records may have replaced the last readable entries; a salvage applies them"))
+    if report.has_machine_files and not report.is_complete:
+        rows.append(("warning", MACHINE_ADVICE))
     if report.is_salvaged:
         rows.append(("warning", "this is a salvaged copy: it can only begin a new cluster"))
     heading = f"{report.path}: {'DAMAGED' if report.damage else 'intact'}"

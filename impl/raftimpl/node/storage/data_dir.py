@@ -10,6 +10,8 @@
     snapshots/     snapshots of the state machine
     machine/       the files of a state machine on disk
     salvaged       only in a copy of a damaged directory, until it has begun a new cluster
+    unfinished     only while a restore or a salvage creates the directory
+    forcing        only while `force_new_cluster` changes the directory
 
 `identity` is written last; a directory without it was never fully created.
 
@@ -23,15 +25,15 @@ import asyncio
 import os
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Executor, Future
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from threading import Lock
 from typing import TypeVar
 
 from msgspec.structs import replace
 
-from raftimpl.core.types import InvariantViolationError, MalformedInputError, Persist, Snapshot, Value
-from raftimpl.node.errors import DamageError, DiskError
+from raftimpl.core.types import InvariantViolationError, MalformedInputError, Persist, Value
+from raftimpl.node.errors import DamageError, DiskError, StateMachineError
 from raftimpl.node.records import Member
 from raftimpl.node.storage import wal
 from raftimpl.node.storage.commit_file import CommitFile, encode_index
@@ -43,6 +45,7 @@ from raftimpl.node.storage.files import (
     Files,
     SystemCalls,
     WaitingFiles,
+    is_missing,
 )
 from raftimpl.node.storage.snapshots import MAX_SNAPSHOT_BYTES, Snapshots, snapshot_index
 
@@ -58,7 +61,9 @@ COMMITTED = "committed"
 SNAPSHOTS = "snapshots"
 MACHINE = "machine"
 SALVAGED = "salvaged"
-NAMES = (LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS, MACHINE, SALVAGED)
+UNFINISHED = "unfinished"
+FORCING = "forcing"
+NAMES = (LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS, MACHINE, SALVAGED, UNFINISHED, FORCING)
 
 LOST_AND_FOUND = "lost+found"
 """A new file system has this directory in its root, which operators use as the data directory."""
@@ -154,6 +159,8 @@ class DataDir:
         self._lock = lock
         check_owner(files, path / IDENTITY, identity)
         self.is_salvaged = SALVAGED in files.names(path)
+        self.forced_from = files.read_json(path / FORCING, int) if FORCING in files.names(path) else None
+        """The generation before an unfinished `force_new_cluster`; None if there is no such attempt."""
         if EPOCHS not in files.names(path) and EARLIER_EPOCHS in files.names(path):
             files.rename(path / EARLIER_EPOCHS, path / EPOCHS)
         epochs = files.read_json(path / EPOCHS, Epochs)
@@ -205,13 +212,15 @@ class DataDir:
         path = path.absolute()
         lock = acquire_lock(files, path)
         try:
+            if UNFINISHED in files.names(path):
+                raise DiskError(f"the restore or salvage that creates {path} was interrupted: run it again")
             if IDENTITY not in files.names(path):
                 require_no_data(files, path)
                 create_directory(files, path, members)
             return cls(files, path, lock, members.identity)
         except BaseException as error:
             lock.close()
-            if isinstance(error, DiskError) and isinstance(error.__cause__, FileNotFoundError):
+            if isinstance(error, DiskError) and is_missing(error):
                 raise DamageError(
                     f"{error}: restore it from an up-to-date copy; do not start the server without it"
                 ) from error.__cause__
@@ -281,11 +290,18 @@ class DataDir:
         self._run_guarded(self._committed.write, index)
 
     def sync_commit(self) -> None:
+        self._require_usable()  # an idle server must also notice that work in the background has failed
         if self._committed.is_dirty and (self._commit_sync is None or self._commit_sync.done()):
             self._commit_sync = self._storing.submit(self._run_guarded, self._committed.sync)
 
     async def sync_commit_now(self) -> None:
         await self._run(self._syncing, self._committed.sync)
+
+    def begin_force(self, generation: int) -> None:
+        """Record that `force_new_cluster` begins, so that a later start notices if it was interrupted."""
+        if self.forced_from is None:
+            self._files.replace_json(self.path / FORCING, generation)
+            self.forced_from = generation
 
     def begin_generation(self, members: Members) -> None:
         """Record the next generation of this server, and forget its peers, whose numbers may be used again."""
@@ -293,11 +309,12 @@ class DataDir:
         self._peer_epochs.clear()
         self._files.replace_json(self.path / PEERS, self._peer_epochs)
 
-    def end_salvage(self) -> None:
-        """Let a salvaged directory start as an ordinary member. Its new cluster must be durable."""
-        if self.is_salvaged:
-            self._files.remove(self.path / SALVAGED)
-            self._files.sync_directory(self.path)
+    def end_force(self) -> None:
+        """Allow ordinary starts again. The new cluster must be durable, unless the attempt has changed nothing."""
+        for name in (SALVAGED, FORCING):
+            if name in self._files.names(self.path):
+                self._files.remove(self.path / name)
+                self._files.sync_directory(self.path)
 
     async def record_members(self, members: Members) -> None:
         """Record new addresses in the identity. Raises DiskError."""
@@ -318,7 +335,7 @@ class DataDir:
         than MAX_SNAPSHOT_BYTES, or if `load` raises it.
         """
         snapshot_index(name)  # raises for an invalid name
-        writer = await self._run(self._receiving, self._snapshots.new_writer)
+        writer = self._snapshots.new_writer()
         try:
             async for chunk in chunks:
                 if writer.size + len(chunk) > MAX_SNAPSHOT_BYTES:
@@ -326,8 +343,8 @@ class DataDir:
                 await self._run(self._receiving, writer.write, chunk)
             return await self._run(self._receiving, writer.load_and_finish, name, load)
         except BaseException:
-            if self._failure is None:
-                self._receiving.submit(self._run_guarded, writer.discard)
+            if not isinstance(self._failure, ClosedError):  # also after an error, because a full disk needs the space
+                self._receiving.submit(writer.discard)
             raise
 
     def read_snapshot(self, name: bytes) -> Iterator[bytes]:
@@ -361,9 +378,8 @@ class DataDir:
             self._receiving.shutdown()
             with suppress(DiskError):  # the next start would only know an earlier commit index
                 self._committed.sync()
-            self._log.close()
-            self._committed.close()
-            self._lock.close()
+            with self._lock, closing(self._committed), closing(self._log):  # an error must not leave others open
+                self._snapshots.close()
 
     def _require_usable(self) -> None:
         if self._failure is not None:
@@ -375,7 +391,7 @@ class DataDir:
             self._require_usable()
         try:
             return work(*arguments)
-        except MalformedInputError:
+        except (MalformedInputError, StateMachineError):  # the disk is not at fault
             raise
         except BaseException as error:
             self._failure = self._failure or error
@@ -422,39 +438,6 @@ def take_lock(lock: File) -> None:
         raise DiskError(
             f"{lock.path.parent} is in use by {holder}: stop that server first, or use another data directory"
         )
-
-
-@contextmanager
-def empty_directory(files: Files, path: Path) -> Iterator[None]:
-    """Lock a directory, and prepare it for its first data. Raises DiskError if it already contains some."""
-    occupied = DiskError(f"{path} already contains the data of a server: expected an empty or a new directory")
-    if not is_new_directory(path, files.system):  # before the lock, which would change the directory
-        raise occupied
-    with acquire_lock(files, path):
-        if IDENTITY in files.names(path):
-            raise occupied
-        require_no_data(files, path)
-        yield
-
-
-def restore_directory(
-    path: Path, chunks: Iterator[bytes], members_of: Callable[[str], Members], system: SystemCalls = SYSTEM_CALLS
-) -> Members:
-    """Create the data directory of a server in a new cluster that begins with a snapshot; return the members.
-
-    The snapshot must contain the state after entry RESTORED_INDEX. `members_of` gets its SHA-256 in hexadecimal.
-    Raises DiskError if the directory already contains data.
-    """
-    files = Files(system)
-    path = path.absolute()
-    with empty_directory(files, path):
-        name = Snapshots(files, path / SNAPSHOTS).save(RESTORED_INDEX, chunks)
-        checksum = name.decode().partition("-")[2]
-        members = members_of(checksum)
-        snapshot = Snapshot(RESTORED_INDEX, RESTORED_TERM, name)
-        hard = wal.WalHardState(RESTORED_TERM, None, snapshot, RESTORED_INDEX)
-        create_directory(files, path, members, hard)
-        return members
 
 
 def require_no_data(files: Files, path: Path) -> None:

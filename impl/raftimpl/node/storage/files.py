@@ -136,6 +136,11 @@ def lacks_descriptor(error: DiskError) -> bool:
     return isinstance(error.__cause__, OSError) and error.__cause__.errno in (errno.EMFILE, errno.ENFILE)
 
 
+def is_missing(error: DiskError) -> bool:
+    """Return whether an operation failed because its file does not exist."""
+    return isinstance(error.__cause__, FileNotFoundError)
+
+
 class File:
     """An open file. All methods raise DiskError."""
 

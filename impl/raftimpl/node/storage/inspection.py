@@ -22,6 +22,7 @@ class Inspection:
 
     Attributes:
         damage: One sentence for each damaged place. Without any, a server can start with the directory.
+        has_machine_files: Whether a disk machine keeps its own files here. They are neither checked nor salvaged.
         identity: The ids of the cluster and the server; None if no file has them.
         members: The content of the file `identity`; None if it is lost.
         openings: How often the directory was opened; 0 if that is lost.
@@ -40,6 +41,9 @@ class Inspection:
         self._files = files
         self._names = files.names(path)
         self.is_salvaged = data_dir.SALVAGED in self._names
+        self.has_machine_files = data_dir.MACHINE in self._names
+        if data_dir.UNFINISHED in self._names:
+            self.damage.append(f"the restore or salvage that creates {path} was interrupted")
         self.members = data_dir.recorded_members(path, files.system)
         self.identity = self._attempt(self._read_identity)
         epochs = self._attempt(self._read_epochs) or data_dir.Epochs()

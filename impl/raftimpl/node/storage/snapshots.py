@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import TypeVar
 
 from raftimpl.core.types import MalformedInputError
-from raftimpl.node.errors import DamageError, MissingSnapshotError
-from raftimpl.node.storage.files import TEMPORARY_SUFFIX, Files
+from raftimpl.node.errors import DamageError, DiskError, MissingSnapshotError
+from raftimpl.node.storage.files import TEMPORARY_SUFFIX, File, Files, is_missing
 
 T = TypeVar("T")
 
@@ -55,11 +55,28 @@ class Snapshots:
         self._writer_numbers = itertools.count(1)
         self._removing = threading.Lock()
         self._being_read: list[bytes] = []  # a removed file stays readable, unless `remove_before` shrinks it
+        self._open_files: list[File] = []  # of readers and writers, which a stopping node may abandon
         # Only complete and durable snapshots.
         self.names = {name for name in map(str.encode, files.names(directory)) if NAME.fullmatch(name)}
 
     def path(self, name: bytes) -> Path:
         return self.directory / name.decode("ascii")
+
+    @contextlib.contextmanager
+    def holding(self, file: File) -> Iterator[File]:
+        """Keep a file open until the end of the block, or until `close`."""
+        self._open_files.append(file)
+        try:
+            yield file
+        finally:
+            self._open_files.remove(file)
+            file.close()
+
+    def close(self) -> None:
+        """Close the files of all unfinished readers and writers, and refuse new readers."""
+        self.names.clear()
+        for file in self._open_files.copy():
+            file.close()
 
     def new_writer(self) -> "SnapshotWriter":
         return SnapshotWriter(self, self.directory / f"{next(self._writer_numbers)}{TEMPORARY_SUFFIX}")
@@ -109,7 +126,7 @@ class Snapshots:
     def _verify_and_read(self, name: bytes) -> Iterator[bytes]:
         if name not in self.names:
             raise MissingSnapshotError(f"there is no snapshot {name!r} in {self.directory}")
-        with self.files.open(self.path(name), os.O_RDONLY, "read") as file:
+        with self.holding(self.files.open(self.path(name), os.O_RDONLY, "read")) as file:
             yield b""
             found = hashlib.sha256()
             for chunk in file.chunks():
@@ -126,11 +143,19 @@ class Snapshots:
             older = sorted(other for other in self.names.copy() if other[:16] < name[:16])
             self.names.difference_update(older)
             for other in older:
-                with self.files.open(self.path(other)) as file:
-                    self.files.remove(file.path)
-                    self.files.sync_directory(self.directory)
-                    if other not in self._being_read:
-                        file.shrink_gradually()
+                try:
+                    self._remove(other)
+                except DiskError as error:
+                    # A snapshot that arrives twice can be listed again just after its file was removed.
+                    if not is_missing(error):
+                        raise
+
+    def _remove(self, name: bytes) -> None:
+        with self.files.open(self.path(name)) as file:
+            self.files.remove(file.path)
+            self.files.sync_directory(self.directory)
+            if name not in self._being_read:
+                file.shrink_gradually()
 
     def keep_only(self, name: bytes) -> None:
         """Remove all other snapshots and all temporary files. To be called before any `new_writer`."""
@@ -146,12 +171,21 @@ class SnapshotWriter:
 
     def __init__(self, snapshots: Snapshots, path: Path) -> None:
         self._snapshots = snapshots
-        self._file = snapshots.files.create(path)
+        self._path = path
+        self._created: File | None = None
+        self._open = contextlib.ExitStack()
         self._sum = hashlib.sha256()
         self.size = 0
         """The number of bytes written so far."""
         self._lock = threading.RLock()
         self._is_renamed = False
+
+    @property
+    def _file(self) -> File:
+        """The file, which is created on first use, when the caller already has a writer that it can discard."""
+        if self._created is None:
+            self._created = self._open.enter_context(self._snapshots.holding(self._snapshots.files.create(self._path)))
+        return self._created
 
     def write(self, chunk: bytes) -> None:
         with self._lock:
@@ -167,8 +201,8 @@ class SnapshotWriter:
             name = snapshot_name(index, self._sum.hexdigest())
             snapshots = self._snapshots
             self._file.sync()
-            self._file.close()
-            snapshots.files.rename(self._file.path, snapshots.path(name))
+            self._open.close()
+            snapshots.files.rename(self._path, snapshots.path(name))
             self._is_renamed = True
             snapshots.files.sync_directory(snapshots.directory)
             snapshots.names.add(name)
@@ -189,6 +223,6 @@ class SnapshotWriter:
 
     def discard(self) -> None:
         with self._lock:
-            self._file.close()
-            if not self._is_renamed:
-                self._snapshots.files.remove(self._file.path)
+            self._open.close()
+            if self._created and not self._is_renamed:
+                self._snapshots.files.remove(self._path)

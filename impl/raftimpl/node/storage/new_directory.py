@@ -1,0 +1,77 @@
+"""Create a data directory from existing data, as a restore and a salvage do. An interrupted attempt can be repeated."""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from raftimpl.core.types import Snapshot
+from raftimpl.node.errors import DiskError
+from raftimpl.node.storage import wal
+from raftimpl.node.storage.data_dir import (
+    IDENTITY,
+    RESTORED_INDEX,
+    RESTORED_TERM,
+    SALVAGED,
+    SNAPSHOTS,
+    UNFINISHED,
+    WAL,
+    Members,
+    acquire_lock,
+    create_directory,
+    is_new_directory,
+    require_no_data,
+)
+from raftimpl.node.storage.files import SYSTEM_CALLS, Files, SystemCalls
+from raftimpl.node.storage.snapshots import Snapshots
+
+
+@contextmanager
+def empty_directory(files: Files, path: Path) -> Iterator[None]:
+    """Lock a directory, so that a restore or a salvage can fill it. Raises DiskError if it already contains data.
+
+    The directory is marked as unfinished until the block succeeds. Servers refuse such a directory, which they might
+    otherwise mistake for a new one, and the next attempt clears it.
+    """
+    occupied = DiskError(f"{path} already contains the data of a server: expected an empty or a new directory")
+    # Checked before taking the lock, which would change the directory.
+    if not (is_new_directory(path, files.system) or UNFINISHED in files.names(path)):
+        raise occupied
+    with acquire_lock(files, path):
+        if UNFINISHED in files.names(path):
+            clear_unfinished(files, path)
+        if IDENTITY in files.names(path):
+            raise occupied
+        require_no_data(files, path)
+        files.replace(path / UNFINISHED, b"A restore or a salvage has not finished creating this directory.\n")
+        yield
+        files.remove(path / UNFINISHED)
+        files.sync_directory(path)
+
+
+def clear_unfinished(files: Files, path: Path) -> None:
+    """Remove the data that an interrupted restore or salvage has written."""
+    for directory in (path / WAL, path / SNAPSHOTS, path):
+        for name in files.names(directory):
+            if directory != path or name in (IDENTITY, SALVAGED):
+                files.remove(directory / name)
+        files.sync_directory(directory)
+
+
+def restore_directory(
+    path: Path, chunks: Iterator[bytes], members_of: Callable[[str], Members], system: SystemCalls = SYSTEM_CALLS
+) -> Members:
+    """Create the data directory of a server in a new cluster that begins with a snapshot; return the members.
+
+    The snapshot must contain the state after entry RESTORED_INDEX. `members_of` gets its SHA-256 in hexadecimal.
+    Raises DiskError if the directory already contains data.
+    """
+    files = Files(system)
+    path = path.absolute()
+    with empty_directory(files, path):
+        name = Snapshots(files, path / SNAPSHOTS).save(RESTORED_INDEX, chunks)
+        checksum = name.decode().partition("-")[2]
+        members = members_of(checksum)
+        snapshot = Snapshot(RESTORED_INDEX, RESTORED_TERM, name)
+        hard = wal.WalHardState(RESTORED_TERM, None, snapshot, RESTORED_INDEX)
+        create_directory(files, path, members, hard)
+        return members
