@@ -75,11 +75,17 @@ class Node(Generic[Machine]):
     """
 
     def __init__(
-        self, configuration: NodeConfiguration, driver: Driver, transport: TcpTransport, resources: AsyncExitStack
+        self,
+        configuration: NodeConfiguration,
+        driver: Driver,
+        transport: TcpTransport,
+        system: SystemCalls,
+        resources: AsyncExitStack,
     ) -> None:
         self.configuration = configuration
         self.driver = driver
         self._transport = transport
+        self._system = system
         self._changes = MemberChanges(configuration, driver, transport)
         # This task owns the resources, so an error releases them too.
         self._running = asyncio.create_task(self._run(resources))
@@ -194,7 +200,7 @@ class Node(Generic[Machine]):
             bootstrap.abandon_interrupted_force(directory, members, driver.replica)
             has_moved = bootstrap.has_moved(configuration, system)
             resources = stack.pop_all()  # until here, an error closes all that was opened
-        node = cls(configuration, driver, transport, resources)
+        node = cls(configuration, driver, transport, system, resources)
         if has_moved:
             resources.callback(asyncio.create_task(node._changes.publish_move(directory)).cancel)
         return node
@@ -339,7 +345,7 @@ class Node(Generic[Machine]):
             DiskError: The file cannot be written. The node continues, and an earlier file of this name is intact.
             StateMachineError: The machine has failed to make a snapshot.
         """
-        await back_up(self.driver, Path(file).absolute())
+        await back_up(self.driver, Path(file).absolute(), self._system)
 
     async def wait_for_change(self) -> None:
         """Wait until this node applies an entry, learns of a change of the leader, or stops."""

@@ -20,7 +20,7 @@ from raftimpl.node.errors import DiskError
 from raftimpl.node.records import Sessions
 from raftimpl.node.replica import encoded_header, split_snapshot
 from raftimpl.node.storage.data_dir import RESTORED_INDEX, Members
-from raftimpl.node.storage.files import TEMPORARY_SUFFIX, File, Files
+from raftimpl.node.storage.files import SYSTEM_CALLS, TEMPORARY_SUFFIX, File, Files, SystemCalls
 from raftimpl.node.storage.new_directory import restore_directory
 from raftimpl.node.storage.snapshots import SYNC_BYTES
 from raftimpl.steps import Steps, split
@@ -30,7 +30,7 @@ FORMAT = b"raftimpl backup 1\n"
 HASH_BYTES = hashlib.sha256().digest_size
 
 
-async def back_up(driver: Driver, path: Path) -> None:
+async def back_up(driver: Driver, path: Path, system: SystemCalls) -> None:
     """Write a backup with all commands that are committed now: see `Node.backup`."""
     await driver.confirm_read()
     snapshot: asyncio.Future[Generator[bytes, None, None]] = asyncio.get_running_loop().create_future()
@@ -48,16 +48,16 @@ async def back_up(driver: Driver, path: Path) -> None:
     finally:
         snapshot.cancel()
     try:
-        await to_thread(write_backup, path, snapshot.result())
+        await to_thread(write_backup, Files(system), path, snapshot.result())
     except DiskError:
         driver.require_running()  # a disk machine ends its snapshot when the node stops
         raise
 
 
-def write_backup(path: Path, snapshot: Generator[bytes, None, None]) -> None:
+def write_backup(files: Files, path: Path, snapshot: Generator[bytes, None, None]) -> None:
     """Write a backup durably. After an error, an earlier file of this name is intact. Raises DiskError."""
-    files = Files()
-    unfinished = path.parent / f"{path.name}.{os.urandom(4).hex()}{TEMPORARY_SUFFIX}"  # others may write it, too
+    unique = files.system.random.randbytes(4).hex()  # others may write the same backup
+    unfinished = path.parent / f"{path.name}.{unique}{TEMPORARY_SUFFIX}"
     header = next(snapshot)  # only a generator that has begun passes `close` on
     checksum = hashlib.sha256()
     size = 0
@@ -86,6 +86,7 @@ def restore_backup(
     data_dir: str | os.PathLike[str],
     *,
     token: str = "",
+    system: SystemCalls = SYSTEM_CALLS,
 ) -> None:
     """Create the data directory of one node of a new cluster, which begins with the state in a file of `Node.backup`.
 
@@ -98,6 +99,7 @@ def restore_backup(
         peers: The members of the new cluster. They need not be those of the old one.
         data_dir: A new or empty directory.
         token: As for `Node.start`. Give a new one each time that you restore the same file.
+        system: The access to files, which simulations replace.
 
     Raises:
         ConfigurationError: An argument is invalid.
@@ -109,7 +111,7 @@ def restore_backup(
         return initial_members("peers", urls, name, f"{token}{checksum}")
 
     members_of("")  # an invalid argument must not leave a half-made directory
-    with Files().open(Path(file), os.O_RDONLY, "read") as backup:
+    with Files(system).open(Path(file), os.O_RDONLY, "read") as backup:
         for _ in verified_snapshot(backup):
             pass
         try:
@@ -117,7 +119,7 @@ def restore_backup(
         except MalformedInputError as error:
             raise DiskError(f"{file} is damaged: {error}") from error
         new_header = encoded_header(Sessions(RESTORED_INDEX, (), requests=header.requests))
-        restore_directory(Path(data_dir), chain((new_header,), state), members_of)
+        restore_directory(Path(data_dir), chain((new_header,), state), members_of, system)
 
 
 def verified_snapshot(backup: File) -> Iterator[bytes]:

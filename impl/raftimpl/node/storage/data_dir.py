@@ -27,7 +27,6 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequenc
 from concurrent.futures import Executor, Future
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
-from threading import Lock
 from typing import TypeVar
 
 from msgspec.structs import replace
@@ -175,7 +174,7 @@ class DataDir:
             )
         self._epochs = epochs.opened_again(self._log.records, files.system.random.getrandbits(63))
         self.incarnation = self._epochs.count
-        self._epochs_lock = Lock()  # the pool `_storing` has several threads that change both files of epochs
+        self._epochs_lock = files.system.new_lock()  # several threads of `_storing` change both files of epochs
         self.durable = self._log.recovered.durable
         self._committed = CommitFile(files, path / COMMITTED, self.durable.log.last_index)
         self.commit_index = self._committed.recovered

@@ -74,6 +74,12 @@ class SystemCalls:
         except RuntimeError as error:
             raise DiskError(f"cannot start the threads of the data directory: {error}; see ulimit -u") from error
 
+    def new_lock(self) -> contextlib.AbstractContextManager[object]:
+        return threading.Lock()
+
+    def new_event(self) -> threading.Event:
+        return threading.Event()
+
     def close(self, descriptor: int) -> None:
         with contextlib.suppress(OSError):
             fcntl.flock(descriptor, fcntl.LOCK_UN)  # a child that was just forked may still have a copy
@@ -329,7 +335,7 @@ class WaitingFiles(Files):
 
     def __init__(self, system: SystemCalls) -> None:
         super().__init__(system)
-        self._stopped = threading.Event()
+        self._stopped = system.new_event()
         self._warn = RateLimitedWarning("waiting for a free file descriptor")
 
     def open(self, path: Path, flags: int = os.O_RDWR, action: str = "open") -> File:

@@ -53,7 +53,7 @@ class Snapshots:
         self.files = files
         self.directory = directory
         self._writer_numbers = itertools.count(1)
-        self._removing = threading.Lock()
+        self._removing = files.system.new_lock()
         self._being_read: list[bytes] = []  # a removed file stays readable, unless `remove_before` shrinks it
         self._open_files: list[File] = []  # of readers and writers, which a stopping node may abandon
         # Only complete and durable snapshots.
