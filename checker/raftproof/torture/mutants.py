@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Apply, Input, Output, ReadReady, Restore, Role, Send, Snapshot
 from raftimpl.node import Node
+from raftimpl.node.driver.applier import Applier
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.driver.interfaces import Receiver
 from raftimpl.node.records import Member
@@ -48,6 +49,8 @@ class ServerMutant(NamedTuple):
         """The classes of the server. With a wrong rule in the core, the server does not check itself."""
         if issubclass(self.broken, Raft):
             return Build(raft=self.broken, driver=UncheckedDriver)
+        if issubclass(self.broken, Applier):
+            return Build(driver=type("MutantDriver", (Driver,), {"applier_class": self.broken}))
         classes = [self.broken if issubclass(self.broken, correct) else correct for correct in Build()]
         return Build._make(classes)
 
@@ -128,7 +131,7 @@ class ForgetsVote(Driver):
 class ConfirmsReadsAtOnce(Driver):
     """Linearizable reads are answered from the server's own state, without asking a quorum."""
 
-    async def confirm_read(self) -> None:
+    async def confirm_read(self, is_probe: bool = False) -> None:
         """Return without asking a quorum."""
 
 
@@ -154,7 +157,7 @@ class AcknowledgesProposals(Driver):
                 self._writes.on_applied(applied, content)
 
 
-class KeepsStoreAtSnapshot(Driver):
+class KeepsStoreAtSnapshot(Applier):
     """A server that receives a snapshot keeps its old store."""
 
     def _restore(self, snapshot: Snapshot, source: Replica | Iterable[bytes]) -> Steps[None]:
@@ -164,7 +167,7 @@ class KeepsStoreAtSnapshot(Driver):
             yield step
 
 
-class ForgetsSessionsAtSnapshot(Driver):
+class ForgetsSessionsAtSnapshot(Applier):
     """A server that receives a snapshot forgets which batches are already applied."""
 
     def _restore(self, snapshot: Snapshot, source: Replica | Iterable[bytes]) -> Steps[None]:
@@ -270,11 +273,12 @@ class ResendsAbandonedWrites(Driver):
             self._propose(batch.content)
 
 
-class ReadsBeforeOutcome(Driver):
+class ReadsBeforeOutcome(Applier):
     """A read does not wait for the outcome of a write that has timed out at the same server."""
 
     def _answer_reads(self, request_id: int) -> Steps[None]:
-        self._reads.on_confirmed(request_id)
+        self.queued_reads -= 1
+        self._clients.reads.on_confirmed(request_id)
         yield
 
 

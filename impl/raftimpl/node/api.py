@@ -31,7 +31,7 @@ from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.machine import result_of_read
 from raftimpl.node.membership import MembershipView
 from raftimpl.node.records import Member
-from raftimpl.node.status import NodeStatus, status_of
+from raftimpl.node.status import NodeStatus, Readiness, status_of
 from raftimpl.node.storage.data_dir import DataDir, Members
 from raftimpl.node.storage.files import SYSTEM_CALLS, SystemCalls
 from raftimpl.node.transport.dialer import Dialer
@@ -87,6 +87,7 @@ class Node(Generic[Machine]):
         self._transport = transport
         self._system = system
         self._changes = MemberChanges(configuration, driver, transport)
+        self._readiness = Readiness(driver)
         # This task owns the resources, so an error releases them too.
         self._running = asyncio.create_task(self._run(resources))
 
@@ -207,12 +208,25 @@ class Node(Generic[Machine]):
 
     async def _run(self, resources: AsyncExitStack) -> None:
         async with resources:
-            resources.callback(asyncio.create_task(self._complete_join()).cancel)
+            duties = (self._complete_join, self._readiness.keep_probing, self._resign_when_unfit)
+            background = [asyncio.create_task(duty()) for duty in duties]
             try:
                 await self.driver.run()
+                logger.info("the node stops, as requested")
             finally:
+                for task in background:
+                    task.cancel()
                 if on_disk := self.driver.replica.on_disk:  # `close` would wait for its last call, and block the loop
                     await asyncio.wrap_future(on_disk.thread.finish())
+
+    async def _resign_when_unfit(self) -> None:
+        """Let another node lead while this one's state machine holds up the writes of the whole cluster."""
+        driver = self.driver
+        while True:
+            applied_index = driver.replica.applied_index
+            await asyncio.sleep(driver.timing.election_timeout)
+            if driver.applier.is_overloaded and driver.replica.applied_index == applied_index:
+                await self.resign()
 
     async def _complete_join(self) -> None:
         """Publish the name of a new server. Then request its promotion, unless it was added to remain a learner."""
@@ -290,7 +304,9 @@ class Node(Generic[Machine]):
             OutcomeUnknownError: It may have. Retry with the same `request_id`, or let `read` at this node decide.
             AlreadyAppliedError: An earlier call with this `request_id` has, and its result was not kept.
         """
-        return await self.driver.propose(command, request_id)
+        result = await self.driver.propose(command, request_id)
+        self._readiness.on_served()
+        return result
 
     @overload
     async def read(self) -> Machine: ...
@@ -318,15 +334,17 @@ class Node(Generic[Machine]):
         """
         await self.driver.confirm_read()
         self.driver.require_running()  # a later command may have left the machine half changed
-        if function is None:
-            return self.machine
         replica = self.driver.replica
-        if replica.on_disk is None:
-            return result_of_read(function, replica.machine)
-        try:
-            return await asyncio.wrap_future(replica.on_disk.thread.submit(result_of_read, function, replica.machine))
-        finally:
-            self.driver.require_running()  # the same, for a command that was before it in the thread
+        if function is None or replica.on_disk is None:
+            result = self.machine if function is None else result_of_read(function, replica.machine)
+        else:
+            reading = replica.on_disk.thread.submit(result_of_read, function, replica.machine)
+            try:
+                result = await asyncio.wrap_future(reading)
+            finally:
+                self.driver.require_running()  # the same, for a command that was before it in the thread
+        self._readiness.on_served()
+        return result
 
     @property
     def machine(self) -> Machine:
@@ -356,7 +374,7 @@ class Node(Generic[Machine]):
 
     def status(self) -> NodeStatus:
         """Return the figures for health checks, logs and metrics. Any thread may call this, also after a stop."""
-        return status_of(self.driver)
+        return status_of(self.driver, self._readiness)
 
     # Leadership
 
@@ -369,10 +387,22 @@ class Node(Generic[Machine]):
     def leadership(self) -> Leadership:
         """The leader as this node knows it. That is no lock: another one may have been elected just now."""
         state = self.driver.state
-        if not self.driver.is_running:
-            return Leadership(state.current_term, None, False)
-        leader = None if state.leader_id is None else self.driver.membership_view.members.get(state.leader_id)
-        return Leadership(state.current_term, leader, self.driver.is_leader)
+        leader_id = self.driver.live_leader
+        leader = None if leader_id is None else self.driver.membership_view.members.get(leader_id)
+        return Leadership(state.current_term, leader, leader_id == state.id)
+
+    async def next_leadership(self, known: Leadership | None, timeout: float | None = None) -> Leadership:
+        """Return the leadership as soon as it differs from the `known` one, even if it changed before the call.
+
+        After `timeout` seconds, return the unchanged leadership. Raises RequestRefusedError if the node has stopped.
+        """
+        self.driver.require_running()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout):
+                while self.leadership == known:
+                    await self.driver.wait_for_change()
+                    self.driver.require_running()
+        return self.leadership
 
     async def watch_leadership(self) -> AsyncIterator[Leadership]:
         """Yield the current leadership, and then each new one, until the node stops. A slow reader skips some."""
@@ -395,7 +425,7 @@ class Node(Generic[Machine]):
         """If this node leads, try to let the voter with the longest log lead."""
         self.driver.require_own_loop()
         state = self.driver.state
-        others = self.driver.raft.configuration(state).voters - {state.id}
+        others = list(filter(self.driver.has_answered, self.driver.raft.configuration(state).voters - {state.id}))
         if self.driver.is_leader and others and not self.driver.is_stopping:
             try:
                 await self.driver.move_leader(max(others, key=lambda voter: state.match_index[voter]))

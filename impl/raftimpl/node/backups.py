@@ -16,7 +16,7 @@ from raftimpl.net.threads import to_thread
 from raftimpl.node.bootstrap import peer_urls
 from raftimpl.node.configuration import initial_members
 from raftimpl.node.driver.driver import Driver
-from raftimpl.node.errors import DiskError
+from raftimpl.node.errors import DiskError, StateMachineError
 from raftimpl.node.records import Sessions
 from raftimpl.node.replica import encoded_header, split_snapshot
 from raftimpl.node.storage.data_dir import RESTORED_INDEX, Members
@@ -38,12 +38,15 @@ async def back_up(driver: Driver, path: Path, system: SystemCalls) -> None:
     def attempt() -> Steps[None]:
         yield
         if driver.replica.may_snapshot and not snapshot.done():
-            snapshot.set_result(driver.replica.to_snapshot())
+            try:
+                snapshot.set_result(driver.replica.to_snapshot())
+            except StateMachineError as error:  # only the backup fails, because a snapshot changes no state
+                snapshot.set_exception(error)
 
     try:
         while not snapshot.done():
             driver.require_running()
-            driver.run_between_entries(attempt())
+            driver.applier.run_between_entries(attempt())
             await asyncio.wait([snapshot], timeout=driver.timing.heartbeat_interval)
     finally:
         snapshot.cancel()

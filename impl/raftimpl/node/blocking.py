@@ -39,7 +39,7 @@ def blocking(
 class BlockingNode(Generic[Machine]):
     """A `Node` with an event loop in a thread of its own. `start` returns one, and `with` stops it.
 
-    It has the methods of `Node`, without `await`; in place of `watch_leadership`, call `wait_for_change` in a loop. Any
+    It has the methods of `Node`, without `await`; in place of `watch_leadership`, call `next_leadership` in a loop. Any
     thread may call them, and so may a signal handler. A state machine and a function of `read` may not: the node would
     wait for itself. A forked process is refused.
     """
@@ -209,6 +209,7 @@ class BlockingNode(Generic[Machine]):
     backup = blocking(Node.backup)
     wait_joined = blocking(Node.wait_joined)
     wait_for_change = blocking(Node.wait_for_change)
+    next_leadership = blocking(Node.next_leadership)
     resign = blocking(Node.resign)
     transfer_leadership = blocking(Node.transfer_leadership)
     add_member = blocking(Node.add_member)

@@ -46,7 +46,8 @@ class DiskMachine(Protocol):
         """Yield the state and its index in pieces, of about a megabyte each.
 
         Commands are applied between the pieces, but all must be of the state at the first one. No other snapshot
-        and no `restore` begins before the iterator has ended.
+        and no `restore` begins before the iterator has ended. By the first piece, `applied_index` must return the
+        index of the last command. After an exception, the node logs a warning and tries again later.
         """
 
     def restore(self, pieces: Iterator[bytes], /) -> None:
@@ -168,7 +169,13 @@ class MachineThread:
 
     def first_piece(self) -> bytes | None:
         self._pieces = self._guarded("snapshot", lambda: iter(self.machine.snapshot()))
-        return self.next_piece()
+        piece = self.next_piece()
+        if (reported := self._reported_index()) != self.applied:  # now, while the original state still exists
+            raise StateMachineError(
+                f"{name_of(self.machine)} reports index {reported} after command {self.applied}, so its snapshot could"
+                " not be restored: store the index of every command, including those that the machine refuses"
+            )
+        return piece
 
     def next_piece(self) -> bytes | None:
         """Return None at the end of the snapshot."""

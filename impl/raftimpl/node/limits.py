@@ -29,7 +29,8 @@ class Limits(NamedTuple):
     - `waiting_requests`, `waiting_bytes`: waiting writes; `waiting_requests` also limits the waiting reads, separately
     - `inputs`: inputs to handle before an fsync
     - `input_bytes`: waiting messages of other servers
-    - `unapplied_rounds`: rounds whose committed entries wait for the state machine
+    - `unapplied_rounds`, `unapplied_bytes`: how far the state machine may fall behind the committed entries before
+      the node accepts no new ones. A round contains the entries that were committed together
     - `snapshot_entries`, `snapshot_bytes`: log entries or bytes between snapshots
     - `catch_up_entries`, `catch_up_bytes`: older entries to keep, so that slow followers do not need a whole snapshot
     - `retained_entries`, `retained_bytes`: by how much a leader's log may exceed its usual size while a connected
@@ -45,7 +46,7 @@ class Limits(NamedTuple):
     waiting_bytes: int = 128 << 20
     inputs: int = 256
     input_bytes: int = 32 << 20
-    unapplied_rounds: int = 1_000
+    unapplied_rounds: int = 20_000
     snapshot_entries: int = 10_000
     snapshot_bytes: int = 64 << 20
     catch_up_entries: int = 1_000
@@ -53,3 +54,4 @@ class Limits(NamedTuple):
     retained_entries: int = 200_000
     retained_bytes: int = 256 << 20
     request_ids: int = 100_000
+    unapplied_bytes: int = 128 << 20

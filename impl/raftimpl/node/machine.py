@@ -122,10 +122,7 @@ class InOneStep:
         return None
 
     def snapshot_in_pieces(self) -> Iterator[bytes]:
-        try:
-            snapshot: object = self._machine.snapshot()
-        except Exception as error:
-            raise failure(self._machine, "snapshot", error) from error
+        snapshot: object = self._machine.snapshot()
         if not isinstance(snapshot, bytes):
             raise StateMachineError(f"{name_of(self._machine)}.snapshot returns {name_of(snapshot)}: expected bytes")
         self.size = len(snapshot)

@@ -20,7 +20,8 @@ class NodeCollector(Collector):
         for name, text, value in (
             ("raft_is_running", "Whether the node has not stopped.", not status.is_stopped),
             ("raft_is_leader", "Whether it is the leader.", status.role == "leader"),
-            ("raft_has_leader", "Whether it knows a leader.", status.has_leader),
+            ("raft_is_ready", "Whether the node can serve requests.", status.is_ready),
+            ("raft_has_leader", "Another name for raft_is_ready.", status.has_leader),
             ("raft_term", "The latest term that it knows.", status.term),
             ("raft_last_index", "The last entry of its log.", status.last_index),
             ("raft_commit_index", "The last entry that it knows to be committed.", status.commit_index),

@@ -8,7 +8,7 @@ that a client has sent twice is recognized by its request id, if it has one.
 import reprlib
 from asyncio import CancelledError
 from collections.abc import Callable, Generator, Iterable, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import cached_property
 from typing import Any, NamedTuple
 
@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from raftimpl.codec import ENCODER, decoder
 from raftimpl.core.types import Configuration, InvariantViolationError, MalformedInputError
 from raftimpl.node.disk_machine import OnDisk
-from raftimpl.node.errors import StateMachineError
+from raftimpl.node.errors import DiskError, StateMachineError
 from raftimpl.node.machine import InOneStep, SteppedMachine, dropped_field, failure, name_of, result_type_of, schema_of
 from raftimpl.node.records import (
     BatchWithIds,
@@ -207,13 +207,26 @@ class Replica:
         members = tuple(self.members.values())
         requests = tuple(self.requests.results.items())
         header = Sessions(self.applied_index, sessions, members, self.last_change, self.cluster_id, requests)
-        return joined(encoded_header(header), self.stepped.snapshot_in_pieces())
+        with snapshot_errors(self.machine):
+            return joined(self.machine, encoded_header(header), self.stepped.snapshot_in_pieces())
 
 
-def joined(header: bytes, pieces: Iterator[bytes]) -> Generator[bytes, None, None]:
+@contextmanager
+def snapshot_errors(machine: object) -> Iterator[None]:
+    """Turn a machine's exception into a StateMachineError, so that it is not mistaken for a failure of the disk."""
+    try:
+        yield
+    except (StateMachineError, DiskError):
+        raise
+    except Exception as error:
+        raise failure(machine, "snapshot", error) from error
+
+
+def joined(machine: object, header: bytes, pieces: Iterator[bytes]) -> Generator[bytes, None, None]:
     try:
         yield header
-        yield from pieces
+        with snapshot_errors(machine):
+            yield from pieces
     finally:
         if isinstance(pieces, Generator):  # a disk machine must learn that its reader has given up
             pieces.close()

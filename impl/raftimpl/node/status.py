@@ -1,9 +1,18 @@
-"""The figures of a node for health checks, logs and metrics."""
+"""A node's health, and its figures for health checks, logs and metrics."""
 
+import asyncio
+import math
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import NamedTuple
 
+from raftimpl.core.types import Role
 from raftimpl.node.driver.driver import Driver
+from raftimpl.node.driver.work_queue import running_clock
+from raftimpl.node.errors import RequestFailedError
+
+READY_ELECTION_TIMEOUTS = 4
+"""How long a successful request vouches for a node. Its probes are one timeout apart, so each may take three."""
 
 
 class PeerStatus(NamedTuple):
@@ -34,7 +43,7 @@ class NodeStatus(NamedTuple):
         pending_commands: Its commands that wait for their result.
         leader_changes: The new leaders since its start.
         term: The latest term that it knows.
-        has_leader: Whether it runs, and knows the leader of that term. This is the test for readiness.
+        is_ready: Whether the node can serve: it has a live leader, and has recently completed a request.
         peers: The other members, ordered by id.
         error: The error that has stopped it, if any.
     """
@@ -46,7 +55,7 @@ class NodeStatus(NamedTuple):
     pending_commands: int
     leader_changes: int
     term: int
-    has_leader: bool
+    is_ready: bool
     peers: tuple[PeerStatus, ...]
     error: str | None
 
@@ -55,21 +64,60 @@ class NodeStatus(NamedTuple):
         """Whether the node has stopped, which is permanent."""
         return self.role == "stopped"
 
+    @property
+    def has_leader(self) -> bool:
+        """Another name for `is_ready`: a leader through which no request succeeds does not count."""
+        return self.is_ready
 
-def status_of(driver: Driver) -> NodeStatus:
+
+class Readiness:
+    """Tells whether a node can serve by trying it, as etcd's /readyz does.
+
+    A linearizable read needs a quorum, both directions of the link to the leader, all committed entries, the event loop
+    and the state machine. So one test covers a fault in any of them.
+    """
+
+    def __init__(self, driver: Driver) -> None:
+        self._driver = driver
+        self._now = running_clock(asyncio.get_running_loop())
+        self._served_at = -math.inf
+
+    @property
+    def is_ready(self) -> bool:
+        driver = self._driver
+        has_served = self._now() - self._served_at < READY_ELECTION_TIMEOUTS * driver.timing.election_timeout
+        return has_served and driver.live_leader is not None and not driver.applier.is_log_full
+
+    def on_served(self) -> None:
+        self._served_at = self._now()
+
+    async def keep_probing(self) -> None:
+        """Make a linearizable read once per election timeout, until cancelled."""
+        driver = self._driver
+        while True:
+            with suppress(RequestFailedError):
+                await driver.confirm_read(is_probe=True)
+                if on_disk := driver.replica.on_disk:  # a client's query may block the thread
+                    await asyncio.wrap_future(on_disk.thread.submit(lambda: None))
+                self.on_served()
+            await asyncio.sleep(driver.timing.election_timeout)
+
+
+def status_of(driver: Driver, readiness: Readiness) -> NodeStatus:
     """Return the status. Any thread may call this: the state and the view are immutable values."""
     applied_index = driver.replica.applied_index  # first, so that it is not above the commit index
     state = driver.state
-    is_running = driver.is_running
+    is_deposed = state.role is Role.LEADER and driver.live_leader is None
+    role = Role.FOLLOWER if is_deposed else state.role
     return NodeStatus(
-        state.role.value if is_running else "stopped",
+        role.value if driver.is_running else "stopped",
         state.log.last_index,
         state.commit_index,
         applied_index,
         driver.pending,
         driver.leader_changes,
         state.current_term,
-        is_running and state.leader_id is not None,
+        readiness.is_ready,
         tuple(peers_of(driver)),
         driver.reason_to_stop or None,
     )

@@ -26,6 +26,8 @@ from raftimpl.codec import ENCODER
 from raftimpl.core import types as core
 from raftimpl.core.checks import require_invariants
 from raftimpl.core.raft import Raft
+from raftimpl.logs import logger
+from raftimpl.node.driver.applier import Applier, ClientRequests, MachineOutput
 from raftimpl.node.driver.inbox import Inbox
 from raftimpl.node.driver.interfaces import Disk, Transport
 from raftimpl.node.driver.message_checks import is_useful
@@ -34,7 +36,7 @@ from raftimpl.node.driver.pending_changes import PendingChanges, change_in, requ
 from raftimpl.node.driver.pending_requests import PendingReads, PendingWrites, first_read_id
 from raftimpl.node.driver.recorder import StepRecorder
 from raftimpl.node.driver.shared_entries import with_plain_entries, with_shared_entries
-from raftimpl.node.driver.snapshotter import Snapshotter, load_in_steps, replica_from_disk
+from raftimpl.node.driver.snapshotter import Snapshotter, replica_from_disk
 from raftimpl.node.driver.timers import Timers
 from raftimpl.node.driver.work_queue import WorkQueue
 from raftimpl.node.errors import (
@@ -51,10 +53,12 @@ from raftimpl.node.membership import MembershipView, Proposal, is_current, membe
 from raftimpl.node.records import ClusterId, Member
 from raftimpl.node.replica import NO_BATCH, NewMachine, Replica
 from raftimpl.node.request_ids import valid_request_id
-from raftimpl.steps import Steps
 
 RECONNECT_ELECTION_TIMEOUTS = 2
 """For this time, a leader still keeps the entries for a follower whose connection has ended."""
+
+MAX_UNAPPLIED_READS = 32
+"""With this many ReadIndex answers waiting for entries, further requests would only fill the memory."""
 
 REMOVED = (
     "this server was removed from the cluster, by a membership change or by a forced new cluster at another server."
@@ -84,6 +88,9 @@ class Driver:
     require = staticmethod(require_invariants)
     """Checks the invariants after every step. Tests of other checkers replace it."""
 
+    applier_class = Applier
+    """Mutants replace it."""
+
     stops_at_contradictions = False
     """Whether to stop if a message contradicts this server's state. Only for tests: in production, one faulty server
     could stop all others."""
@@ -112,9 +119,8 @@ class Driver:
         self.random = random or Random()  # the source of timeouts and ids, so that a simulation can repeat them
 
         self.state = state_from_disk(raft, server, disk)  # within a round, it is ahead of the disk
-        self.replica = replica_from_disk(disk, self.state.commit_index, new_machine)  # never ahead of the commit index
+        replica = replica_from_disk(disk, self.state.commit_index, new_machine)  # never ahead of the commit index
         self._recorded_members = tuple(members)  # the replica has only the members that a change has touched
-        self.membership_view = self._view_at_start()  # renewed whenever a change is appended or applied
 
         # A round
         self._inbox = Inbox(limits)
@@ -125,8 +131,8 @@ class Driver:
         self._failure: Exception | None = None  # the first one, because later ones may only be its effects
 
         # The requests of this server's clients
-        last_batch = self.replica.sessions.get(server, NO_BATCH)
-        self._commands = CommandEncoder(self.replica.stepped.command_type)  # an invalid command must not reach the log
+        last_batch = replica.sessions.get(server, NO_BATCH)
+        self._commands = CommandEncoder(replica.stepped.command_type)  # an invalid command must not reach the log
         self._writes = PendingWrites(loop, server, disk.incarnation, last_batch, limits, timing)
         self._reads = PendingReads(loop, first_read_id(server, disk.incarnation), timing, limits)
         self._changes = PendingChanges()
@@ -136,22 +142,27 @@ class Driver:
         self._transferring = False  # within `move_leader`: the log must not grow while the target catches up
 
         # The state machine
-        self._applying = WorkQueue(loop, timing, self.fail)  # entries, snapshots and reads, in the order of the outputs
-        self._collecting_garbage = WorkQueue(loop, timing, self.fail)  # separate, so that no entry waits for it
-        self._snapshotter = Snapshotter(disk, limits, self.state.log.snapshot)
-        self._loaded_replicas: dict[bytes, Replica] = {}  # of snapshots in the inbox, by name: saves a second load
+        self._snapshotter = Snapshotter(disk, timing, limits, replica)
+        clients = ClientRequests(self._writes, self._reads, self._changes)
+        new_queue = partial(WorkQueue, loop, timing, self.fail)
+        self.applier = self.applier_class(replica, new_machine, disk, self._snapshotter, clients, new_queue, limits)
+        self.applier.on_configuration = self._update_membership_view
+        self.applier.on_progress = self._on_machine_progress
+        # Renewed whenever a change is appended or applied.
+        self.membership_view = self._view_of(self.state.log.configuration_at(self.state.commit_index))
 
         # Observers
         self._changed = asyncio.Event()  # never left set: it wakes only those who wait already
+        self._announced_leader: int | None = None
         self.leader_changes = 0  # since the start; a leader that this server never heard of does not count
         self.answer: Callable[[int], float | None] = lambda _: None  # both hooks: see `Node.set_hooks`
         self.on_sync: Callable[[float], None] = lambda _: None
         self._recorder = recorder
         self._clock = 0  # Lamport's; it advances only with a recorder, which orders the trace by it
 
-    def _view_at_start(self) -> MembershipView:
-        committed = self.state.log.configuration_at(self.state.commit_index)
-        return self._view_of(committed or self.raft.first_configuration)
+    @property
+    def replica(self) -> Replica:
+        return self.applier.replica
 
     # For clients
 
@@ -163,14 +174,14 @@ class Driver:
         self._wakeup.set()
         return self._writes.add(self._commands.encode(command), request_id)
 
-    async def confirm_read(self) -> None:
+    async def confirm_read(self, is_probe: bool = False) -> None:
         """Wait until this server has applied all writes acknowledged before the call (ReadIndex, thesis 6.4).
 
         Each write that a client of this server has abandoned before the call is then applied, or never will be.
         """
         self.require_running()
         self._wakeup.set()
-        await self._reads.add()
+        await self._reads.add(is_probe)
 
     def require_own_loop(self) -> None:
         if os.getpid() != self._process:
@@ -191,9 +202,6 @@ class Driver:
     def reason_to_stop(self) -> str:
         """Empty while it runs, and after `stop`."""
         return str(self._failure or "") if os.getpid() == self._process else FORKED
-
-    def run_between_entries(self, job: Steps[None]) -> None:
-        self._applying.run(job)
 
     async def move_leader(self, target: int) -> None:
         """Transfer leadership; return when another server leads (thesis 3.10).
@@ -254,6 +262,10 @@ class Driver:
         return self.state.role is core.Role.LEADER
 
     @property
+    def live_leader(self) -> int | None:
+        return self._timers.live_leader if self.is_running else None
+
+    @property
     def pending(self) -> int:
         return len(self._writes)
 
@@ -267,7 +279,13 @@ class Driver:
     @property
     def has_capacity(self) -> bool:
         """Whether to receive more messages now. Otherwise they wait in the connections."""
-        return self._inbox.has_capacity and len(self._applying) < self.limits.unapplied_rounds
+        # An overloaded leader holds new writes instead, because it must still hear its followers.
+        return self._inbox.has_capacity and (self.is_leader or not self.applier.is_overloaded)
+
+    @property
+    def is_restoring(self) -> bool:
+        """Whether a received snapshot waits for the state machine. Further ones would pile up on the disk."""
+        return self.applier.queued_restores > 0
 
     @property
     def is_leaderless(self) -> bool:
@@ -290,7 +308,7 @@ class Driver:
         self._timers.on_received(sender, message)
         self.enqueue(core.Receive(sender, message, self._timers.hears_leader), clock)
         if replica is not None and isinstance(message, core.InstallSnapshot):
-            self._loaded_replicas[message.snapshot.content] = replica
+            self.applier.loaded_replicas[message.snapshot.content] = replica
 
     def distrusted(self, by: Mapping[int, str]) -> None:
         """Stop if the servers that still accept this one are not a quorum.
@@ -304,15 +322,21 @@ class Driver:
         elif not self.raft.is_quorum(self.state, self.raft.configuration(self.state).voters - by.keys()):
             self.fail(DiskError(f"no quorum accepts this server: {reason}"))
 
+    def on_damaged_snapshot(self, name: bytes) -> None:
+        self._snapshotter.on_damaged(name)
+
     def on_removed(self) -> None:
         """Stop, because another server has applied the removal of this one. Leaders send no entries to such servers."""
         known = self.membership_view.configuration
         me = {self.state.id}
-        self._applying.stop()
+        self.applier.stop()
         self._update_membership_view(core.Configuration(known.voters - me, known.learners - me, known.removed | me))
 
     def fail(self, error: Exception) -> None:
-        self._failure = self._failure or error
+        if self._failure is None:
+            self._failure = error
+            log = logger.warning if isinstance(error, RemovedError) else logger.error
+            log("the node stops", error=str(error), kind=type(error).__name__)
         self.stop()
 
     def stop(self) -> None:
@@ -345,14 +369,13 @@ class Driver:
         finally:
             self.stop()
             self._timers.stop()
-            self._applying.stop()
-            self._collecting_garbage.stop()
+            self.applier.stop()
             self._changes.abandon()
             self.disk.stop_waiting()
-            await self._snapshotter.finish()
             for waiting in (self._writes, self._reads):
                 waiting.refuse_all(str(self._failure or ""))
             self._notify()
+            await self._snapshotter.stop()
 
     async def _process_inputs(self) -> None:
         """Process one round of inputs, make the records durable, and execute the other outputs."""
@@ -383,7 +406,7 @@ class Driver:
         if compaction := self._snapshotter.next_compaction(self.state, self.replica, self._is_needed_by_follower):
             self.enqueue(compaction)
         if not self._inbox:  # the core has ignored the snapshots that are left
-            self._loaded_replicas.clear()
+            self.applier.loaded_replicas.clear()
 
     async def _sync(self) -> None:
         began = self._loop.time()
@@ -416,10 +439,18 @@ class Driver:
             is_write = isinstance(input, core.Receive) and isinstance(input.message, core.ForwardedRequest)
             if is_write and self._holds_writes:
                 self._inbox.postpone(input, clock)
+            elif isinstance(input, core.Compact) and input.last_included_index == self.state.log.first_index - 1:
+                self._replace_snapshot_file(input.content)
             else:
                 self._step(input, clock)
         if self._inbox:
             self._wakeup.set()
+
+    def _replace_snapshot_file(self, name: bytes) -> None:
+        """Use a new file in place of a damaged snapshot of the same index. The core never reads the file's name."""
+        log = replace(self.state.log, snapshot=replace(self.state.log.snapshot, content=name))
+        self.state = state = replace(self.state, log=log)
+        self.disk.append(core.Persist(state.current_term, state.voted_for, log.last_index + 1, snapshot=log.snapshot))
 
     def _updated(self, input: core.Input) -> core.Input:
         """Return an input with the news since it was queued: a transfer may have ended, or a leader has been heard."""
@@ -473,8 +504,8 @@ class Driver:
 
     @property
     def _holds_writes(self) -> bool:
-        """Whether new entries wait, so that another server can catch up. Batches grow meanwhile."""
-        return self._transferring or self._throttle.holds_writes
+        """Whether new entries wait, so that another server or the state machine can catch up."""
+        return self._transferring or self._throttle.holds_writes or self.applier.is_overloaded
 
     def _resume_writes(self) -> None:
         self._throttle.release()
@@ -489,6 +520,8 @@ class Driver:
             self._propose_again()
         if not self._holds_writes:
             self._propose_next_batch()
+        if len(self.state.confirmed_reads) + self.applier.queued_reads >= MAX_UNAPPLIED_READS:
+            return
         request_id = self._reads.next_read_index_request()
         if request_id is not None:
             self._step(core.ReadRequest(request_id))
@@ -513,7 +546,7 @@ class Driver:
     def _execute_outputs(self) -> None:
         outputs = self._outputs
         self._outputs = []
-        jobs: list[Steps[None]] = []  # in one queue, so that no read overtakes the entries that it must see
+        for_machine: list[MachineOutput] = []
         for output in outputs:
             match output:
                 case core.Send(to, message):
@@ -522,66 +555,29 @@ class Driver:
                     self._timers.reset_election()
                 case core.RefuseNoLeader():
                     self._reads.request_again()
-                case core.Apply():
-                    jobs.append(self._apply(output))
-                case core.Restore(snapshot):
-                    name = snapshot.content  # opened now, because a later snapshot may replace its file
-                    source = self._loaded_replicas.pop(name, None) or self.disk.open_snapshot(name)
-                    jobs.append(self._restore(snapshot, source))
-                case core.ReadReady(request_id):
-                    jobs.append(self._answer_reads(request_id))
-        if jobs:
-            self._applying.run(self._advance_machine(jobs))
+                case core.Apply() | core.Restore() | core.ReadReady():
+                    for_machine.append(output)
+        if for_machine:
+            self.applier.execute(for_machine)
 
-    def _advance_machine(self, jobs: list[Steps[None]]) -> Steps[None]:
-        applied = self.replica.applied_index
-        for job in jobs:
-            yield from job
+    def _on_machine_progress(self, has_changed: bool) -> None:
+        self._inbox.resume()  # forwarded writes may have waited for the machine
         self._wakeup.set()  # to propose the next batch, and send the next ReadIndex request
-        if self.replica.applied_index != applied:
+        if has_changed:
             self._notify()
-        collection = self.replica.stepped.tidy_in_steps()
-        if collection:
-            self._collecting_garbage.run(collection)
 
-    def _answer_reads(self, request_id: int) -> Steps[None]:
-        self._writes.when_outcomes_are_final(partial(self._reads.on_confirmed, request_id))
-        yield
-
-    def _restore(self, snapshot: core.Snapshot, source: Replica | Iterable[bytes]) -> Steps[None]:
-        replica = yield from load_in_steps(snapshot.content, source, self.replica, self.new_machine)
-        if replica.last_change != self.replica.last_change:
-            self._changes.abandon()  # the snapshot does not tell whose changes it contains
-        self.replica = replica
-        self._snapshotter.on_restored(snapshot)
-        self._writes.on_restored(replica.sessions.get(self.state.id, NO_BATCH))
-        self._update_membership_view(snapshot.configuration or self.raft.first_configuration)
-        yield
-
-    def _apply(self, output: core.Apply) -> Steps[None]:
-        """Apply a committed entry, and answer the clients of this server whose writes it contains."""
-        command = output.entry.command
-        configuration = output.entry.configuration
-        is_own = self._writes.is_proposed(command)  # otherwise no client waits here, and the machine may skip reads
-        yield
-        applied = yield from self.replica.apply_in_steps(output.index, command, is_own, configuration)
-        if configuration is not None:
-            self._changes.on_applied(command)
-            self._update_membership_view(configuration)
-        self._snapshotter.on_applied(output.entry, self.replica)
-        if applied is not None:
-            self._writes.on_applied(applied, command)
-
-    def _view_of(self, configuration: core.Configuration) -> MembershipView:
+    def _view_of(self, configuration: core.Configuration | None) -> MembershipView:
+        configuration = configuration or self.raft.first_configuration
         return membership_view_of(self.state.id, self._recorded_members, configuration, self.replica, self.state.log)
 
-    def _update_membership_view(self, configuration: core.Configuration) -> None:
+    def _update_membership_view(self, configuration: core.Configuration | None) -> None:
         self.membership_view = self._view_of(configuration)
         self.transport.set_membership_view(self.membership_view)
-        if self.state.id in configuration.removed:
+        if self.state.id in self.membership_view.configuration.removed:
             self.fail(RemovedError(REMOVED))
 
     def _notify(self) -> None:
+        self._announced_leader = self._timers.live_leader
         self._changed.set()
         self._changed.clear()
 
@@ -592,6 +588,9 @@ class Driver:
         self._writes.expire()
         self._reads.expire()
         self.disk.sync_commit()
+        self.applier.tick()
+        if self._timers.live_leader != self._announced_leader:
+            self._notify()
         if self.transport.guests and self.state.leader_id is not None and self._timers.hears_leader:
             for guest in needless_guests(self.raft, self.state, self.transport.guests, self._timers.has_answered):
                 self.transport.forget_guest(guest)

@@ -18,6 +18,9 @@ class Disk(Protocol):
     durable: DurableState
     """The durable state when the disk was opened."""
 
+    snapshot_bytes: int
+    """The size of the snapshot in `durable`."""
+
     commit_index: int | None
     """The last index of `record_commit` before the disk was opened; None if an earlier version has not recorded it."""
 
@@ -73,12 +76,17 @@ class Receiver(Protocol):
     """The part of a driver that its transport uses. `Driver` and its `Timers` document the methods."""
 
     timing: Timing
-    replica: Replica
     new_machine: NewMachine
     answer: Callable[[int], float | None]
 
     @property
+    def replica(self) -> Replica: ...
+
+    @property
     def has_capacity(self) -> bool: ...
+
+    @property
+    def is_restoring(self) -> bool: ...
 
     @property
     def is_leaderless(self) -> bool: ...
@@ -92,6 +100,8 @@ class Receiver(Protocol):
     async def measure_read(self) -> float | None: ...
 
     def distrusted(self, by: Mapping[int, str]) -> None: ...
+
+    def on_damaged_snapshot(self, name: bytes) -> None: ...
 
     def on_removed(self) -> None: ...
 

@@ -66,13 +66,15 @@ class PendingWrites:
         self._loop = loop
         self._limits = limits
         self._timing = timing
-        self._origin = origin
+        self.origin = origin
         self._incarnation = incarnation  # with the sequence number, it orders all batches of this server
         self._sequence = 0  # of the last batch that was made
         self._queued: deque[ClientWrite] = deque()  # the writes that wait for a batch, the oldest first
         self._queued_bytes = 0  # the size of all commands in `_queued`
         self._last_batch_at = -math.inf
         self.proposed: deque[ProposedBatch] = deque()  # by ascending sequence number
+        self._proposed_count = 0  # of writes; other threads read it, and must not iterate over `proposed`
+        self._committed_sequence = 0  # of the last batch that is committed, although perhaps not applied yet
         self.on_restored(latest)
         self._add_batch([])  # the fence for earlier runs
 
@@ -121,9 +123,10 @@ class PendingWrites:
         self._sequence += 1
         commands = tuple(write.command for write in writes)
         ids = {position: write.request_id for position, write in enumerate(writes) if write.request_id is not None}
-        batch = BatchWithIds(self._origin, self._incarnation, self._sequence, commands, ids, self._limits.request_ids)
+        batch = BatchWithIds(self.origin, self._incarnation, self._sequence, commands, ids, self._limits.request_ids)
         content = ENCODER.encode(batch.as_sent())
         self.proposed.append(ProposedBatch(self._sequence, tuple(writes), content, []))
+        self._proposed_count += len(writes)
         return content
 
     def batches_to_repeat(self) -> list[bytes]:
@@ -131,7 +134,9 @@ class PendingWrites:
         self.expire()
         if self.proposed and self.proposed[-1].is_abandoned:
             self._add_batch([])
-        return [batch.content for batch in self.proposed if not batch.is_abandoned]
+        # Repeating batches that only wait for a slow state machine would fill the log of every server.
+        uncommitted = (batch for batch in self.proposed if batch.sequence > self._committed_sequence)
+        return [batch.content for batch in uncommitted if not batch.is_abandoned]
 
     def when_outcomes_are_final(self, callback: Callable[[], None]) -> None:
         """Call a function as soon as each write that was abandoned until now is applied, or can no longer be."""
@@ -141,12 +146,17 @@ class PendingWrites:
                 return
         callback()
 
-    def is_proposed(self, content: bytes | None) -> bool:
-        return any(batch.content == content for batch in self.proposed)
+    def on_committed(self, content: bytes | None) -> bool:
+        """Note that a log entry is committed; return whether clients of this server wait for its results."""
+        for batch in self.proposed:
+            if batch.content == content:
+                self._committed_sequence = max(self._committed_sequence, batch.sequence)
+                return True
+        return False
 
     def on_applied(self, applied: Applied, content: bytes | None) -> None:
         """Answer the clients of a batch, if it is one of this server."""
-        if applied.origin != self._origin or applied.is_repeated:
+        if applied.origin != self.origin or applied.is_repeated:
             return
         overtaken = self._take_up_to((applied.incarnation, applied.sequence))
         if overtaken and overtaken[-1].content == content:
@@ -175,12 +185,14 @@ class PendingWrites:
         taken = []
         while self.proposed and (self._incarnation, self.proposed[0].sequence) <= latest:
             taken.append(self.proposed.popleft())
+            self._proposed_count -= len(taken[-1].writes)
             for callback in taken[-1].on_decided:
                 callback()
         incarnation, _ = latest
         if latest > (self._incarnation, self._sequence):
             self._incarnation = incarnation + 1 + secrets.randbelow(MAX_INCARNATION_INCREASE // 2)
             self._sequence = 0
+            self._committed_sequence = 0
         return taken
 
     def _proposed_writes(self) -> Iterator[ClientWrite]:
@@ -201,7 +213,7 @@ class PendingWrites:
         self._queued_bytes = 0
 
     def __len__(self) -> int:
-        return len(self._queued) + sum(len(batch.writes) for batch in self.proposed)
+        return len(self._queued) + self._proposed_count
 
 
 class ClientRead(NamedTuple):
@@ -236,13 +248,17 @@ class PendingReads:
         self._first_id = first_id  # responses to earlier runs may still arrive, and must confirm nothing
         self._next_id = first_id  # a new read gets this id, so no request that was already sent confirms it
         self._waiting: list[ClientRead] = []
+        self._probe: Future[None] | None = None  # the node's own latest read, which must not displace a client's
         self._requested_at = -math.inf
 
-    def add(self) -> Future[None]:
+    def add(self, is_probe: bool = False) -> Future[None]:
         """Add a read; its future is set when the read is confirmed. Raises RequestRefusedError if too many wait."""
-        if len(self._waiting) >= self._limits.waiting_requests:
+        has_probe = self._probe is not None and not self._probe.done()
+        if not is_probe and len(self._waiting) - has_probe >= self._limits.waiting_requests:
             raise RequestRefusedError(Reason.TOO_MANY_REQUESTS)
         future: Future[None] = self._loop.create_future()
+        if is_probe:
+            self._probe = future
         self._waiting.append(ClientRead(future, self._loop.time() + self._timing.request_timeout, self._next_id))
         return future
 

@@ -1,15 +1,16 @@
 """Snapshots of the state machine and log compaction (section 7), so that neither log nor disk grows with history."""
 
 import asyncio
-from collections.abc import Callable, Iterable
-from contextlib import suppress
+import math
+from collections.abc import Callable, Generator, Iterable, Iterator
+from contextlib import closing, suppress
 
 from raftimpl.core.types import Compact, Entry, Log, MalformedInputError, ServerState, Snapshot
 from raftimpl.logs import logger
 from raftimpl.node.disk_machine import OnDisk
 from raftimpl.node.driver.interfaces import Disk
-from raftimpl.node.errors import DiskError
-from raftimpl.node.limits import Limits
+from raftimpl.node.errors import DiskError, StateMachineError
+from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.records import decode_envelope
 from raftimpl.node.replica import NewMachine, Replica, from_snapshot
 from raftimpl.node.storage.snapshots import snapshot_index
@@ -18,6 +19,9 @@ from raftimpl.steps import Steps
 COPIED_BYTES_PER_ENTRY = 16 << 10
 """A large machine on disk gets fewer snapshots. The log that waits meanwhile takes about 2% of its size in memory."""
 
+MAX_RETRY_ELECTION_TIMEOUTS = 32
+"""The longest wait after a failed snapshot. The wait begins at one election timeout, and doubles with each failure."""
+
 
 class Snapshotter:
     """Saves snapshots in the background, then compacts the log.
@@ -25,45 +29,96 @@ class Snapshotter:
     The log is compacted only after `catch_up_entries` more entries: followers that lag less than that need no snapshot.
     A leader waits longer for a follower that is catching up, within `retained_entries` and `retained_bytes`. Otherwise
     a follower that takes long for a snapshot would find the entries after it gone, and need the next one, for ever.
+
+    If snapshots are too slow, or restarts keep interrupting them, the log becomes full: see `is_log_full`.
     """
 
-    def __init__(self, disk: Disk, limits: Limits, latest: Snapshot) -> None:
+    def __init__(self, disk: Disk, timing: Timing, limits: Limits, replica: Replica) -> None:
+        log = disk.durable.log
+        applied = log.up_to(replica.applied_index).entries
+        self._now = asyncio.get_running_loop().time
         self._disk = disk
+        self._timing = timing
         self._limits = limits
-        self._saved_index = latest.last_included_index  # of the latest snapshot on disk, own or received
-        self._bytes = 0  # in the log since the last snapshot was started
+        self._saved_index = log.snapshot.last_included_index  # of the latest snapshot on disk, own or received
+        self._bytes = sum(len(entry.command or b"") for entry in applied)  # since the last snapshot was started
         self._earlier_bytes = 0  # in the log before that
         self._task: asyncio.Task[bytes] | None = None  # at most one snapshot is being saved, or is `_ready`
         self._task_index = 0  # the last entry in that snapshot
         self._ready: Compact | None = None  # saved, but the log still has its entries
-        self._installed = latest  # the log's snapshot as last seen: a change lets the disk remove older files
+        self._installed = log.snapshot  # the log's snapshot as last seen: a change lets the disk remove older files
+        self._is_damaged = False  # whether the file of the `_installed` snapshot is unreadable
+        self._is_stopping = False
+        self._retry_at = -math.inf
+        self._retry_timeouts = 1
+        # A start discards snapshots that the log does not use yet, so short runs might never compact it.
+        self._is_overdue = self._log_usage(replica, limits.catch_up_entries, limits.catch_up_bytes) >= 2
+
+    def is_log_full(self, replica: Replica) -> bool:
+        """Return whether new entries must wait for a compaction.
+
+        That is the case if the log had twice its usual size at the start, or has twice the size that a leader retains.
+        """
+        if replica.on_disk and replica.on_disk.is_ahead:  # it needs further commits before it can take a snapshot
+            return False
+        return self._is_overdue or self._retained_usage(replica) >= 2
 
     def on_applied(self, entry: Entry, replica: Replica) -> None:
-        """Start a snapshot if it is time. At other moments, the machine may be in the middle of an entry."""
         self._bytes += len(entry.command or b"")
-        is_large = self._bytes >= self._bytes_between_snapshots(replica)
-        is_long = replica.applied_index - self._saved_index >= self._entries_between_snapshots(replica)
-        if self._task is None and self._ready is None and (is_large or is_long) and replica.may_snapshot:
-            self._task_index = replica.applied_index
-            self._earlier_bytes = self._bytes
-            self._bytes = 0
-            self._task = asyncio.create_task(self._disk.save_snapshot(self._task_index, replica.to_snapshot()))
+        self.start_if_due(replica)
 
-    def _bytes_between_snapshots(self, replica: Replica) -> int:
-        # A snapshot copies the whole state. At fixed distances, filling a machine would take quadratic time.
-        return max(self._limits.snapshot_bytes, replica.stepped.size // 4)
-
-    def _entries_between_snapshots(self, replica: Replica) -> int:
-        size = replica.on_disk.size_on_disk if replica.on_disk else 0
-        return max(self._limits.snapshot_entries, size // COPIED_BYTES_PER_ENTRY)
+    def on_damaged(self, name: bytes) -> None:
+        """Replace an unreadable snapshot as soon as possible, because a follower is waiting for it."""
+        self._is_damaged |= name == self._installed.content
 
     def on_restored(self, snapshot: Snapshot) -> None:
         self._saved_index = snapshot.last_included_index
         self._bytes = 0
+        self._earlier_bytes = 0
         self._ready = None
 
+    def start_if_due(self, replica: Replica) -> None:
+        """Start a snapshot if it is time. The machine must not be in the middle of an entry."""
+        if self._task or self._ready or not self._is_due(replica):
+            return
+        if self._is_stopping or self._now() < self._retry_at or not replica.may_snapshot:
+            return
+        self._task_index = replica.applied_index
+        self._earlier_bytes = self._bytes
+        self._bytes = 0
+        try:
+            pieces = self._until_stopped(replica.to_snapshot())
+        except StateMachineError as error:
+            self._on_failure(error, replica)
+        else:
+            self._task = asyncio.create_task(self._disk.save_snapshot(self._task_index, pieces))
+
+    def _is_due(self, replica: Replica) -> bool:
+        is_large = self._bytes >= self._bytes_between_snapshots(replica)
+        is_long = replica.applied_index - self._saved_index >= self._entries_between_snapshots(replica)
+        return is_large or is_long or self._is_damaged or self._is_overdue
+
+    def _until_stopped(self, pieces: Generator[bytes, None, None]) -> Iterator[bytes]:
+        with closing(pieces):
+            for piece in pieces:
+                if self._is_stopping:  # the next start would delete the snapshot anyway
+                    raise StateMachineError("the node has stopped")
+                yield piece
+
+    def _on_failure(self, error: StateMachineError, replica: Replica) -> None:
+        """Try again later, because a snapshot changes no state. Raise the error once the log cannot grow any more."""
+        self._bytes += self._earlier_bytes
+        self._earlier_bytes = 0
+        self._is_overdue = False
+        if self.is_log_full(replica):
+            raise error
+        wait_s = self._retry_timeouts * self._timing.election_timeout
+        logger.warning("failed to take a snapshot", error=str(error), retry_in_s=wait_s)
+        self._retry_at = self._now() + wait_s
+        self._retry_timeouts = min(2 * self._retry_timeouts, MAX_RETRY_ELECTION_TIMEOUTS)
+
     def next_compaction(self, state: ServerState, replica: Replica, is_needed: Callable[[int], bool]) -> Compact | None:
-        """Return the input that compacts the log, if it is time. Raises DiskError if the last snapshot failed.
+        """Return the input that compacts the log, if it is time. Raises DiskError and StateMachineError.
 
         `is_needed` tells whether a follower still needs the entry at an index.
         """
@@ -71,33 +126,60 @@ class Snapshotter:
             self._installed = state.log.snapshot
             self._disk.discard_before(self._installed.content)
         if self._task is not None and self._task.done():
-            content = self._task.result()
-            self._task = None
-            if self._task_index >= self._saved_index:  # otherwise, a later snapshot was received meanwhile
-                self._saved_index = self._task_index
-                self._ready = Compact(self._task_index, content)
+            self._on_finished(self._task, replica)
         ready = self._ready
         if ready is None:
             return None
-        later_entries = replica.applied_index - ready.last_included_index
-        if later_entries < self._limits.catch_up_entries and self._bytes < self._limits.catch_up_bytes:
-            return None
-        if is_needed(ready.last_included_index):
-            if self._may_retain(state, replica):
+        if self._retained_usage(replica) >= 1:
+            if is_needed(ready.last_included_index):
+                logger.warning("the log has reached its limit, so a follower that is far behind needs another snapshot")
+        elif not (self._is_damaged or self._is_overdue):
+            later_entries = replica.applied_index - ready.last_included_index
+            is_recent = later_entries < self._limits.catch_up_entries and self._bytes < self._limits.catch_up_bytes
+            if is_recent or is_needed(ready.last_included_index):
                 return None
-            logger.warning("the log has reached its limit, so a follower that is far behind needs another snapshot")
         self._ready = None
+        self._earlier_bytes = 0
+        self._is_damaged = False
+        self._is_overdue = False
         return ready
 
-    def _may_retain(self, state: ServerState, replica: Replica) -> bool:
-        limits = self._limits
-        extra_entries = len(state.log.entries) - self._entries_between_snapshots(replica)
-        extra_bytes = self._earlier_bytes + self._bytes - self._bytes_between_snapshots(replica)
-        # Up to the size of the state, entries are cheaper to send than another snapshot.
-        max_bytes = max(limits.retained_bytes, replica.stepped.size)
-        return extra_entries < limits.retained_entries and extra_bytes < max_bytes
+    def _on_finished(self, task: asyncio.Task[bytes], replica: Replica) -> None:
+        self._task = None
+        try:
+            content = task.result()
+        except StateMachineError as error:
+            self._on_failure(error, replica)
+            return
+        self._retry_timeouts = 1
+        if self._task_index >= self._saved_index:  # otherwise, a later snapshot was received meanwhile
+            self._saved_index = self._task_index
+            self._ready = Compact(self._task_index, content)
 
-    async def finish(self) -> None:
+    def _bytes_between_snapshots(self, replica: Replica) -> int:
+        # A snapshot copies the whole state. At fixed distances, filling a machine would take quadratic time.
+        return max(self._limits.snapshot_bytes, replica.stepped.size // 4)
+
+    def _entries_between_snapshots(self, replica: Replica) -> int:
+        size = (replica.on_disk.size_on_disk or self._disk.snapshot_bytes) if replica.on_disk else 0
+        return max(self._limits.snapshot_entries, size // COPIED_BYTES_PER_ENTRY)
+
+    def _retained_usage(self, replica: Replica) -> float:
+        # Up to the size of the state, entries are cheaper to send than another snapshot.
+        retained_bytes = max(self._limits.retained_bytes, replica.stepped.size)
+        return self._log_usage(replica, self._limits.retained_entries, retained_bytes)
+
+    def _log_usage(self, replica: Replica, extra_entries: int, extra_bytes: int) -> float:
+        """Return the size of the applied log, as a fraction of the distance between snapshots plus an allowance."""
+        entries = replica.applied_index - self._installed.last_included_index
+        return max(
+            entries / (self._entries_between_snapshots(replica) + extra_entries),
+            (self._earlier_bytes + self._bytes) / (self._bytes_between_snapshots(replica) + extra_bytes),
+        )
+
+    async def stop(self) -> None:
+        """Abandon a running snapshot at its next piece."""
+        self._is_stopping = True
         if self._task is not None:
             await asyncio.gather(self._task, return_exceptions=True)
 

@@ -48,9 +48,10 @@ class Timers:
         self._handle: TimerHandle | None = None  # one timer polls all deadlines, so a message only changes a number
         self._election_due = 0.0
         self._next_check = math.inf  # when `_check` is due; a much later call shows that this process was paused
-        # By peer. `has_answered` adds a missing one, which so gets a full timeout.
+        # By peer. `_has_quorum` adds a missing one, which so gets a full timeout.
         self._last_heard: dict[int, float] = {}
         self._leader_heard = -math.inf  # set when a message arrives: its wait in the inbox is not the leader's silence
+        self._has_lost_quorum = False  # the core learns that only in its next round, which a hanging disk delays
         self._leaderless_s = 0.0  # a sum of planned waits, not a difference of times, so pauses do not count
 
     def start(self) -> None:
@@ -77,10 +78,19 @@ class Timers:
             not self.hears_leader and self._leaderless_s > LEADERLESS_ELECTION_TIMEOUTS * self._timing.election_timeout
         )
 
+    @property
+    def live_leader(self) -> int | None:
+        """The leader, unless it has long been silent, or is this server and has lost its quorum.
+
+        The core remembers such a leader if this server is a learner, or if its rounds wait for a hanging disk.
+        """
+        is_lost = self._has_lost_quorum if self._is_leader else self.is_leaderless
+        return None if is_lost else self._state.leader_id
+
     def has_answered(self, peer: int, election_timeouts: float = 1) -> bool:
         """Whether a follower has answered within some time. That begins anew with a new leader, and when it joins."""
         now = self._loop.time()
-        return self._last_heard.setdefault(peer, now) >= now - election_timeouts * self._timing.election_timeout
+        return self._last_heard.get(peer, now) >= now - election_timeouts * self._timing.election_timeout
 
     def on_received(self, sender: int, message: core.Message) -> None:
         """Note that a message has arrived, which may wait before it is processed."""
@@ -110,11 +120,19 @@ class Timers:
             self._leader_heard = self._loop.time()  # when its first message arrived, it was not known to lead
         self._state = state
         if self._is_leader and not was_leader:
+            self._has_lost_quorum = False
             self._last_heard.clear()
         if was_leader and not self._is_leader:
             self.reset_election()
         if isinstance(input, core.Receive) and isinstance(input.message, core.AppendEntriesResponse):
             self._last_heard[input.sender] = self._loop.time()
+
+    def _has_quorum(self) -> bool:
+        """Return whether a quorum has answered this leader within an election timeout (thesis 6.2)."""
+        peers = self._raft.peers(self._state)
+        for peer in peers:
+            self._last_heard.setdefault(peer, self._loop.time())
+        return self._raft.is_quorum(self._state, {self._state.id, *filter(self.has_answered, peers)})
 
     def _after_pause(self, seconds: float) -> None:
         """Postpone each deadline by the length of this process's own pause, during which it could not read messages.
@@ -134,8 +152,8 @@ class Timers:
                 self._after_pause(now - self._next_check)
             if self._is_leader:
                 self._enqueue(core.HeartbeatTimeout())
-                answering = filter(self.has_answered, self._raft.peers(self._state))
-                if not self._raft.is_quorum(self._state, {self._state.id, *answering}):  # thesis 6.2
+                if not self._has_quorum():
+                    self._has_lost_quorum = True
                     self._enqueue(core.CheckQuorum())
             elif now >= self._election_due:
                 self.reset_election()

@@ -1,11 +1,17 @@
 """Work of the state machine that may take long, in slices, so that heartbeats and reads continue."""
 
-from asyncio import AbstractEventLoop
+import time
+from asyncio import AbstractEventLoop, BaseEventLoop
 from collections import deque
 from collections.abc import Callable
 
 from raftimpl.node.limits import Timing
 from raftimpl.steps import Steps
+
+
+def running_clock(loop: AbstractEventLoop) -> Callable[[], float]:
+    """Return a clock that any thread may read, and that advances while the loop is blocked, unlike that of uvloop."""
+    return loop.time if isinstance(loop, BaseEventLoop) else time.monotonic
 
 
 class WorkQueue:
@@ -17,6 +23,7 @@ class WorkQueue:
 
     def __init__(self, loop: AbstractEventLoop, timing: Timing, fail: Callable[[Exception], None]) -> None:
         self._loop = loop
+        self._now = running_clock(loop)
         self._timing = timing
         self._fail = fail
         self._jobs: deque[Steps[None]] = deque()  # only the first one has begun
@@ -36,7 +43,7 @@ class WorkQueue:
 
     def _run_slice(self) -> None:
         self._is_paused = False
-        end = self._loop.time() + self._timing.work_slice
+        end = self._now() + self._timing.work_slice
         try:
             while self._jobs and not self._is_stopped:
                 for awaited in self._jobs[0]:
@@ -44,7 +51,7 @@ class WorkQueue:
                         self._is_paused = True
                         awaited.add_done_callback(lambda _: self._loop.call_soon_threadsafe(self._run_slice))
                         return
-                    if self._loop.time() >= end:
+                    if self._now() >= end:
                         self._is_paused = True
                         self._loop.call_later(self._timing.work_pause, self._run_slice)
                         return

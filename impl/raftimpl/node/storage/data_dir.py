@@ -180,8 +180,7 @@ class DataDir:
         self.commit_index = self._committed.recovered
         self._commit_sync: Future[None] | None = None  # at most one at a time, so a slow disk gets no backlog
         snapshot = self.durable.log.snapshot
-        if snapshot.last_included_index:
-            self._snapshots.verify(snapshot.content)
+        self.snapshot_bytes = self._snapshots.verify(snapshot.content) if snapshot.last_included_index else 0
         with ExitStack() as unless_opened:
             unless_opened.callback(self._log.close)
             unless_opened.callback(self._committed.close)

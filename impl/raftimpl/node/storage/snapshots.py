@@ -46,6 +46,18 @@ def snapshot_index(name: bytes) -> int:
     return int(name[:16], 16)
 
 
+def verified_size(file: File, name: bytes) -> int:
+    """Return the size of a snapshot's file. Raises DamageError unless the content matches the name."""
+    found = hashlib.sha256()
+    size = 0
+    for chunk in file.chunks():
+        found.update(chunk)
+        size += len(chunk)
+    if snapshot_name(snapshot_index(name), found.hexdigest()) != name:
+        raise DamageError(f"{file.path} is damaged: the SHA-256 does not match its name", DAMAGED_SNAPSHOT_ADVICE)
+    return size
+
+
 class Snapshots:
     """The directory of snapshots. All methods are thread-safe and raise DiskError."""
 
@@ -108,12 +120,12 @@ class Snapshots:
         next(chunks)
         return chunks
 
-    def verify(self, name: bytes) -> None:
-        """Raise DiskError if a snapshot of the durable state is missing or damaged."""
+    def verify(self, name: bytes) -> int:
+        """Return the size in bytes of a snapshot that the log needs. Raises DiskError if it is missing or damaged."""
         if name not in self.names:
             raise DamageError(f"{self.path(name)} is missing, but the log needs it", DAMAGED_SNAPSHOT_ADVICE)
-        with contextlib.closing(self.open(name)) as chunks:
-            next(chunks)
+        with self.files.open(self.path(name), os.O_RDONLY, "read") as file:
+            return verified_size(file, name)
 
     def _verified(self, name: bytes) -> Generator[bytes, None, None]:
         """Yield b"" when the snapshot is open, and again when it is verified; then its content."""
@@ -128,13 +140,7 @@ class Snapshots:
             raise MissingSnapshotError(f"there is no snapshot {name!r} in {self.directory}")
         with self.holding(self.files.open(self.path(name), os.O_RDONLY, "read")) as file:
             yield b""
-            found = hashlib.sha256()
-            for chunk in file.chunks():
-                found.update(chunk)
-            if snapshot_name(snapshot_index(name), found.hexdigest()) != name:
-                raise DamageError(
-                    f"{self.path(name)} is damaged: the SHA-256 does not match its name", DAMAGED_SNAPSHOT_ADVICE
-                )
+            verified_size(file, name)
             yield b""
             yield from file.chunks()
 

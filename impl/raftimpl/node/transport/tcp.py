@@ -249,6 +249,8 @@ class TcpTransport:
                 await send_snapshot(chunks, last, reader, writer, lambda: self.driver.heard_from(to))
         except (OSError, EOFError, protocol.PeerError, DiskError) as error:
             logger.warning("failed to send a snapshot", to=self._names[to], error=str(error) or type(error).__name__)
+            if isinstance(error, DiskError):
+                self.driver.on_damaged_snapshot(name)
             await asyncio.sleep(MAX_RETRY_DELAY_S)
         else:
             logger.info("sent a snapshot", to=self._names[to], index=message.snapshot.last_included_index)
@@ -362,7 +364,7 @@ class TcpTransport:
             return protocol.HandshakeAnswer()
         if not has_met:
             self._require_possible_peer(handshake)
-        if handshake.snapshot is not None and self._snapshot_receiver.is_loading:
+        if handshake.snapshot is not None and (self._snapshot_receiver.is_loading or self.driver.is_restoring):
             raise protocol.PeerError(f"{own.me.name} is still loading a snapshot")
         sender = with_certified_urls(self._expected_sender(handshake, has_met), certificate)
         if handshake.question is None:  # the answers to questions are not secret
@@ -439,6 +441,7 @@ class TcpTransport:
                 self.driver.receive(sender, received.message, received.clock)
                 while not self.driver.has_capacity:  # backpressure: TCP fills up, and then the sender drops messages
                     await asyncio.sleep(MIN_RETRY_DELAY_S)
+                    self.driver.heard_from(sender)  # the silence is this server's own doing
         except MalformedInputError as error:
             self._warn_invalid[sender](peer=self._names[sender], reason=str(error))
         finally:

@@ -14,6 +14,7 @@ from raftimpl.node.configuration import NodeConfiguration
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.records import Member
+from raftimpl.node.status import Readiness
 from raftimpl.node.storage.data_dir import Members
 from raftimpl.server.backend import NodeBackend
 from raftimpl.store.machine import StoreMachine
@@ -56,6 +57,7 @@ class IdleNode(Node):
         self.configuration = NodeConfiguration(members, False, Path(), (), driver.timing)
         self.driver = driver
         self._transport = driver.transport
+        self._readiness = Readiness(driver)
 
 
 class Nodes:

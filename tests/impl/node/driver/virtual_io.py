@@ -30,6 +30,7 @@ class MemoryDisk:
     records: int = 0
     is_full: bool = False
     commit_index: int = 0
+    snapshot_bytes: int = 0
     _snapshots: dict[bytes, bytes] = field(default_factory=dict)
     _synced_records: int = 0
     _appended: list[Persist] = field(default_factory=list)

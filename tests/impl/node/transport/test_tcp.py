@@ -80,6 +80,7 @@ class Peer:
     """A listener that records all events."""
 
     is_leaderless = False
+    is_restoring = False
     new_machine = StoreMachine
     on_removed = None
     replica = new_replica()

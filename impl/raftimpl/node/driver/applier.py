@@ -1,0 +1,143 @@
+"""The state machine's side of the driver: apply committed entries, install snapshots and release reads, in order."""
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import NamedTuple
+
+from raftimpl.core import types as core
+from raftimpl.node.driver.interfaces import Disk
+from raftimpl.node.driver.pending_changes import PendingChanges
+from raftimpl.node.driver.pending_requests import PendingReads, PendingWrites
+from raftimpl.node.driver.snapshotter import Snapshotter, load_in_steps
+from raftimpl.node.driver.work_queue import WorkQueue
+from raftimpl.node.limits import Limits
+from raftimpl.node.replica import NO_BATCH, NewMachine, Replica
+from raftimpl.steps import Steps
+
+MachineOutput = core.Apply | core.Restore | core.ReadReady
+
+
+class ClientRequests(NamedTuple):
+    """The unanswered requests of one server's clients."""
+
+    writes: PendingWrites
+    reads: PendingReads
+    changes: PendingChanges
+
+
+class Applier:
+    """Executes the core's outputs for the state machine, which may fall behind the commit index.
+
+    Attributes:
+        replica: The current replica. Installing a snapshot replaces it.
+        loaded_replicas: The replicas of received snapshots that the core has not seen yet, by snapshot name.
+        queued_reads: The number of ReadIndex answers that wait for the machine.
+        queued_restores: The number of snapshots that wait for the machine, or that it is restoring.
+        on_configuration: Called with each applied configuration; with None for the cluster's initial one.
+        on_progress: Called after each round's outputs are executed, with whether they have changed the replica.
+    """
+
+    def __init__(
+        self,
+        replica: Replica,
+        new_machine: NewMachine,
+        disk: Disk,
+        snapshotter: Snapshotter,
+        clients: ClientRequests,
+        new_queue: Callable[[], WorkQueue],
+        limits: Limits,
+    ) -> None:
+        self.replica = replica
+        self.loaded_replicas: dict[bytes, Replica] = {}
+        self.queued_reads = 0
+        self.queued_restores = 0
+        self.on_configuration: Callable[[core.Configuration | None], None] = lambda _: None
+        self.on_progress: Callable[[bool], None] = lambda _: None
+        self._new_machine = new_machine
+        self._disk = disk
+        self._snapshotter = snapshotter
+        self._clients = clients
+        self._limits = limits
+        self._queued_bytes = 0  # of the committed commands that wait for the machine
+        self._applying = new_queue()  # one queue, so that no read overtakes the entries that it must see
+        self._collecting_garbage = new_queue()  # separate, so that no entry waits for it
+
+    @property
+    def is_overloaded(self) -> bool:
+        """Whether the machine or its snapshots are so far behind that the log must stop growing."""
+        return (
+            len(self._applying) >= self._limits.unapplied_rounds
+            or self._queued_bytes >= self._limits.unapplied_bytes
+            or self.is_log_full
+        )
+
+    @property
+    def is_log_full(self) -> bool:
+        return self._snapshotter.is_log_full(self.replica)
+
+    def execute(self, outputs: Iterable[MachineOutput]) -> None:
+        """Queue the outputs of one round. A machine that keeps up has executed them when this returns."""
+        self._applying.run(self._advance([self._job_for(output) for output in outputs]))
+
+    def run_between_entries(self, job: Steps[None]) -> None:
+        self._applying.run(job)
+
+    def tick(self) -> None:
+        if not self._applying:  # otherwise the machine may be in the middle of an entry
+            self._snapshotter.start_if_due(self.replica)
+
+    def stop(self) -> None:
+        self._applying.stop()
+        self._collecting_garbage.stop()
+
+    def _job_for(self, output: MachineOutput) -> Steps[None]:
+        match output:
+            case core.Apply(index, entry):
+                self._queued_bytes += len(entry.command or b"")
+                return self._apply(index, entry, is_awaited=self._clients.writes.on_committed(entry.command))
+            case core.Restore(snapshot):
+                self.queued_restores += 1
+                name = snapshot.content  # opened now, because a later snapshot may replace its file
+                loaded = self.loaded_replicas.pop(name, None)
+                return self._restore(snapshot, loaded or self._disk.open_snapshot(name))
+            case core.ReadReady(request_id):
+                self.queued_reads += 1
+                return self._answer_reads(request_id)
+
+    def _advance(self, jobs: list[Steps[None]]) -> Steps[None]:
+        applied = self.replica.applied_index
+        for job in jobs:
+            yield from job
+        self.on_progress(self.replica.applied_index != applied)
+        collection = self.replica.stepped.tidy_in_steps()
+        if collection:
+            self._collecting_garbage.run(collection)
+
+    def _answer_reads(self, request_id: int) -> Steps[None]:
+        self.queued_reads -= 1
+        self._clients.writes.when_outcomes_are_final(partial(self._clients.reads.on_confirmed, request_id))
+        yield
+
+    def _restore(self, snapshot: core.Snapshot, source: Replica | Iterable[bytes]) -> Steps[None]:
+        replica = yield from load_in_steps(snapshot.content, source, self.replica, self._new_machine)
+        if replica.last_change != self.replica.last_change:
+            self._clients.changes.abandon()  # the snapshot does not tell whose changes it contains
+        self.replica = replica
+        self.queued_restores -= 1
+        self._snapshotter.on_restored(snapshot)
+        writes = self._clients.writes
+        writes.on_restored(replica.sessions.get(writes.origin, NO_BATCH))
+        self.on_configuration(snapshot.configuration)
+        yield
+
+    def _apply(self, index: int, entry: core.Entry, is_awaited: bool) -> Steps[None]:
+        """Apply a committed entry, and answer the clients of this server whose writes it contains."""
+        yield
+        applied = yield from self.replica.apply_in_steps(index, entry.command, is_awaited, entry.configuration)
+        self._queued_bytes -= len(entry.command or b"")
+        if entry.configuration is not None:
+            self._clients.changes.on_applied(entry.command)
+            self.on_configuration(entry.configuration)
+        self._snapshotter.on_applied(entry, self.replica)
+        if applied is not None:
+            self._clients.writes.on_applied(applied, entry.command)

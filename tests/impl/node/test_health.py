@@ -1,0 +1,93 @@
+"""A node is ready exactly while it can serve, says why it stops, and shows its status to any thread."""
+
+import asyncio
+import sys
+from typing import Any
+
+import pytest
+from structlog.testing import capture_logs
+
+from raftimpl.node import OutcomeUnknownError
+from raftimpl.node.driver.pending_requests import ProposedBatch
+from tests.impl.node.simulated import Host, Hosts, Items, on_hosts
+from tests.impl.node.test_snapshots import block_machine
+
+
+def ready(hosts: Hosts) -> str:
+    return "".join(host.name for host in hosts if host.process and host.status.is_ready)
+
+
+@on_hosts
+async def test_idle_nodes_stay_ready(hosts: Hosts) -> None:
+    await hosts.begin()
+    await asyncio.sleep(0.5)
+    for _ in range(100):
+        assert ready(hosts) == "abc"
+        await asyncio.sleep(0.1)
+
+
+@pytest.mark.parametrize("fault", ["disk", "machine", "loop", "sending", "receiving"])
+@pytest.mark.parametrize("victim", ["a", "b"], ids=["leader", "follower"])
+@on_hosts
+async def test_a_node_that_cannot_serve_is_not_ready(hosts: Hosts, victim: str, fault: str) -> None:
+    await hosts.begin()
+    host = hosts["abc".index(victim)]
+    match fault:
+        case "disk":
+            host.node.driver.disk.sync = asyncio.Event().wait
+        case "machine":
+            block_machine(host)
+        case "loop":
+            host.process.pause()
+        case _:
+            hosts.network.cut = {(victim, other) if fault == "sending" else (other, victim) for other in "abc"}
+    await hosts[2].write("x")
+    await asyncio.sleep(5)
+    assert ready(hosts) == "abc".replace(victim, "")
+    if fault == "disk":
+        assert (host.status.role, host.node.leadership.is_leader) == ("follower", False)
+
+
+@on_hosts
+async def test_a_learner_notices_that_all_voters_are_gone(hosts: Hosts) -> None:
+    (a,) = await hosts.begin(Items)
+    await a.process.call(a.node.add_member("http://b:1", learner=True))
+    hosts.append(b := Host("b", a.peers | {"b": "http://b:1"}, hosts.network))
+    await b.restart(joins=True)
+    await b.items()
+    known = b.node.leadership
+    assert await b.process.call(b.node.next_leadership(known, timeout=5)) == known
+    assert ready(hosts) == "ab"
+    a.kill()
+    for _ in ("during the change", "after it"):
+        assert (await asyncio.wait_for(b.process.call(b.node.next_leadership(known)), 5)).leader is None
+    assert not b.status.has_leader
+
+
+@on_hosts
+async def test_a_node_logs_why_it_stops(hosts: Hosts) -> None:
+    (a,) = await hosts.begin(Items)
+    a.node.machine.items = None
+    with capture_logs() as logs, pytest.raises((OutcomeUnknownError, ConnectionResetError)):
+        await a.propose("x")
+    assert [(log["log_level"], log["error"]) for log in logs] == [("error", a.status.error)]
+
+
+@on_hosts
+async def test_the_status_tolerates_changes_by_the_loop_at_any_line(hosts: Hosts) -> None:
+    a, _, _ = await hosts.begin()
+    driver = a.node.driver
+    driver._timers._last_heard.clear()
+
+    def propose_a_batch(*_: object) -> Any:
+        driver._writes.proposed.append(ProposedBatch(0, (), b"", []))
+        return propose_a_batch
+
+    tracer = sys.gettrace()
+    sys.settrace(propose_a_batch)
+    try:
+        status = a.status
+    finally:
+        sys.settrace(tracer)
+    assert status.is_ready
+    assert not driver._timers._last_heard, "a write from another thread could break the loop's own iteration"
