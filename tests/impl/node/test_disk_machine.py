@@ -162,7 +162,7 @@ async def test_commands_continue_during_a_snapshot_and_are_not_in_it(cluster: Cl
 
 
 class Failing(Database):
-    def apply(self, statement: str, index: int) -> Rows | str:
+    def apply(self, statement: Any, index: int) -> Rows | str:
         if "13" in statement:
             raise ArithmeticError("bad luck")
         return super().apply(statement, index)

@@ -8,7 +8,7 @@ from random import Random
 from typing import Any
 
 import pytest
-from examples.replicated_sqlite import Database
+from examples.replicated_sqlite import Command, Database
 
 from raftproof.errors import UsageError
 from raftproof.torture.state_machine import torture_machine
@@ -22,14 +22,14 @@ def statement(random: Random) -> str:
 
 
 class IndexAfterwards(Database):
-    def apply(self, statement: str, index: int) -> Any:
+    def apply(self, statement: Command, index: int) -> Any:
         result = super().apply(statement, index - 1)
         self.db.execute("update applied set last_index = ?", (index,))
         return result
 
 
 class IndexFirst(Database):
-    def apply(self, statement: str, index: int) -> Any:
+    def apply(self, statement: Command, index: int) -> Any:
         self.db.execute("update applied set last_index = ?", (index,))
         return super().apply(statement, index)
 
