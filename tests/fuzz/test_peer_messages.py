@@ -95,6 +95,7 @@ class Storage:
 
 class Listener:
     has_capacity = is_leaderless = True
+    is_restoring = False
     new_machine = StoreMachine
     replica = new_replica()
     timing = Timing(election_timeout=0)
@@ -109,7 +110,7 @@ class Listener:
     def answer(self, lease: int) -> None:
         pass
 
-    heard_from = disconnected = distrusted = answer
+    heard_from = connected = disconnected = distrusted = answer
 
 
 class Transport(asyncio.Transport):

@@ -1,5 +1,6 @@
 """The interface between the API and the server: a node, or only a store in tests."""
 
+import asyncio
 from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
@@ -20,6 +21,8 @@ class Measurements(NamedTuple):
     proposals_pending: int
     proposals_failed: int
     fsyncs: Histogram
+    differing_members: tuple[int, ...] = ()
+    """The ids of the members whose data is known to differ from this server's."""
 
 
 class Backend(Protocol):
@@ -30,6 +33,8 @@ class Backend(Protocol):
 
     member_id: int
     quota_bytes: int
+    diverged: asyncio.Event
+    """Set while a majority has other data than this server. Clients must then not see its `store`."""
 
     @property
     def cluster_id(self) -> int:

@@ -46,6 +46,8 @@ async def probe(backend: Backend, request: HttpRequest) -> HttpResponse:
 
 
 async def unhealthy_reason(backend: Backend, ignores_alarm: bool, is_serializable: bool) -> str:
+    if backend.diverged.is_set():
+        return "ALARM CORRUPT"
     if backend.store.alarms and not ignores_alarm:
         return "ALARM NOSPACE"
     if is_serializable:
@@ -57,7 +59,9 @@ async def unhealthy_reason(backend: Backend, ignores_alarm: bool, is_serializabl
 
 
 async def failure_of(backend: Backend, check: str) -> str | None:
-    """Return why a check fails. A server that answers can read its store, and one with damaged data has stopped."""
+    """Return why a check fails. A server that answers at all passes `serializable_read`."""
+    if check == "data_corruption" and backend.diverged.is_set():
+        return "alarm activated: CORRUPT"
     if check == "linearizable_read":
         try:
             async with asyncio.timeout(READ_TIMEOUT_S):

@@ -12,7 +12,7 @@ The names in `__all__` are public. The layers behind them, from the top; each im
     storage/, membership     the data directory, with the log and the snapshots; the rules for membership changes
     replica                  applies each batch of commands once to the state machine
     disk_machine             a state machine in files, and its thread
-    machine, request_ids, records, errors, limits
+    checksums, machine, records, errors, limits
 """
 
 from raftimpl.net.tls import TlsFiles

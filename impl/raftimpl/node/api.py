@@ -220,12 +220,13 @@ class Node(Generic[Machine]):
                     await asyncio.wrap_future(on_disk.thread.finish())
 
     async def _resign_when_unfit(self) -> None:
-        """Let another node lead while this one's state machine holds up the writes of the whole cluster."""
+        """Let another node lead while this one's state machine has diverged, or holds up the cluster's writes."""
         driver = self.driver
         while True:
             applied_index = driver.replica.applied_index
             await asyncio.sleep(driver.timing.election_timeout)
-            if driver.applier.is_overloaded and driver.replica.applied_index == applied_index:
+            is_stuck = driver.applier.is_overloaded and driver.replica.applied_index == applied_index
+            if is_stuck or driver.disk.divergence:
                 await self.resign()
 
     async def _complete_join(self) -> None:
@@ -333,7 +334,7 @@ class Node(Generic[Machine]):
             TypeError: There is no function, and the machine is a `DiskMachine`; or its result cannot be copied.
         """
         await self.driver.confirm_read()
-        self.driver.require_running()  # a later command may have left the machine half changed
+        self.driver.require_serving()  # a later command may have left the machine half changed
         replica = self.driver.replica
         if function is None or replica.on_disk is None:
             result = self.machine if function is None else result_of_read(function, replica.machine)
@@ -342,13 +343,13 @@ class Node(Generic[Machine]):
             try:
                 result = await asyncio.wrap_future(reading)
             finally:
-                self.driver.require_running()  # the same, for a command that was before it in the thread
+                self.driver.require_serving()  # the same, for a command that was before it in the thread
         self._readiness.on_served()
         return result
 
     @property
     def machine(self) -> Machine:
-        """The state machine as it is now. It may lack committed commands: see `read`."""
+        """The state machine as it is now. It may lack committed commands, or have diverged: see `read`."""
         if self.driver.replica.on_disk:
             raise TypeError("a disk machine belongs to its own thread: use read(function)")
         return self.driver.replica.machine  # type: ignore[no-any-return]
@@ -425,7 +426,8 @@ class Node(Generic[Machine]):
         """If this node leads, try to let the voter with the longest log lead."""
         self.driver.require_own_loop()
         state = self.driver.state
-        others = list(filter(self.driver.has_answered, self.driver.raft.configuration(state).voters - {state.id}))
+        voters = self.driver.raft.configuration(state).voters - {state.id} - self.driver.comparison.diverged_peers
+        others = list(filter(self.driver.has_answered, voters))
         if self.driver.is_leader and others and not self.driver.is_stopping:
             try:
                 await self.driver.move_leader(max(others, key=lambda voter: state.match_index[voter]))

@@ -45,7 +45,7 @@ async def back_up(driver: Driver, path: Path, system: SystemCalls) -> None:
 
     try:
         while not snapshot.done():
-            driver.require_running()
+            driver.require_serving()
             driver.applier.run_between_entries(attempt())
             await asyncio.wait([snapshot], timeout=driver.timing.heartbeat_interval)
     finally:

@@ -204,6 +204,11 @@ async def ask_others(configuration: NodeConfiguration, question: Handshake) -> d
 
 def require_survivor(directory: DataDir, own: Members) -> None:
     """Raise ConfigurationError unless a server has the data to begin a new cluster."""
+    if directory.divergence:
+        raise ConfigurationError(
+            f"`force_new_cluster=True`: the state in {directory.path} has diverged from the majority: use another"
+            " server or a backup. To keep this state anyway, delete the file `diverged` first"
+        )
     log = directory.durable.log
     last = last_configuration(log, own)
     was_member = own.number in last.members | last.removed or directory.is_salvaged  # it may have lost its own addition

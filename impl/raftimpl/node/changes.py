@@ -5,11 +5,12 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from typing import TypeVar
 
-from raftimpl.core.types import JointChange
+from raftimpl.core.types import Change, JointChange, Membership
 from raftimpl.logs import logger
 from raftimpl.node import membership
 from raftimpl.node.configuration import NodeConfiguration, parse_url
 from raftimpl.node.driver.driver import Driver
+from raftimpl.node.driver.pending_changes import request_for
 from raftimpl.node.errors import (
     ConfigurationError,
     DiskError,
@@ -45,9 +46,27 @@ class MemberChanges:
                 if self._configuration.keeps_quorum:
                     connected = {view.me} | {each for each in view.members if self._transport.is_connected(each)}
                     membership.require_quorum_after(view, change, connected)
-                if await driver.change_members(change):
+                if await self._propose(change):
                     await self._end_of_joint_consensus()
                     return change
+
+    async def _propose(self, proposal: Proposal | JointChange) -> bool:
+        """Propose a change that was decided on the current membership view; return True when it is committed.
+
+        Return False if another change is committed first: this one then never takes effect. The caller limits the time.
+        """
+        driver = self._driver
+        request = request_for(proposal, driver.replica.last_change, driver.random.getrandbits(63))
+        with driver.pending_changes.awaiting(request) as outcome:
+            while not (outcome.done() or driver.is_stopping):
+                driver.enqueue(request)  # again after a timeout: the leader drops a second copy as stale
+                await asyncio.wait([outcome], timeout=driver.timing.election_timeout)
+        removed = driver.membership_view.configuration.removed
+        if request.change in [Change(server, Membership.REMOVED) for server in removed]:
+            return True  # a follower never gets the entry that removes it: see `Driver.on_removed`
+        if outcome.cancelled() or not outcome.done():
+            raise OutcomeUnknownError(Reason.STOPPED if driver.is_stopping else Reason.TIMED_OUT)
+        return outcome.result()
 
     async def publish_move(self, directory: DataDir) -> None:
         """Put the new URLs of this server into the list of members, unless an operator has changed them meanwhile."""

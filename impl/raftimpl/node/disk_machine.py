@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, Protocol, TypeVar
 
 from raftimpl.node.errors import AlreadyAppliedError, ConfigurationError, DiskError, Reason, StateMachineError
-from raftimpl.node.machine import command_type_of, copied, failure, name_of, require_methods
+from raftimpl.node.machine import command_type_of, failure, name_of, require_methods
 from raftimpl.steps import Steps, split
 
 T = TypeVar("T")
@@ -62,7 +62,7 @@ class MachineThread:
 
     Attributes:
         applied: The index of the last command that the machine has.
-        streamed: Done unless a snapshot is being read.
+        streamed: Done unless a snapshot or a state hash is being read.
     """
 
     def __init__(self, new_machine: Callable[[Path], DiskMachine], directory: Path, thread: Executor) -> None:
@@ -105,6 +105,11 @@ class MachineThread:
         finally:
             self._caller.is_inside = False
 
+    def begin_hash(self, pieces: Iterator[bytes]) -> None:
+        """Exclude snapshots and restores until `end_stream`, which closes the pieces."""
+        self.streamed = Future()
+        self._pieces = pieces
+
     def finish(self) -> Future[None]:
         """Let a restore or a snapshot end at its next piece. The result is done when the submitted work is."""
         self._is_ending = True
@@ -135,7 +140,7 @@ class MachineThread:
         self.applied = self._reported_index()
 
     def _close(self) -> None:
-        self.end_snapshot()
+        self.end_stream()
         self._guarded("close", self.machine.close)
 
     def _guarded(self, doing: str, work: Callable[..., T], *arguments: object) -> T:
@@ -186,7 +191,7 @@ class MachineThread:
             raise StateMachineError(f"{name_of(self.machine)}.snapshot yields {name_of(piece)}: expected bytes")
         return piece
 
-    def end_snapshot(self) -> None:
+    def end_stream(self) -> None:
         try:
             self._guarded("snapshot", getattr(self._pieces, "close", lambda: None))
         finally:
@@ -218,16 +223,16 @@ class OnDisk:
 
     def apply_in_steps(self, command: Any, is_awaited: bool) -> Steps[Any]:
         yield
-        return self.thread.call(self._apply, command, is_awaited)
+        return self.thread.call(self._apply, command)
 
-    def _apply(self, command: Any, is_awaited: bool) -> Any:
+    def _apply(self, command: Any) -> Any:
         is_applied = self.is_ahead
         self.index += 1
         if is_applied:
             return AlreadyAppliedError(Reason.ALREADY_APPLIED)
         result = self.thread.machine.apply(command, self.index)
         self.thread.applied = self.index
-        return copied(result) if is_awaited else result
+        return result
 
     def tidy_in_steps(self) -> None:
         return None
@@ -251,7 +256,7 @@ class OnDisk:
             self.size_on_disk = size
         finally:
             with suppress(RuntimeError):  # the thread has ended, and so has the snapshot
-                self.thread.call(self.thread.end_snapshot)
+                self.thread.call(self.thread.end_stream)
 
     def restore_from_pieces(self, pieces: Iterable[bytes]) -> None:
         """Take the index of a snapshot. The machine gets its state only if it is behind."""

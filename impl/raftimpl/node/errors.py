@@ -55,6 +55,7 @@ class Reason(enum.Enum):
     INVALID_COMMAND = "invalid command"
     TOO_MANY_REQUESTS = "too many requests are waiting"
     WRONG_LOOP = "the node belongs to another event loop"
+    DIVERGED = "the node's copy of the state has diverged"
     NOT_LEADER = "this node is not the leader"
     NOT_A_VOTER = "the member is not a voter"
     INVALID_URLS = "the URLs of the member are invalid"

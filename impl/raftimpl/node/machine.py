@@ -33,6 +33,14 @@ class StateMachine(Protocol):
 
     All calls come from the node's event loop. For a state that does not fit into memory, see `DiskMachine`.
 
+    The nodes compare their results at run time. Any kind of machine can refine that with three optional members:
+
+    - `state_hash()` returns bytes that are equal for equal states, so that the states are compared too. For a large
+      state it can yield pieces instead. Commands are then applied between the pieces, but must not show in them.
+    - `compared_result(result)` returns the part of a result that must be equal on all nodes.
+    - `comparison_version` is a string or a number. Nodes with different values do not compare themselves, so change it
+      in an upgrade that changes results or the state hash.
+
     Examples:
         >>> class Counter:
         ...     value = 0
@@ -66,7 +74,8 @@ class StateMachine(Protocol):
 class SteppedMachine(Protocol):
     """A state machine for large commands and states, such as etcd's store: no call holds up the event loop for long.
 
-    An optional attribute `result_type` says how to decode results for retries with a request id.
+    An optional attribute `result_type` says how to decode results for retries with a request id. Results may depend
+    on `is_awaited`, so the nodes compare them only if the machine defines `compared_result` (see `StateMachine`).
     """
 
     command_type: Any
@@ -115,8 +124,7 @@ class InOneStep:
 
     def apply_in_steps(self, command: Any, is_awaited: bool) -> Steps[Any]:
         yield
-        result = self._machine.apply(command)
-        return copied(result) if is_awaited else result
+        return self._machine.apply(command)
 
     def tidy_in_steps(self) -> None:
         return None

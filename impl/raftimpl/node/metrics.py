@@ -22,6 +22,7 @@ class NodeCollector(Collector):
             ("raft_is_leader", "Whether it is the leader.", status.role == "leader"),
             ("raft_is_ready", "Whether the node can serve requests.", status.is_ready),
             ("raft_has_leader", "Another name for raft_is_ready.", status.has_leader),
+            ("raft_is_diverged", "Whether a majority has another copy of the state.", status.is_diverged),
             ("raft_term", "The latest term that it knows.", status.term),
             ("raft_last_index", "The last entry of its log.", status.last_index),
             ("raft_commit_index", "The last entry that it knows to be committed.", status.commit_index),
@@ -34,9 +35,11 @@ class NodeCollector(Collector):
         lag = GaugeMetricFamily(
             "raft_peer_lag_entries", "At the leader: the entries that a member lacks.", labels=["peer", "id"]
         )
+        differs = GaugeMetricFamily("raft_peer_differs", "Whether a member has another copy.", labels=["peer", "id"])
         for peer in status.peers:
             labels = [peer.name, f"{peer.id:x}"]
+            differs.add_metric(labels, int(peer.differs))
             reachable.add_metric(labels, int(peer.is_reachable))
             if peer.lag is not None:
                 lag.add_metric(labels, peer.lag)
-        yield from (reachable, lag)
+        yield from (reachable, lag, differs)

@@ -1,6 +1,7 @@
 """The records of a node in log entries and snapshots, in MessagePack. They are on disk, so they must not change."""
 
-from typing import Annotated, Generic, TypeVar
+import enum
+from typing import Annotated, Generic, NamedTuple, TypeVar
 
 import msgspec
 
@@ -93,6 +94,62 @@ class Sessions(NodeRecord, frozen=True):
     requests: tuple[tuple[str, bytes | None], ...] = ()
 
 
+# The comparison of replicas: see `raftimpl.node.driver.comparison`
+
+
+class ComparisonPoint(NodeRecord, frozen=True):
+    """The content of a log entry at which all replicas take their checksums. Earlier versions skip it."""
+
+    hashes_state: bool
+
+
+class ChecksumKind(enum.Enum):
+    """What a checksum covers: the results since the previous comparison point, or the whole state."""
+
+    RESULTS = "results"
+    STATE = "state"
+
+
+class Checksum(NamedTuple):
+    """A checksum of one replica at the `ComparisonPoint` with a given index."""
+
+    log_index: int
+    kind: ChecksumKind
+    value: int
+
+
+class ReplicaReport(msgspec.Struct, frozen=True, tag=True):
+    """A message, outside of Raft, in which a server tells a peer about its replica.
+
+    Attributes:
+        replica: The sender's incarnation, and the number of snapshots that it has installed since its start. When this
+            changes, the sender's earlier checksums no longer describe its replica.
+        version: The `comparison_version` of the sender's machine.
+        checksums: The sender's checksums that the receiver does not have yet.
+        is_diverged: Whether a majority has outvoted the sender.
+        is_copy: Whether the sender's state comes from a peer's snapshot that no majority has confirmed yet.
+        term: The sender's current term.
+        acknowledged_index: If the sender leads, the last entry that the receiver has acknowledged in this term.
+    """
+
+    replica: tuple[int, int]
+    version: str
+    checksums: list[Checksum]
+    is_diverged: bool
+    is_copy: bool
+    term: int
+    acknowledged_index: int
+
+
+class ReplicaDivergence(msgspec.Struct, frozen=True):
+    """The content of the file `diverged`: the checksum on which a majority has outvoted this server."""
+
+    index: int
+    kind: ChecksumKind
+    description: str
+
+
+decode_comparison_point = decoder(ComparisonPoint, "invalid comparison point")
 decode_envelope = decoder(Batch[msgspec.Raw], "invalid batch")
 decode_cluster_id = decoder(ClusterId, "invalid cluster id")
 decode_member_change = decoder(MemberChange, "invalid membership change")

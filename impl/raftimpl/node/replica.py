@@ -7,29 +7,43 @@ that a client has sent twice is recognized by its request id, if it has one.
 
 import reprlib
 from asyncio import CancelledError
+from collections import OrderedDict
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import cached_property
 from typing import Any, NamedTuple
 
+import msgspec
 from msgspec import inspect as schema
 from msgspec.structs import replace
 
 from raftimpl.codec import ENCODER, decoder
 from raftimpl.core.types import Configuration, InvariantViolationError, MalformedInputError
+from raftimpl.node.checksums import ResultChecksum
 from raftimpl.node.disk_machine import OnDisk
-from raftimpl.node.errors import DiskError, StateMachineError
-from raftimpl.node.machine import InOneStep, SteppedMachine, dropped_field, failure, name_of, result_type_of, schema_of
+from raftimpl.node.errors import AlreadyAppliedError, DiskError, Reason, RequestRefusedError, StateMachineError
+from raftimpl.node.machine import (
+    InOneStep,
+    SteppedMachine,
+    copied,
+    dropped_field,
+    failure,
+    name_of,
+    result_type_of,
+    schema_of,
+)
 from raftimpl.node.records import (
     BatchWithIds,
+    Checksum,
+    ChecksumKind,
     Member,
     Sessions,
     decode_cluster_id,
+    decode_comparison_point,
     decode_envelope,
     decode_member_change,
     decode_sessions,
 )
-from raftimpl.node.request_ids import AppliedRequests
 from raftimpl.steps import Steps, result_of, split
 
 MAX_INCARNATION_INCREASE = 2**32
@@ -47,6 +61,53 @@ NO_BATCH: BatchNumber = (0, 0)
 
 NewMachine = Callable[[], Any]
 """Returns a `StateMachine` or a `SteppedMachine` in its initial state."""
+
+MAX_REQUEST_ID_BYTES = 128
+
+MAX_RESULT_BYTES = 1 << 10
+"""A larger result is not kept: every node has the results in memory, and in its snapshots."""
+
+
+def valid_request_id(request_id: object) -> str:
+    """Return a request id as a plain string. Raises RequestRefusedError unless it can be stored."""
+    with suppress(UnicodeError):
+        if isinstance(request_id, str) and 0 < len(request_id.encode()) <= MAX_REQUEST_ID_BYTES:
+            return request_id.encode().decode()  # msgspec does not encode subclasses
+    raise RequestRefusedError(
+        Reason.INVALID_COMMAND, f"request_id {request_id!r:.60}: expected a string of 1 to {MAX_REQUEST_ID_BYTES} bytes"
+    )
+
+
+class AppliedRequests:
+    """The latest request ids with their results, so that a retry is not applied again (thesis 6.3).
+
+    Results are kept encoded, so a node that got a snapshot gives the same answers.
+
+    Attributes:
+        results: By request id, the oldest first. None for a result that is too large, or would not decode as it was.
+    """
+
+    def __init__(self, result_type: Any) -> None:
+        self.results: OrderedDict[str, bytes | None] = OrderedDict()
+        self._decode = msgspec.msgpack.Decoder(result_type).decode
+
+    def add(self, request_id: str, result: object, window: int) -> None:
+        """Keep a result, and forget all but the last `window` requests."""
+        self.results[request_id] = None
+        with suppress(Exception):  # a result may be any object, and its comparison may raise, too
+            encoded = ENCODER.encode(result)
+            if len(encoded) <= MAX_RESULT_BYTES and self._decode(encoded) == result:
+                self.results[request_id] = encoded
+        while len(self.results) > window:
+            self.results.popitem(last=False)
+
+    def answer_to_retry(self, request_id: str) -> Any:
+        """Return the result of an applied request; an AlreadyAppliedError if it was not kept."""
+        encoded = self.results[request_id]
+        if encoded is not None:
+            with suppress(Exception):  # another version of the machine may have written it
+                return self._decode(encoded)
+        return AlreadyAppliedError(Reason.ALREADY_APPLIED, f"request_id {request_id!r}")
 
 
 class Applied(NamedTuple):
@@ -78,6 +139,17 @@ class Replica:
         self.cluster_id: int | None = None
         """None before the first entries, and in a cluster that an earlier version has bootstrapped."""
         self.requests = AppliedRequests(result_type_of(self.machine))
+        self.offers_hash = callable(getattr(self.machine, "state_hash", None))
+        self.comparison_version = str(getattr(self.machine, "comparison_version", ""))
+        self.has_unchecked_commands = False
+        """Whether commands were applied since the last comparison point."""
+        self.hash_index = 0
+        """The index of the last comparison point that asks for a state hash."""
+        self.checksums: list[Checksum] = []
+        """The checksums since the last call of `take_checksums`."""
+        self.results = ResultChecksum(getattr(self.machine, "compared_result", None))
+        self._copies_results = self.stepped is not self.machine  # a user's own `SteppedMachine` does that itself
+        self._compares_results = self._copies_results or hasattr(self.machine, "compared_result")
         self._batch_type: Any = BatchWithIds[self.stepped.command_type]  # type: ignore[name-defined]
         self.decode_batch: Callable[[bytes], BatchWithIds[Any]] = decoder(self._batch_type, "invalid batch")
 
@@ -131,11 +203,27 @@ class Replica:
             self._change_members(index, content, configuration)
         elif batch := self._batch_in(content):
             applied = yield from self._apply_batch(batch, is_awaited)
-        elif self.awaits_cluster_id:
-            with suppress(MalformedInputError):
-                self.cluster_id = decode_cluster_id(content or b"").id
+        elif content:
+            self._apply_own_record(index, content)
         self.applied_index = index
         return applied
+
+    def _apply_own_record(self, index: int, content: bytes) -> None:
+        """Apply an entry that a leader has appended by itself. Entries of later versions are skipped."""
+        with suppress(MalformedInputError):
+            if self.awaits_cluster_id:
+                self.cluster_id = decode_cluster_id(content).id
+        with suppress(MalformedInputError):
+            if decode_comparison_point(content).hashes_state:
+                self.hash_index = index
+            self.has_unchecked_commands = False
+            if (checksum := self.results.take()) is not None:
+                self.checksums.append(Checksum(index, ChecksumKind.RESULTS, checksum))
+
+    def take_checksums(self) -> list[Checksum]:
+        checksums = self.checksums
+        self.checksums = []
+        return checksums
 
     def _batch_in(self, content: bytes | None) -> BatchWithIds[Any] | None:
         try:
@@ -165,6 +253,9 @@ class Replica:
         if last and number <= last:
             return Applied(batch.origin, *number, (), is_repeated=True)
         self.sessions[batch.origin] = number
+        self.has_unchecked_commands |= bool(batch.commands)
+        if batch.commands and self.on_disk and self.on_disk.is_ahead:
+            self.results.skip()
         work = self._apply_commands(batch, is_awaited)
         results = yield from (self.on_disk.thread.in_steps(result_of, work) if self.on_disk else work)
         return Applied(batch.origin, *number, results, is_repeated=False)
@@ -184,7 +275,10 @@ class Replica:
                 raise failure(self.machine, doing, error) from error
             if request_id is not None:
                 self.requests.add(request_id, result, batch.window)
-            results.append(result)
+            if self._compares_results:
+                self.results.add(result)
+            results.append(copied(result) if is_awaited and self._copies_results else result)
+        self.results.end_batch()
         return tuple(results)
 
     def _change_members(self, index: int, content: bytes | None, configuration: Configuration) -> None:
@@ -265,4 +359,5 @@ def from_snapshot(pieces: Iterable[bytes], new_machine: NewMachine) -> Replica:
     replica.last_change = first.last_change
     replica.cluster_id = first.cluster_id
     replica.requests.results.update(first.requests)
+    replica.results.skip()  # the snapshot may contain commands since the last comparison point
     return replica

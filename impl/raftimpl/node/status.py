@@ -24,12 +24,14 @@ class PeerStatus(NamedTuple):
         is_reachable: Whether it is connected to this node. For a leader, it must also have answered within an
             election timeout; so only the leader notices a process that hangs.
         lag: The entries of the log that it has not acknowledged. Only the leader knows that; otherwise it is None.
+        differs: Whether the member's copy of the state is known to differ from this node's, or from the majority's.
     """
 
     id: int
     name: str
     is_reachable: bool
     lag: int | None
+    differs: bool = False
 
 
 class NodeStatus(NamedTuple):
@@ -45,7 +47,8 @@ class NodeStatus(NamedTuple):
         term: The latest term that it knows.
         is_ready: Whether the node can serve: it has a live leader, and has recently completed a request.
         peers: The other members, ordered by id.
-        error: The error that has stopped it, if any.
+        error: The error that has stopped the node; or why its copy of the state is wrong or in doubt; otherwise None.
+        is_diverged: Whether a majority has another copy of the state. The node then refuses requests.
     """
 
     role: str
@@ -58,6 +61,7 @@ class NodeStatus(NamedTuple):
     is_ready: bool
     peers: tuple[PeerStatus, ...]
     error: str | None
+    is_diverged: bool = False
 
     @property
     def is_stopped(self) -> bool:
@@ -86,7 +90,9 @@ class Readiness:
     def is_ready(self) -> bool:
         driver = self._driver
         has_served = self._now() - self._served_at < READY_ELECTION_TIMEOUTS * driver.timing.election_timeout
-        return has_served and driver.live_leader is not None and not driver.applier.is_log_full
+        return (
+            has_served and driver.live_leader is not None and not (driver.applier.is_log_full or driver.disk.divergence)
+        )
 
     def on_served(self) -> None:
         self._served_at = self._now()
@@ -119,7 +125,8 @@ def status_of(driver: Driver, readiness: Readiness) -> NodeStatus:
         state.current_term,
         readiness.is_ready,
         tuple(peers_of(driver)),
-        driver.reason_to_stop or None,
+        driver.reason_to_stop or driver.comparison.problem or None,
+        driver.comparison.diverged.is_set(),
     )
 
 
@@ -132,4 +139,5 @@ def peers_of(driver: Driver) -> Iterator[PeerStatus]:
             is_connected = driver.is_running and driver.transport.is_connected(peer)
             matched = state.match_index[peer] if peer < len(state.match_index) else 0
             lag = state.log.last_index - matched if leads else None
-            yield PeerStatus(member.id, member.name, is_connected and (not leads or driver.has_answered(peer)), lag)
+            is_reachable = is_connected and (not leads or driver.has_answered(peer))
+            yield PeerStatus(member.id, member.name, is_reachable, lag, peer in driver.comparison.differing)

@@ -6,7 +6,7 @@ from typing import TypeVar
 from prometheus_client import Histogram
 
 from raftimpl.etcd.backend import Measurements
-from raftimpl.node import Member, Node, Reason, RequestFailedError
+from raftimpl.node import Member, Node, OutcomeUnknownError, Reason, RequestFailedError
 from raftimpl.server.leases import LeaseKeeper
 from raftimpl.store import errors
 from raftimpl.store.checks import added_bytes
@@ -29,6 +29,7 @@ ERRORS = {
     Reason.INVALID_COMMAND: errors.invalid_request,
     Reason.TOO_MANY_REQUESTS: errors.too_many_requests,
     Reason.WRONG_LOOP: errors.stopped,
+    Reason.DIVERGED: errors.diverged,
     Reason.NOT_LEADER: errors.not_leader,
     Reason.NOT_A_VOTER: errors.bad_leader_transferee,
     Reason.INVALID_URLS: errors.invalid_member_urls,
@@ -45,11 +46,16 @@ ERRORS = {
 }
 
 
+def etcd_error(error: RequestFailedError) -> RequestError:
+    may_take_effect = error.reason is Reason.DIVERGED and isinstance(error, OutcomeUnknownError)
+    return errors.stopped() if may_take_effect else ERRORS[error.reason]()
+
+
 async def with_etcd_errors(request: Awaitable[T]) -> T:
     try:
         return await request
     except RequestFailedError as error:
-        raise ERRORS[error.reason]() from None
+        raise etcd_error(error) from None
 
 
 class NodeBackend:
@@ -59,6 +65,7 @@ class NodeBackend:
         self.node = node
         self.member_id = node.configuration.me.id
         self.quota_bytes = quota_bytes or DEFAULT_QUOTA_BYTES
+        self.diverged = node.driver.comparison.diverged
         self._leases = LeaseKeeper(node)
         self._failed_proposals = 0
         self._fsyncs = Histogram(FSYNC_METRIC, "Durations of fsyncs.", buckets=FSYNC_BUCKETS_S, registry=None)
@@ -78,7 +85,7 @@ class NodeBackend:
         try:
             result: Response | RequestError = await self.node.propose(request)
         except RequestFailedError as error:
-            result = ERRORS[error.reason]()
+            result = etcd_error(error)
         if isinstance(result, RequestError):
             self._failed_proposals += 1
             raise result
@@ -126,6 +133,7 @@ class NodeBackend:
             proposals_pending=status.pending_commands,
             proposals_failed=self._failed_proposals,
             fsyncs=self._fsyncs,
+            differing_members=tuple(peer.id for peer in status.peers if peer.differs),
         )
 
     # Members

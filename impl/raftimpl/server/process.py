@@ -180,7 +180,7 @@ async def recover_commit_index(driver: Driver) -> None:
     """Wait for a leader if the data directory of an earlier version does not tell how much of the log was applied."""
     if driver.disk.commit_index is None and driver.state.log.entries:
         logger.info("the data directory has no commit index yet: clients are served as soon as there is a leader")
-        while await driver.measure_read() is None and not driver.is_stopping:
+        while await driver.measure_read() is None and not (driver.is_stopping or driver.disk.divergence):
             logger.warning("still waiting for a leader; if the majority is lost, restart with --force-new-cluster")
 
 

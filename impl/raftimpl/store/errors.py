@@ -81,3 +81,6 @@ unhealthy = refusal(Code.UNAVAILABLE, "unhealthy cluster")
 timed_out = refusal(Code.UNAVAILABLE, "request timed out")
 stopped = refusal(Code.UNAVAILABLE, "server stopped")
 transfer_timed_out = refusal(Code.UNAVAILABLE, "request timed out, leader transfer took too long")
+
+# Unlike etcd's "corrupt cluster", this concerns one server, so its code makes clients try another one.
+diverged = partial(RequestError, Code.UNAVAILABLE, "raftproof: this server's data differs from the majority's")

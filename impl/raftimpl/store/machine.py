@@ -34,6 +34,13 @@ class StoreMachine:
             self.on_lease(response)
         return response
 
+    def compared_result(self, result: Response | RequestError) -> int | str:
+        """Return the part of a result that all servers compute, even those whose clients do not wait for it."""
+        return result.text if isinstance(result, RequestError) else result.revision
+
+    def state_hash(self) -> Iterator[bytes]:
+        return self.store.to_snapshot().compared_pieces()
+
     def tidy_in_steps(self) -> Steps[None] | None:
         return self.store.collect_garbage() if self.store.has_garbage else None
 

@@ -134,6 +134,16 @@ class StoreSnapshot:
         yield from self._encoded(self._history)
         yield encode_frame(End(self.revision))
 
+    def compared_pieces(self) -> Iterator[bytes]:
+        """Yield everything that clients can read, for the comparison of replicas. No write may be in progress.
+
+        Unlike `chunks`, this includes the current versions, which are derived data, and no piece takes long.
+        """
+        yield encode_frame(self._header) + encode_frame(self._alarms) + encode_frame(End(self.revision))
+        history = (kv for events in self._history for event in events for kv in (event.kv, event.prev_kv))
+        versions = chain(map(self._current.get, self.keys), history)
+        yield from map(ENCODER.encode, _batches(filter(None, versions), size_of))
+
     def hash(self, revision: int) -> Steps[int]:
         """Return a 32-bit hash of all known versions up to a revision, without leases; 0 means the newest.
 

@@ -32,6 +32,7 @@ class LocalBackend:
     def __init__(self) -> None:
         self.store = Store()
         self.raft_term = 2
+        self.diverged = asyncio.Event()
         self.leader = MEMBER.id
         self.leader_changes = 1
         self.applied = 0

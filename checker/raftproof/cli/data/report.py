@@ -32,6 +32,7 @@ class DirectoryReport(msgspec.Struct, frozen=True):
     path: str
     damage: list[str]
     is_salvaged: bool
+    is_diverged: bool
     has_machine_files: bool
     server: str | None
     cluster_id: str | None
@@ -54,6 +55,7 @@ def report_of(found: Inspection) -> DirectoryReport:
         path=str(found.path),
         damage=found.damage,
         is_salvaged=found.is_salvaged,
+        is_diverged=found.is_diverged,
         has_machine_files=found.has_machine_files,
         server=found.members.me.name if found.members else None,
         cluster_id=f"{found.identity.cluster:x}" if found.identity else None,
@@ -158,6 +160,8 @@ def directory_text(report: DirectoryReport) -> str:
         rows.append(("warning", "lost records may have replaced the last readable entries; a salvage applies them"))
     if report.has_machine_files and not report.is_complete:
         rows.append(("warning", MACHINE_ADVICE))
+    if report.is_diverged:
+        rows.append(("warning", "this server's state has diverged from the majority: prefer another directory"))
     if report.is_salvaged:
         rows.append(("warning", "this is a salvaged copy: it can only begin a new cluster"))
     heading = f"{report.path}: {'DAMAGED' if report.damage else 'intact'}"

@@ -10,6 +10,7 @@ from raftimpl.etcd.fairness import PAUSE_RATIO, in_slices, turn, wait_for_capaci
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import DEFAULTS, ENVELOPE_BYTES, ApiOptions, header
 from raftimpl.steps import Steps, result_of
+from raftimpl.store import errors
 from raftimpl.store.checks import check, is_read_only
 from raftimpl.store.errors import Code, RequestError
 from raftimpl.store.operations import KEYS_PER_OPERATION
@@ -48,6 +49,8 @@ class KVService:
 
     async def _read(self, request: Range | Txn) -> Message:
         """Read at one revision: small reads at once, large ones in slices."""
+        if self._backend.diverged.is_set():
+            raise errors.diverged()
         if self._backend.store.work_of(request) <= LARGE_READ_KEYS:
             await wait_for_capacity()
             return result_of(self._message(self._backend.store.read(request)))

@@ -119,6 +119,9 @@ class MaintenanceService:
         size = self._backend.store.size
         leader = self._backend.leader
         alarms = [f"memberID:{member} alarm:NOSPACE " for member in sorted(self._backend.store.alarms)]
+        if self._backend.diverged.is_set():
+            alarms.append(f"memberID:{self._backend.member_id} alarm:CORRUPT ")
+        alarms += [f"raftproof: the data of member {member:x} differs" for member in measured.differing_members]
         return rpc.StatusResponse(
             header=self._header(),
             version=ETCD_VERSION,

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Iterator
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from itertools import count
 
 from raftimpl.etcd.backend import Backend
@@ -37,6 +37,8 @@ class WatchService:
 
     async def watch(self, requests: AsyncIterator[rpc.WatchRequest]) -> AsyncGenerator[rpc.WatchResponse, None]:
         """Process requests and send events until the client cancels, even after its last request."""
+        if self._backend.diverged.is_set():
+            raise errors.diverged()
         stream = WatchStream(self._backend, self._hub, self._options.max_request_bytes)
         self.streams.add(stream)
         tasks = [
@@ -46,6 +48,8 @@ class WatchService:
         try:
             async with aclosing(stream.responses(self._budgets)) as responses:
                 async for response in responses:
+                    if self._backend.diverged.is_set():
+                        raise errors.diverged()
                     yield response
                     del response  # see `reserved_memory`
         finally:
@@ -56,8 +60,12 @@ class WatchService:
             await asyncio.gather(*tasks, return_exceptions=True)
 
     async def _send_progress(self, stream: WatchStream) -> None:
+        """Send progress notifications. If this server diverges, end the stream, so that its client moves on."""
         while True:
-            await asyncio.sleep(self._options.progress_interval_s)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._options.progress_interval_s):
+                    await self._backend.diverged.wait()
+                raise errors.diverged()
             await stream.wait_for_capacity()
             self._hub.when_synced(stream.send_progress)
 

@@ -1,20 +1,29 @@
 """The state machine's side of the driver: apply committed entries, install snapshots and release reads, in order."""
 
+import asyncio
+from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import NamedTuple
 
 from raftimpl.core import types as core
+from raftimpl.logs import logger
+from raftimpl.node.checksums import StateHash
 from raftimpl.node.driver.interfaces import Disk
 from raftimpl.node.driver.pending_changes import PendingChanges
 from raftimpl.node.driver.pending_requests import PendingReads, PendingWrites
 from raftimpl.node.driver.snapshotter import Snapshotter, load_in_steps
-from raftimpl.node.driver.work_queue import WorkQueue
+from raftimpl.node.driver.work_queue import WorkQueue, running_clock
+from raftimpl.node.errors import Reason
 from raftimpl.node.limits import Limits
+from raftimpl.node.records import Checksum, ChecksumKind
 from raftimpl.node.replica import NO_BATCH, NewMachine, Replica
 from raftimpl.steps import Steps
 
 MachineOutput = core.Apply | core.Restore | core.ReadReady
+
+MAX_HASH_SHARE = 0.2
+"""The share of its time beyond which a node skips state hashes, as when it catches up over many comparison points."""
 
 
 class ClientRequests(NamedTuple):
@@ -61,6 +70,11 @@ class Applier:
         self._queued_bytes = 0  # of the committed commands that wait for the machine
         self._applying = new_queue()  # one queue, so that no read overtakes the entries that it must see
         self._collecting_garbage = new_queue()  # separate, so that no entry waits for it
+        self._hashing = new_queue()
+        self._now = running_clock(asyncio.get_running_loop())
+        self._hashed_at = self._now()
+        self._hash_seconds = deque([0.0], maxlen=2)  # the smaller one counts, because a pause can inflate the other
+        self._hash_error = ""
 
     @property
     def is_overloaded(self) -> bool:
@@ -89,6 +103,18 @@ class Applier:
     def stop(self) -> None:
         self._applying.stop()
         self._collecting_garbage.stop()
+        self._hashing.stop()
+
+    def can_afford_hash(self, share: float) -> bool:
+        """Return whether another state hash would keep hashing within a share of the machine's time."""
+        return not self._hashing and (self._now() - self._hashed_at) * share >= min(self._hash_seconds)
+
+    def keep_log(self, is_state_in_doubt: bool) -> None:
+        self._snapshotter.is_state_in_doubt = is_state_in_doubt
+
+    def refuse_clients(self, reason: Reason, detail: str) -> None:
+        self._clients.writes.refuse_all(reason, detail)
+        self._clients.reads.refuse_all(reason, detail)
 
     def _job_for(self, output: MachineOutput) -> Steps[None]:
         match output:
@@ -138,6 +164,31 @@ class Applier:
         if entry.configuration is not None:
             self._clients.changes.on_applied(entry.command)
             self.on_configuration(entry.configuration)
+        is_hash_wanted = self.replica.hash_index == index and self.replica.offers_hash
+        if is_hash_wanted and self.replica.may_snapshot and self.can_afford_hash(MAX_HASH_SHARE):
+            self._hashing.run(self._hash_state(self.replica, index))
         self._snapshotter.on_applied(entry, self.replica)
         if applied is not None:
             self._clients.writes.on_applied(applied, entry.command)
+
+    def _hash_state(self, replica: Replica, index: int) -> Steps[None]:
+        """Hash the state at a comparison point. The queue is idle, so the first piece precedes the next entry."""
+        state_hash = StateHash(replica.machine.state_hash, self._now)
+        thread = replica.on_disk.thread if replica.on_disk else None
+        if thread:
+            thread.begin_hash(state_hash.steps)
+        while not (state_hash.is_done or self.queued_restores):
+            if thread:
+                yield thread.submit(state_hash.advance)
+            else:
+                state_hash.advance()
+                yield
+        if thread:
+            yield thread.submit(thread.end_stream)
+        self._hashed_at = self._now()
+        self._hash_seconds.append(state_hash.seconds)
+        if state_hash.checksum is not None:
+            replica.checksums.append(Checksum(index, ChecksumKind.STATE, state_hash.checksum))
+        elif state_hash.error and repr(state_hash.error) != self._hash_error:
+            self._hash_error = repr(state_hash.error)
+            logger.error("state_hash has failed, so this node's state is not compared", error=self._hash_error)

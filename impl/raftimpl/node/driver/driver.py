@@ -28,15 +28,16 @@ from raftimpl.core.checks import require_invariants
 from raftimpl.core.raft import Raft
 from raftimpl.logs import logger
 from raftimpl.node.driver.applier import Applier, ClientRequests, MachineOutput
+from raftimpl.node.driver.comparison import ReplicaComparison
 from raftimpl.node.driver.inbox import Inbox
 from raftimpl.node.driver.interfaces import Disk, Transport
-from raftimpl.node.driver.message_checks import is_useful
+from raftimpl.node.driver.message_checks import is_stale_transfer, is_useful, require_acknowledged_entries
 from raftimpl.node.driver.pacing import BatchRetry, BatchTimer, CatchUpThrottle
-from raftimpl.node.driver.pending_changes import PendingChanges, change_in, request_for
+from raftimpl.node.driver.pending_changes import PendingChanges, change_in
 from raftimpl.node.driver.pending_requests import PendingReads, PendingWrites, first_read_id
 from raftimpl.node.driver.recorder import StepRecorder
 from raftimpl.node.driver.shared_entries import with_plain_entries, with_shared_entries
-from raftimpl.node.driver.snapshotter import Snapshotter, replica_from_disk
+from raftimpl.node.driver.snapshotter import Snapshotter, replica_from_disk, state_from_disk
 from raftimpl.node.driver.timers import Timers
 from raftimpl.node.driver.work_queue import WorkQueue
 from raftimpl.node.errors import (
@@ -49,10 +50,9 @@ from raftimpl.node.errors import (
 )
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.machine import CommandEncoder
-from raftimpl.node.membership import MembershipView, Proposal, is_current, membership_view_of, needless_guests
-from raftimpl.node.records import ClusterId, Member
-from raftimpl.node.replica import NO_BATCH, NewMachine, Replica
-from raftimpl.node.request_ids import valid_request_id
+from raftimpl.node.membership import MembershipView, is_current, membership_view_of, needless_guests
+from raftimpl.node.records import ClusterId, Member, ReplicaReport
+from raftimpl.node.replica import NO_BATCH, NewMachine, Replica, valid_request_id
 
 RECONNECT_ELECTION_TIMEOUTS = 2
 """For this time, a leader still keeps the entries for a follower whose connection has ended."""
@@ -68,15 +68,6 @@ REMOVED = (
 WRONG_LOOP_ADVICE = "in other threads, use `BlockingNode` or asyncio.run_coroutine_threadsafe"
 
 FORKED = "a forked process cannot use the node of its parent: start the node after the fork"
-
-
-def state_from_disk(raft: Raft, server: int, disk: Disk) -> core.ServerState:
-    """Return the state of a server that starts, with the commit index that it has recorded.
-
-    Raft may forget the commit index, but clients would then see old data until there is a leader.
-    """
-    started = raft.start(server, disk.durable)
-    return replace(started, commit_index=max(started.commit_index, disk.commit_index or 0))
 
 
 class Driver:
@@ -135,7 +126,7 @@ class Driver:
         self._commands = CommandEncoder(replica.stepped.command_type)  # an invalid command must not reach the log
         self._writes = PendingWrites(loop, server, disk.incarnation, last_batch, limits, timing)
         self._reads = PendingReads(loop, first_read_id(server, disk.incarnation), timing, limits)
-        self._changes = PendingChanges()
+        self.pending_changes = PendingChanges()
         self._batch_timer = BatchTimer(loop, self._wakeup.set)
         self._retry = BatchRetry(loop, timing)
         self._throttle = CatchUpThrottle(loop, timing, self.state)  # slows writes while a learner falls behind
@@ -143,12 +134,8 @@ class Driver:
 
         # The state machine
         self._snapshotter = Snapshotter(disk, timing, limits, replica)
-        clients = ClientRequests(self._writes, self._reads, self._changes)
-        new_queue = partial(WorkQueue, loop, timing, self.fail)
-        self.applier = self.applier_class(replica, new_machine, disk, self._snapshotter, clients, new_queue, limits)
-        self.applier.on_configuration = self._update_membership_view
-        self.applier.on_progress = self._on_machine_progress
-        # Renewed whenever a change is appended or applied.
+        self.applier = self._new_applier(replica)
+        self.comparison = ReplicaComparison(server, self.applier, disk, transport, timing)
         self.membership_view = self._view_of(self.state.log.configuration_at(self.state.commit_index))
 
         # Observers
@@ -160,6 +147,16 @@ class Driver:
         self._recorder = recorder
         self._clock = 0  # Lamport's; it advances only with a recorder, which orders the trace by it
 
+    def _new_applier(self, replica: Replica) -> Applier:
+        clients = ClientRequests(self._writes, self._reads, self.pending_changes)
+        new_queue = partial(WorkQueue, self._loop, self.timing, self.fail)
+        applier = self.applier_class(
+            replica, self.new_machine, self.disk, self._snapshotter, clients, new_queue, self.limits
+        )
+        applier.on_configuration = self._update_membership_view
+        applier.on_progress = self._on_machine_progress
+        return applier
+
     @property
     def replica(self) -> Replica:
         return self.applier.replica
@@ -168,7 +165,7 @@ class Driver:
 
     def propose(self, command: object, request_id: str | None = None) -> asyncio.Future[Any]:
         """Replicate a command; the future gets its result when this server has applied it: see `Node.propose`."""
-        self.require_running()
+        self.require_serving()
         if request_id is not None:
             request_id = valid_request_id(request_id)
         self._wakeup.set()
@@ -179,7 +176,7 @@ class Driver:
 
         Each write that a client of this server has abandoned before the call is then applied, or never will be.
         """
-        self.require_running()
+        self.require_serving()
         self._wakeup.set()
         await self._reads.add(is_probe)
 
@@ -193,6 +190,11 @@ class Driver:
         self.require_own_loop()
         if self.is_stopping:
             raise RequestRefusedError(Reason.STOPPED, self.reason_to_stop)
+
+    def require_serving(self) -> None:
+        self.require_running()
+        if self.disk.divergence:
+            raise RequestRefusedError(Reason.DIVERGED, self.comparison.problem)
 
     @property
     def is_running(self) -> bool:
@@ -224,24 +226,6 @@ class Driver:
         finally:
             self._transferring = False
             self._resume_writes()
-
-    async def change_members(self, proposal: Proposal | core.JointChange) -> bool:
-        """Propose a change that was decided on the current `membership_view`; return True when it is committed.
-
-        Return False if another change is committed first: this one then never takes effect. Raises
-        OutcomeUnknownError. The caller limits the time.
-        """
-        request = request_for(proposal, self.replica.last_change, self.random.getrandbits(63))
-        with self._changes.awaiting(request) as outcome:
-            while not (outcome.done() or self.is_stopping):
-                self.enqueue(request)  # again after a timeout: the leader drops a second copy as stale
-                await asyncio.wait([outcome], timeout=self.timing.election_timeout)
-        removed = self.membership_view.configuration.removed
-        if request.change in [core.Change(each, core.Membership.REMOVED) for each in removed]:
-            return True  # a follower never gets the entry that removes it: see `on_removed`
-        if outcome.cancelled() or not outcome.done():
-            raise OutcomeUnknownError(Reason.STOPPED if self.is_stopping else Reason.TIMED_OUT)
-        return outcome.result()
 
     async def measure_read(self) -> float | None:
         """Return the seconds that a linearizable read takes now; None if it fails."""
@@ -310,6 +294,13 @@ class Driver:
         if replica is not None and isinstance(message, core.InstallSnapshot):
             self.applier.loaded_replicas[message.snapshot.content] = replica
 
+    def connected(self, peer: int) -> None:
+        self.comparison.on_connected(peer)
+
+    def receive_report(self, sender: int, report: ReplicaReport) -> None:
+        require_acknowledged_entries(self.state, sender, report)
+        self.comparison.on_report(sender, report)
+
     def distrusted(self, by: Mapping[int, str]) -> None:
         """Stop if the servers that still accept this one are not a quorum.
 
@@ -370,10 +361,9 @@ class Driver:
             self.stop()
             self._timers.stop()
             self.applier.stop()
-            self._changes.abandon()
+            self.pending_changes.abandon()
             self.disk.stop_waiting()
-            for waiting in (self._writes, self._reads):
-                waiting.refuse_all(str(self._failure or ""))
+            self.applier.refuse_clients(Reason.STOPPED, str(self._failure or ""))
             self._notify()
             await self._snapshotter.stop()
 
@@ -466,7 +456,7 @@ class Driver:
         try:
             if isinstance(input, core.Receive) and not is_useful(before, input, clock, self._reads, self.replica):
                 return
-            if self._is_stale_change(input) or self._is_stale_transfer(input):
+            if self._is_stale_change(input) or is_stale_transfer(input, before.log, self.raft.first_configuration):
                 return
             step = self.raft.step(before, input)
             self.require(before, step)
@@ -481,22 +471,20 @@ class Driver:
             self.enqueue(core.CheckQuorum())  # step down: if the sender leads, there must not be two leaders
             return
         self.state = with_shared_entries(step.state)
-        for output in map(with_plain_entries, step.outputs):
-            if isinstance(output, core.Persist):
-                self.disk.append(output)
-            else:
-                self._outputs.append(output)
+        for output in step.outputs:
+            self._queue_output(with_plain_entries(output))
         if self._recorder:
             self._clock = max(self._clock, clock) + 1
             self._recorder.stepped(self._clock, before, input, step, self.disk.records)
         self._timers.on_step(input, self.state)
 
-    def _is_stale_transfer(self, input: core.Input) -> bool:
-        """Whether the target is no voter any more. The proof of the code assumes that the core gets no such input."""
-        log = self.state.log
-        return isinstance(input, core.TransferLeadership) and (
-            input.target not in (log.configuration_at(log.last_index) or self.raft.first_configuration).voters
-        )
+    def _queue_output(self, output: core.Output) -> None:
+        if isinstance(output, core.Restore):
+            self.disk.record_copy(True)  # now, so that it is durable before the snapshot is
+        if isinstance(output, core.Persist):
+            self.disk.append(output)
+        else:
+            self._outputs.append(output)
 
     def _is_stale_change(self, input: core.Input) -> bool:
         change = change_in(input) if self.is_leader else None  # only the leader's log tells whether it is current
@@ -531,6 +519,8 @@ class Driver:
         if content is not None:
             self._propose(content)
         self._batch_timer.set(self._writes.next_batch_at)
+        if self.is_leader and (point := self.comparison.next_point()):
+            self._step(core.ClientRequest(point))
 
     def _propose_again(self) -> None:
         """Propose the pending batches again, because they may have been lost. Each is applied only once."""
@@ -549,6 +539,8 @@ class Driver:
         for_machine: list[MachineOutput] = []
         for output in outputs:
             match output:
+                case core.Send(_, core.InstallSnapshot()) if self.disk.divergence:
+                    pass  # a diverged state must not spread; the next leader sends its own snapshot
                 case core.Send(to, message):
                     self.transport.send(to, message, self._clock)
                 case core.ResetElectionTimer():
@@ -588,6 +580,7 @@ class Driver:
         self._writes.expire()
         self._reads.expire()
         self.disk.sync_commit()
+        self.comparison.tick(self.state, self.membership_view)
         self.applier.tick()
         if self._timers.live_leader != self._announced_leader:
             self._notify()

@@ -6,6 +6,7 @@ from typing import Protocol
 from raftimpl.core.types import DurableState, Message, Persist
 from raftimpl.node.limits import Timing
 from raftimpl.node.membership import MembershipView
+from raftimpl.node.records import ReplicaDivergence, ReplicaReport
 from raftimpl.node.replica import NewMachine, Replica
 
 
@@ -23,6 +24,12 @@ class Disk(Protocol):
 
     commit_index: int | None
     """The last index of `record_commit` before the disk was opened; None if an earlier version has not recorded it."""
+
+    divergence: ReplicaDivergence | None
+    """Why a majority has outvoted this server's replica; None if it has not."""
+
+    is_copy: bool
+    """Whether the replica comes from a peer's snapshot that no majority has confirmed yet."""
 
     @property
     def incarnation(self) -> int:
@@ -49,6 +56,12 @@ class Disk(Protocol):
 
     async def sync_commit_now(self) -> None:
         """Return when the recorded commit index survives a power failure. Raises DiskError."""
+
+    def record_divergence(self, divergence: ReplicaDivergence | None) -> None:
+        """Set `divergence`. It becomes durable in the background, before the records of the next `sync`."""
+
+    def record_copy(self, is_copy: bool) -> None:
+        """Set `is_copy`. It becomes durable in the background, before the records of the next `sync`."""
 
     async def save_snapshot(self, index: int, chunks: Iterator[bytes]) -> bytes:
         """Store the state machine after the entry at `index`, durably; return the snapshot's name. Raises DiskError.
@@ -93,6 +106,10 @@ class Receiver(Protocol):
 
     def receive(self, sender: int, message: Message, clock: int = 0, replica: Replica | None = None) -> None: ...
 
+    def receive_report(self, sender: int, report: ReplicaReport) -> None: ...
+
+    def connected(self, server: int, /) -> None: ...
+
     def heard_from(self, server: int, /) -> None: ...
 
     def disconnected(self, server: int, /) -> None: ...
@@ -113,6 +130,12 @@ class Transport(Protocol):
 
     def send(self, to: int, message: Message, clock: int) -> None:
         """Send a message, or drop it; returns at once. The snapshot of an InstallSnapshot message is sent first."""
+
+    def accepts_report(self, to: int) -> bool:
+        """Return whether a server is connected, keeps up with its messages, and has a version that knows reports."""
+
+    def send_report(self, to: int, report: ReplicaReport) -> None:
+        """Send a report. It arrives unless the connection ends; the driver's `connected` announces the next one."""
 
     def snapshots_in_flight(self) -> tuple[int, ...]:
         """Return the servers to which a snapshot is being sent."""

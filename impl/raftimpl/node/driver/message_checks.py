@@ -5,7 +5,8 @@ import time
 from raftimpl.core import types as core
 from raftimpl.core.checks import number_faults
 from raftimpl.node.driver.pending_requests import PendingReads
-from raftimpl.node.records import decode_member_change, decode_voters_change
+from raftimpl.node.errors import DiskError
+from raftimpl.node.records import ReplicaReport, decode_member_change, decode_voters_change
 from raftimpl.node.replica import Replica
 
 MAX_PENDING_READS = 100
@@ -76,3 +77,24 @@ def is_useful(state: core.ServerState, input: core.Receive, clock: int, reads: P
             return reads.has_sent(request_id) and not is_known
         case _:
             return True
+
+
+def is_stale_transfer(input: core.Input, log: core.Log, first: core.Configuration) -> bool:
+    """Return whether a transfer's target no longer votes. The proof assumes that the core gets no such input."""
+    return isinstance(input, core.TransferLeadership) and (
+        input.target not in (log.configuration_at(log.last_index) or first).voters
+    )
+
+
+def require_acknowledged_entries(state: core.ServerState, sender: int, report: ReplicaReport) -> None:
+    """Raise DiskError if this server lacks entries that it has acknowledged to its current leader.
+
+    Within a term, a follower never deletes such entries, so the age of the report does not matter.
+    """
+    is_from_leader = (sender, report.term) == (state.leader_id, state.current_term)
+    if is_from_leader and report.acknowledged_index > state.log.last_index:
+        raise DiskError(
+            f"this server has acknowledged entry {report.acknowledged_index}, but its log ends at"
+            f" {state.log.last_index}: its data directory is an old copy, or its disk has lost fsynced data. Replace"
+            " this member (`remove_member`, `add_member`, `join=True`)"
+        )

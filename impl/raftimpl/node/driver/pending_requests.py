@@ -207,8 +207,8 @@ class PendingWrites:
         while self._queued and self._queued[0].deadline <= self._loop.time():
             refuse([self._pop().future], Reason.TIMED_OUT)
 
-    def refuse_all(self, detail: str) -> None:
-        refuse((write.future for write in (*self._queued, *self._proposed_writes())), Reason.STOPPED, detail)
+    def refuse_all(self, reason: Reason, detail: str) -> None:
+        refuse((write.future for write in (*self._queued, *self._proposed_writes())), reason, detail)
         self._queued.clear()
         self._queued_bytes = 0
 
@@ -302,8 +302,8 @@ class PendingReads:
         refuse((read.future for read in self._waiting if read.deadline <= now), Reason.TIMED_OUT)
         self._waiting = [read for read in self._waiting if not read.future.done()]
 
-    def refuse_all(self, detail: str) -> None:
-        refuse((read.future for read in self._waiting), Reason.STOPPED, detail)
+    def refuse_all(self, reason: Reason, detail: str) -> None:
+        refuse((read.future for read in self._waiting), reason, detail)
         self._waiting.clear()
 
 

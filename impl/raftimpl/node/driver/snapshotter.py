@@ -5,6 +5,9 @@ import math
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing, suppress
 
+from msgspec.structs import replace
+
+from raftimpl.core.raft import Raft
 from raftimpl.core.types import Compact, Entry, Log, MalformedInputError, ServerState, Snapshot
 from raftimpl.logs import logger
 from raftimpl.node.disk_machine import OnDisk
@@ -31,6 +34,9 @@ class Snapshotter:
     a follower that takes long for a snapshot would find the entries after it gone, and need the next one, for ever.
 
     If snapshots are too slow, or restarts keep interrupting them, the log becomes full: see `is_log_full`.
+
+    While `is_state_in_doubt`, the log is retained too. A doubtful state then does not replace the history from which
+    this server can be rebuilt, and from which another server can compute a deciding checksum.
     """
 
     def __init__(self, disk: Disk, timing: Timing, limits: Limits, replica: Replica) -> None:
@@ -49,10 +55,12 @@ class Snapshotter:
         self._installed = log.snapshot  # the log's snapshot as last seen: a change lets the disk remove older files
         self._is_damaged = False  # whether the file of the `_installed` snapshot is unreadable
         self._is_stopping = False
+        self.is_state_in_doubt = False
         self._retry_at = -math.inf
         self._retry_timeouts = 1
         # A start discards snapshots that the log does not use yet, so short runs might never compact it.
         self._is_overdue = self._log_usage(replica, limits.catch_up_entries, limits.catch_up_bytes) >= 2
+        self._is_overdue &= disk.divergence is None
 
     def is_log_full(self, replica: Replica) -> bool:
         """Return whether new entries must wait for a compaction.
@@ -96,7 +104,8 @@ class Snapshotter:
     def _is_due(self, replica: Replica) -> bool:
         is_large = self._bytes >= self._bytes_between_snapshots(replica)
         is_long = replica.applied_index - self._saved_index >= self._entries_between_snapshots(replica)
-        return is_large or is_long or self._is_damaged or self._is_overdue
+        keeps_log = self.is_state_in_doubt and self._retained_usage(replica) < 1
+        return ((is_large or is_long) and not keeps_log) or self._is_damaged or self._is_overdue
 
     def _until_stopped(self, pieces: Generator[bytes, None, None]) -> Iterator[bytes]:
         with closing(pieces):
@@ -136,7 +145,7 @@ class Snapshotter:
         elif not (self._is_damaged or self._is_overdue):
             later_entries = replica.applied_index - ready.last_included_index
             is_recent = later_entries < self._limits.catch_up_entries and self._bytes < self._limits.catch_up_bytes
-            if is_recent or is_needed(ready.last_included_index):
+            if is_recent or self.is_state_in_doubt or is_needed(ready.last_included_index):
                 return None
         self._ready = None
         self._earlier_bytes = 0
@@ -182,6 +191,15 @@ class Snapshotter:
         self._is_stopping = True
         if self._task is not None:
             await asyncio.gather(self._task, return_exceptions=True)
+
+
+def state_from_disk(raft: Raft, server: int, disk: Disk) -> ServerState:
+    """Return the state of a server that starts, with the commit index that it has recorded.
+
+    Raft may forget the commit index, but clients would then see old data until there is a leader.
+    """
+    started = raft.start(server, disk.durable)
+    return replace(started, commit_index=max(started.commit_index, disk.commit_index or 0))
 
 
 def replica_from_disk(disk: Disk, index: int, new_machine: NewMachine) -> Replica:

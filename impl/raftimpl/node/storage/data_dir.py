@@ -12,6 +12,8 @@
     salvaged       only in a copy of a damaged directory, until it has begun a new cluster
     unfinished     only while a restore or a salvage creates the directory
     forcing        only while `force_new_cluster` changes the directory
+    diverged       only while a majority has outvoted the replica
+    copied         only while the replica is an unconfirmed copy of a peer's
 
 `identity` is written last; a directory without it was never fully created.
 
@@ -33,7 +35,7 @@ from msgspec.structs import replace
 
 from raftimpl.core.types import InvariantViolationError, MalformedInputError, Persist, Value
 from raftimpl.node.errors import DamageError, DiskError, StateMachineError
-from raftimpl.node.records import Member
+from raftimpl.node.records import Member, ReplicaDivergence
 from raftimpl.node.storage import wal
 from raftimpl.node.storage.commit_file import CommitFile, encode_index
 from raftimpl.node.storage.files import (
@@ -62,7 +64,10 @@ MACHINE = "machine"
 SALVAGED = "salvaged"
 UNFINISHED = "unfinished"
 FORCING = "forcing"
-NAMES = (LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS, MACHINE, SALVAGED, UNFINISHED, FORCING)
+DIVERGED = "diverged"
+COPIED = "copied"
+MARKERS = (SALVAGED, UNFINISHED, FORCING, DIVERGED, COPIED)
+NAMES = (LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS, MACHINE, *MARKERS)
 
 LOST_AND_FOUND = "lost+found"
 """A new file system has this directory in its root, which operators use as the data directory."""
@@ -157,10 +162,13 @@ class DataDir:
         self._files = WaitingFiles(files.system)  # a running server waits for a free descriptor; a start fails at once
         self._lock = lock
         check_owner(files, path / IDENTITY, identity)
-        self.is_salvaged = SALVAGED in files.names(path)
-        self.forced_from = files.read_json(path / FORCING, int) if FORCING in files.names(path) else None
+        names = files.names(path)
+        self.is_salvaged = SALVAGED in names
+        self.is_copy = COPIED in names
+        self.divergence = files.read_json(path / DIVERGED, ReplicaDivergence) if DIVERGED in names else None
+        self.forced_from = files.read_json(path / FORCING, int) if FORCING in names else None
         """The generation before an unfinished `force_new_cluster`; None if there is no such attempt."""
-        if EPOCHS not in files.names(path) and EARLIER_EPOCHS in files.names(path):
+        if EPOCHS not in names and EARLIER_EPOCHS in names:
             files.rename(path / EARLIER_EPOCHS, path / EPOCHS)
         epochs = files.read_json(path / EPOCHS, Epochs)
         self._peer_epochs = files.read_json(path / PEERS, dict[int, int])
@@ -295,10 +303,26 @@ class DataDir:
     async def sync_commit_now(self) -> None:
         await self._run(self._syncing, self._committed.sync)
 
+    def record_divergence(self, divergence: ReplicaDivergence | None) -> None:
+        self.divergence = divergence
+        self._syncing.submit(self._run_guarded, self._set_marker, DIVERGED, divergence)
+
+    def record_copy(self, is_copy: bool) -> None:
+        if is_copy != self.is_copy:
+            self.is_copy = is_copy
+            self._syncing.submit(self._run_guarded, self._set_marker, COPIED, is_copy or None)
+
+    def _set_marker(self, name: str, content: object | None) -> None:
+        """Durably write one of the MARKERS, or remove it if `content` is None."""
+        if content is not None:
+            self._files.replace_json(self.path / name, content)
+        elif self._files.remove_if_present(self.path / name):
+            self._files.sync_directory(self.path)
+
     def begin_force(self, generation: int) -> None:
         """Record that `force_new_cluster` begins, so that a later start notices if it was interrupted."""
         if self.forced_from is None:
-            self._files.replace_json(self.path / FORCING, generation)
+            self._set_marker(FORCING, generation)
             self.forced_from = generation
 
     def begin_generation(self, members: Members) -> None:
@@ -309,10 +333,8 @@ class DataDir:
 
     def end_force(self) -> None:
         """Allow ordinary starts again. The new cluster must be durable, unless the attempt has changed nothing."""
-        for name in (SALVAGED, FORCING):
-            if name in self._files.names(self.path):
-                self._files.remove(self.path / name)
-                self._files.sync_directory(self.path)
+        self._set_marker(SALVAGED, None)
+        self._set_marker(FORCING, None)
 
     async def record_members(self, members: Members) -> None:
         """Record new addresses in the identity. Raises DiskError."""

@@ -287,6 +287,16 @@ class Files:
         with disk_errors("remove", path):
             self.system.unlink(str(path))
 
+    def remove_if_present(self, path: Path) -> bool:
+        """Remove a file, and return whether it existed. Unlike listing its directory, this needs no descriptor."""
+        try:
+            self.remove(path)
+        except DiskError as error:
+            if is_missing(error):
+                return False
+            raise
+        return True
+
     def remove_temporary(self, directory: Path) -> None:
         """Remove the unfinished files in a directory; durable after `sync_directory`."""
         for name in self.names(directory):

@@ -20,7 +20,7 @@ from raftimpl.net.sockets import Resolver, open_connection
 from raftimpl.node.configuration import parse_url
 from raftimpl.node.errors import ConfigurationError, DiskError
 from raftimpl.node.membership import MembershipView
-from raftimpl.node.records import Member
+from raftimpl.node.records import Member, ReplicaReport
 from raftimpl.node.storage.data_dir import DataDir, Members
 from raftimpl.node.transport import protocol
 from raftimpl.node.transport.admission import name_of
@@ -101,6 +101,8 @@ class Dialer:
         self.resolver = Resolver()
         self._random = random or SystemRandom()
         self._dialing: dict[int, int] = {}  # token -> the server to connect to
+        self.accepts_reports: dict[int, bool] = {}
+        """By server, what its latest answer to a handshake has said."""
         self.distrusted_by: dict[int, str] = {}
         self.distrusted: Callable[[Mapping[int, str]], None] = lambda _: None
         self.removed: Callable[[], None] = lambda: None
@@ -189,6 +191,7 @@ class Dialer:
             raise
         finally:
             del self._dialing[token]
+        self.accepts_reports[to] = answer.accepts_reports
         return reader, writer
 
     def _require_accepted(
@@ -291,17 +294,21 @@ async def ask(
 class Link:
     """A connection for messages to one server. It is opened again whenever it ends."""
 
-    def __init__(self, dialer: Dialer, peer: int) -> None:
+    def __init__(self, dialer: Dialer, peer: int, on_connected: Callable[[int], None]) -> None:
+        self._on_connected = on_connected
         self._dialer = dialer
         self._peer = peer
         self._writer: asyncio.StreamWriter | None = None
         self.task = asyncio.get_running_loop().create_task(self._keep_connected())
 
-    def send(self, clock: int, message: Message) -> None:
+    @property
+    def has_capacity(self) -> bool:
+        return self._writer is not None and self._writer.transport.get_write_buffer_size() < MAX_BUFFERED_BYTES
+
+    def send(self, clock: int, message: Message | ReplicaReport) -> None:
         """Send a message, or drop it if there is no connection or the buffer is full."""
-        writer = self._writer
-        if writer is not None and writer.transport.get_write_buffer_size() < MAX_BUFFERED_BYTES:
-            protocol.write_frame(writer, ENCODER.encode(protocol.ClockedMessage(clock, message)))
+        if self._writer is not None and self.has_capacity:
+            protocol.write_frame(self._writer, ENCODER.encode(protocol.ClockedMessage(clock, message)))
 
     async def _keep_connected(self) -> None:
         now = asyncio.get_running_loop().time
@@ -312,6 +319,7 @@ class Link:
             peer = name_of(member)
             try:
                 reader, self._writer = await self._dialer.dial(self._peer)
+                self._on_connected(self._peer)
                 logger.info("connected to a server", peer=peer)
                 delay = MIN_RETRY_DELAY_S
                 last_error = ""

@@ -13,7 +13,7 @@ import msgspec
 from raftimpl.codec import decoder
 from raftimpl.core.types import MalformedInputError, Message, RaftError
 from raftimpl.node.errors import DiskError
-from raftimpl.node.records import Member
+from raftimpl.node.records import Member, ReplicaReport
 from raftimpl.node.storage.data_dir import Members
 
 VERSION = 1
@@ -104,7 +104,7 @@ class HandshakeAnswer(msgspec.Struct, frozen=True):
 
     `is_distrusted` means that the reason is the data directory or the identity of the connecting server, `is_removed`
     that its removal is committed. A server that joins the cluster gets the members with its own number. `proof` answers
-    the `challenge` of the handshake.
+    the `challenge` of the handshake. Earlier versions do not set `accepts_reports`, and get no `ReplicaReport`.
     """
 
     refusal: str = ""
@@ -112,6 +112,7 @@ class HandshakeAnswer(msgspec.Struct, frozen=True):
     admission: Members | None = None
     is_removed: bool = False
     proof: bytes | None = None
+    accepts_reports: bool = False
 
 
 class EpochProof(NamedTuple):
@@ -137,7 +138,7 @@ class ClockedMessage(msgspec.Struct, frozen=True, array_like=True):
     """A message and its sender's logical clock."""
 
     clock: int
-    message: Message
+    message: Message | ReplicaReport
 
 
 class PeerError(RaftError):

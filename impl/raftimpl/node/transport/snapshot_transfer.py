@@ -99,6 +99,7 @@ class SnapshotReceiver:
                 name, chunks(), lambda pieces: load_replica(name, pieces, new_machine)
             )
             assert last is not None
+            assert isinstance(last.message, InstallSnapshot)
             driver.receive(sender, last.message, last.clock, replica if loads_machine else None)
             # The response leaves after an fsync, on another connection. Until it arrives, the sender would try again.
             await asyncio.sleep(driver.timing.election_timeout)

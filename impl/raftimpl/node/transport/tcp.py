@@ -32,7 +32,7 @@ from raftimpl.node.configuration import parse_url
 from raftimpl.node.driver.interfaces import Receiver
 from raftimpl.node.errors import DiskError, StateMachineError
 from raftimpl.node.membership import MAX_READ_ELECTION_TIMEOUTS, MembershipView
-from raftimpl.node.records import Member
+from raftimpl.node.records import Member, ReplicaReport
 from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.transport import admission, protocol
 from raftimpl.node.transport.dialer import (
@@ -180,7 +180,7 @@ class TcpTransport:
         for gone in self._links.keys() - peers.keys():
             self._disconnect(gone)
         for peer in peers.keys() - self._links.keys():
-            self._links[peer] = Link(self._dialer, peer)
+            self._links[peer] = Link(self._dialer, peer, self.driver.connected)
 
     def _disconnect(self, peer: int) -> None:
         self._links.pop(peer).task.cancel()
@@ -231,6 +231,12 @@ class TcpTransport:
             self._snapshot_tasks[to] = task
             task.add_done_callback(lambda _: self._snapshot_tasks.pop(to))
 
+    def accepts_report(self, to: int) -> bool:
+        return to in self._links and self._links[to].has_capacity and self._dialer.accepts_reports[to]
+
+    def send_report(self, to: int, report: ReplicaReport) -> None:
+        self._links[to].send(0, report)
+
     def snapshots_in_flight(self) -> tuple[int, ...]:
         return tuple(sorted(self._snapshot_tasks))
 
@@ -246,7 +252,7 @@ class TcpTransport:
             with closing(writer):
                 chunks = await to_thread(self._directory.read_snapshot, name)
                 last = protocol.ClockedMessage(clock, message)
-                await send_snapshot(chunks, last, reader, writer, lambda: self.driver.heard_from(to))
+                await send_snapshot(chunks, last, reader, writer, lambda: self._on_chunk_acknowledged(to))
         except (OSError, EOFError, protocol.PeerError, DiskError) as error:
             logger.warning("failed to send a snapshot", to=self._names[to], error=str(error) or type(error).__name__)
             if isinstance(error, DiskError):
@@ -255,6 +261,11 @@ class TcpTransport:
         else:
             logger.info("sent a snapshot", to=self._names[to], index=message.snapshot.last_included_index)
             await asyncio.sleep(MIN_RETRY_DELAY_S)  # an earlier version closes the connection before it responds
+
+    def _on_chunk_acknowledged(self, to: int) -> None:
+        if self._directory.divergence:
+            raise protocol.PeerError("this server has diverged since the transfer began")
+        self.driver.heard_from(to)
 
     async def ask(self, to: int, question: int) -> float | None:
         """Return a server's `answer` to a question; None if it has none, or does not respond."""
@@ -369,7 +380,7 @@ class TcpTransport:
         sender = with_certified_urls(self._expected_sender(handshake, has_met), certificate)
         if handshake.question is None:  # the answers to questions are not secret
             await self._admit(sender, handshake)
-        return protocol.HandshakeAnswer()
+        return protocol.HandshakeAnswer(accepts_reports=True)
 
     def _require_possible_peer(self, handshake: protocol.Handshake) -> None:
         """Raise PeerError unless a server that knows no epoch of this one may still be of the same cluster."""
@@ -438,7 +449,10 @@ class TcpTransport:
                 received = protocol.decode_message(encoded)
                 if isinstance(received.message, InstallSnapshot):
                     raise MalformedInputError("InstallSnapshot came without its snapshot")
-                self.driver.receive(sender, received.message, received.clock)
+                if isinstance(received.message, ReplicaReport):
+                    self.driver.receive_report(sender, received.message)
+                else:
+                    self.driver.receive(sender, received.message, received.clock)
                 while not self.driver.has_capacity:  # backpressure: TCP fills up, and then the sender drops messages
                     await asyncio.sleep(MIN_RETRY_DELAY_S)
                     self.driver.heard_from(sender)  # the silence is this server's own doing

@@ -10,6 +10,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import AppendEntries, AppendEntriesResponse, RequestVoteResponse, Role
 from raftimpl.node import RequestFailedError
+from raftimpl.node.changes import MemberChanges
 from raftimpl.node.errors import DiskError
 from raftimpl.node.limits import Limits
 from raftimpl.node.membership import removal
@@ -458,7 +459,8 @@ async def test_the_core_gets_no_transfer_to_a_server_whose_removal_has_begun() -
         await leader.write(Put(KEY))
         target = (leader.state.id + 1) % 3
         world.isolate(leader.state.id)
-        removing = asyncio.create_task(leader.change_members(removal(leader.membership_view, target + 1)))
+        changes = MemberChanges(leader.backend.node.configuration, leader, leader.transport)
+        removing = asyncio.create_task(changes._propose(removal(leader.membership_view, target + 1)))
         await asyncio.sleep(TIMING.heartbeat_interval)
         with patch.object(leader.raft, "step", wraps=leader.raft.step) as step:
             for each in (target, leader.state.id):

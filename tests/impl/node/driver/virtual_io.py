@@ -31,6 +31,8 @@ class MemoryDisk:
     is_full: bool = False
     commit_index: int = 0
     snapshot_bytes: int = 0
+    divergence: None = None
+    is_copy: bool = False
     _snapshots: dict[bytes, bytes] = field(default_factory=dict)
     _synced_records: int = 0
     _appended: list[Persist] = field(default_factory=list)
@@ -63,6 +65,9 @@ class MemoryDisk:
 
     def record_commit(self, index: int) -> None:
         self.commit_index = index
+
+    def record_copy(self, is_copy: bool) -> None:
+        self.is_copy = is_copy
 
     def sync_commit(self) -> None:
         pass
@@ -206,6 +211,9 @@ class MessageTransport:
 
     def send(self, to: int, message: Message, clock: int) -> None:
         self._network.send(self._server, to, message, clock)
+
+    def accepts_report(self, to: int) -> bool:
+        return False
 
     def snapshots_in_flight(self) -> tuple[int, ...]:
         return ()

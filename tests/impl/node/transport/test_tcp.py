@@ -50,6 +50,7 @@ class Storage:
     def __init__(self) -> None:
         self.kept: dict[bytes, bytes] = {}
         self.needed_epoch = 1
+        self.divergence = None
         self.is_full = False
 
     async def publish_epochs(self) -> tuple[int, ...]:
@@ -103,6 +104,9 @@ class Peer:
         self.received.put_nowait((sender, message, clock))
         if replica:
             self.replicas.append(replica)
+
+    def connected(self, peer: int) -> None:
+        pass
 
     def heard_from(self, sender: int) -> None:
         self.heard.append(sender)

@@ -1,0 +1,223 @@
+"""Nodes compare their copies: an outvoted one stops serving, and an alarm never stops the cluster."""
+
+import asyncio
+import json
+from collections.abc import Iterator
+from functools import partial
+from random import Random
+from typing import Any
+
+import pytest
+from structlog.testing import capture_logs
+
+from raftimpl.node import DiskError, Limits, Reason, RequestRefusedError
+from raftimpl.node.metrics import NodeCollector
+from tests.impl.node.simulated import Hosts, Items, StoredItems, on_hosts
+from tests.impl.server.machines import until
+
+
+class Echo(Items):
+    def apply(self, item: Any) -> Any:
+        super().apply(item)
+        return {"item": item}
+
+
+class Outdated(Echo):
+    def apply(self, item: Any) -> Any:
+        return "no such function" if item == "new" else super().apply(item)
+
+
+class Hashed(Items):
+    def state_hash(self) -> bytes:
+        return self.snapshot()
+
+
+class HashedOnDisk(StoredItems):
+    def state_hash(self) -> Iterator[bytes]:
+        yield from [json.dumps(item).encode() for item in self.items]
+
+
+def diverged(hosts: Hosts) -> str:
+    return "".join(host.name for host in hosts if host.is_serving and host.status.is_diverged)
+
+
+def with_error(hosts: Hosts) -> str:
+    return "".join(host.name for host in hosts if host.is_serving and host.status.error)
+
+
+@pytest.mark.parametrize("position", [0, 1], ids=["leader", "follower"])
+@on_hosts
+async def test_a_node_with_other_results_serves_again_only_when_corrected(hosts: Hosts, position: int) -> None:
+    await hosts.begin(*(Outdated if number == position else Echo for number in range(3)))
+    odd, other, healthy = hosts[position], hosts[1 - position], hosts[2]
+    with capture_logs() as logs:
+        await healthy.write("old", "new")
+        await asyncio.sleep(4)
+    assert "this node has diverged, and refuses requests" in [log["event"] for log in logs]
+    assert diverged(hosts) == with_error(hosts) == odd.name
+    assert (odd.status.role, odd.status.is_ready) == ("follower", False)
+    assert [peer.name for peer in healthy.status.peers if peer.differs] == [odd.name]
+    metrics = {metric.name: metric.samples for metric in NodeCollector(odd.node.status).collect()}
+    assert [sample.value for sample in metrics["raft_is_diverged"] + metrics["raft_peer_differs"]] == [1, 1, 1]
+    await odd.restart(force_new_cluster=True)
+    assert "has diverged" in str(odd.error)
+    await odd.restart(force_new_cluster=False)
+    for request in (odd.items(), odd.propose("x"), odd.process.call(odd.node.backup("never written"))):
+        with pytest.raises(RequestRefusedError) as refusal:
+            await request
+        assert refusal.value.reason is Reason.DIVERGED
+    other.kill()
+    await healthy.write(*range(60))  # the diverged node still counts for the quorum
+    assert diverged(hosts) == odd.name
+    await odd.restart(Echo)
+    await asyncio.sleep(4)
+    assert not with_error(hosts)
+    assert await odd.items() == await healthy.items()
+
+
+@on_hosts
+async def test_a_node_that_catches_up_much_later_is_compared(hosts: Hosts) -> None:
+    a, _, c = await hosts.begin(Echo, Echo, None, limits=Limits())
+    for item in ("new", *range(10)):
+        await a.write(item)
+        await asyncio.sleep(1)
+    await c.restart(Outdated)
+    await asyncio.sleep(3)
+    assert diverged(hosts) == "c"
+
+
+@pytest.mark.parametrize("victims", ["a", "de"])
+@on_hosts
+async def test_damage_is_found_in_an_idle_cluster(hosts: Hosts, victims: str) -> None:
+    await hosts.begin(*[Hashed] * (2 * len(victims) + 1))
+    await hosts[0].write(1000)
+    await asyncio.sleep(3)
+    for host in hosts:
+        host.node.machine.items[0] = 9000 if host.name in victims else 1000
+    await asyncio.sleep(12)
+    assert diverged(hosts) == with_error(hosts) == victims
+
+
+@on_hosts
+async def test_a_damaged_leader_keeps_its_log_so_that_a_third_node_decides(hosts: Hosts) -> None:
+    stored: list[int] = []
+    a, _, c = await hosts.begin(partial(HashedOnDisk, stored), partial(HashedOnDisk, []), None)
+    await a.write(1000)
+    a.kill()
+    stored[0] = 9000
+    await a.restart()
+    await hosts.lead(a)
+    await asyncio.sleep(2.5)
+    assert (diverged(hosts), with_error(hosts)) == ("", "ab")
+    await a.write(*range(60))
+    await c.restart(partial(HashedOnDisk, []))
+    await asyncio.sleep(5)
+    assert diverged(hosts) == with_error(hosts) == "a"
+    a.kill()
+    stored.clear()
+    await a.restart()
+    await asyncio.sleep(5)
+    assert [await host.items() for host in hosts] == [[1000, *range(60)]] * 3
+
+
+@on_hosts
+async def test_a_copy_of_a_damaged_snapshot_does_not_outvote_the_healthy_node(hosts: Hosts) -> None:
+    a, b, c = await hosts.begin(Hashed, Hashed, None)
+    await asyncio.sleep(3)
+    await a.write(1000)
+    a.node.machine.items[0] = 9000
+    await a.write(*range(30))
+    await c.restart(Hashed)
+    assert (await c.items())[0] == 9000
+    await c.restart()
+    await asyncio.sleep(5)
+    assert (diverged(hosts), with_error(hosts)) == ("", "abc")
+    assert (await b.items())[0] == 1000
+
+
+@on_hosts
+async def test_a_confirmed_copy_counts(hosts: Hosts) -> None:
+    a, b, c = await hosts.begin(Hashed, Hashed, None)
+    await asyncio.sleep(3)
+    await a.write(*range(30))
+    await c.restart(Hashed)
+    await until(lambda: "copied" in c.files.listing("/data"))
+    await asyncio.sleep(3)
+    b.node.machine.items.pop()
+    await asyncio.wait_for(until(lambda: diverged(hosts) == "b"), 12)
+
+
+@on_hosts
+async def test_a_diverged_leader_sends_no_snapshot(hosts: Hosts) -> None:
+    limits = Limits(snapshot_entries=10, catch_up_entries=2, retained_entries=5)
+    a, b, c = await hosts.begin(Echo, Outdated, Echo, limits=limits)
+    await a.write("new")
+    await until(lambda: diverged(hosts))
+    c.kill()
+    await a.write(*range(40))
+    a.kill()
+    await c.restart()
+    await until(lambda: b.status.role == "leader")
+    await asyncio.sleep(5)
+    await a.restart()
+    await c.write("x")
+    assert (await c.items())[0] == "new"
+
+
+@pytest.mark.parametrize("choices", [2, 2**32])
+@on_hosts
+async def test_random_results_never_stop_a_majority(hosts: Hosts, choices: int) -> None:
+    random = Random(1)
+
+    class Erratic(Items):
+        def apply(self, item: Any) -> int:
+            return random.randrange(choices)
+
+    await hosts.begin(Erratic, Erratic, Erratic)
+    for _ in range(15):
+        serving = [host for host in hosts if host.name not in diverged(hosts)]
+        assert len(serving) >= 2
+        await serving[0].propose("x")
+        await asyncio.sleep(2)
+    assert with_error(hosts) == "abc"
+
+
+class NextVersion(Outdated):
+    comparison_version = 2
+
+
+class FailingHash(Echo):
+    def state_hash(self) -> bytes:
+        raise OSError("cannot read")
+
+
+class LocalResults(Echo):
+    def apply(self, item: Any) -> Any:
+        return super().apply(item), id(self)
+
+    def compared_result(self, result: Any) -> Any:
+        return result[0]
+
+
+@pytest.mark.parametrize("machine", [NextVersion, FailingHash, LocalResults])
+@on_hosts
+async def test_what_cannot_be_compared_raises_no_alarm(hosts: Hosts, machine: Any) -> None:
+    a, _, _ = await hosts.begin(machine, Echo, Echo)
+    await a.write("new")
+    await asyncio.sleep(4)
+    assert not with_error(hosts)
+
+
+@on_hosts
+async def test_a_follower_that_has_lost_acknowledged_entries_stops(hosts: Hosts) -> None:
+    a, b, _ = await hosts.begin()
+    await asyncio.sleep(2)
+    old_copy = b.disk.root.after_power_loss(Random(0))
+    await b.write(1, 2, 3)
+    b.kill()
+    b.disk.root = old_copy
+    await b.restart()
+    await asyncio.sleep(4)
+    assert isinstance(b.error, DiskError)
+    assert "has acknowledged entry" in str(b.error)
+    await a.write(4)
