@@ -2,7 +2,8 @@
 
 `cluster` runs the nodes, their clients and the faults. `replica_checker` compares all copies of the machine.
 `on_disk` adds the files and the crashes of a machine on disk. `subprocess_replay` repeats the commands in another
-process.
+process. `state_hash` checks the hash that real nodes compare. `shrinking` reduces the commands of a failure, and
+`strategies` draws and simplifies commands with Hypothesis.
 """
 
 from raftproof.torture.state_machine.api import MachineResult, torture_machine

@@ -1,12 +1,15 @@
 """`torture_machine`: several runs of a state machine under faults, and their result."""
 
 import os
+import sys
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from random import Random
-from typing import Any
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 from raftimpl.core.raft import MAX_SERVERS
 from raftimpl.node import ConfigurationError, StateMachineError
@@ -16,12 +19,19 @@ from raftproof.torture.simulated import virtual_time
 from raftproof.torture.simulated.server import logging_to
 from raftproof.torture.state_machine.cluster import MachineCluster
 from raftproof.torture.state_machine.on_disk import DiskChecker, checker_for
-from raftproof.torture.state_machine.replica_checker import ReplicaChecker
-from raftproof.torture.state_machine.subprocess_replay import pickled, replay_in_subprocess
+from raftproof.torture.state_machine.replica_checker import ReplicaChecker, describe
+from raftproof.torture.state_machine.shrinking import CommandShrinker, Simplify
+from raftproof.torture.state_machine.state_hash import check_state_hash
+from raftproof.torture.state_machine.subprocess_replay import OtherProcess, pickled
 from raftproof.verdict import Verdict
 from raftproof.wording import counted
 
-SHOWN_COMMANDS = 8
+if TYPE_CHECKING:
+    from hypothesis.strategies import SearchStrategy
+
+Commands: TypeAlias = "SearchStrategy[Any] | Callable[[Random], Any] | Sequence[Any]"
+
+SHOWN_COMMANDS = 20
 
 
 @dataclass(frozen=True)
@@ -31,7 +41,7 @@ class MachineResult:
     Attributes:
         violation: The first one, if any. Its `check` is the kind, such as "incomplete snapshot".
         seed: That of the last run, which is the one with the violation.
-        commands: The commands before the violation, and its own, in words.
+        commands: The commands that lead to the violation, shrunk if possible, in words.
         counts: The runs, and their commands, faults, crashes and restored snapshots.
     """
 
@@ -52,11 +62,12 @@ class MachineResult:
         if self.violation is None:
             return f"NOT VIOLATED: all copies of the machine agree in {statistics}"
         numbered = list(enumerate(self.commands, 1))[-SHOWN_COMMANDS:]
+        omission = "the last of " if len(self.commands) > SHOWN_COMMANDS else ""
         return "\n".join(
             [
                 f"{self.verdict.upper()}: {self.violation.check}, with seed={self.seed}",
                 f"  {self.violation.text}",
-                *([f"  the last of {counted(len(self.commands), 'command')}:"] if numbered else []),
+                *([f"  {omission}{counted(len(self.commands), 'command')}:"] if numbered else []),
                 *(f"    {number}: {text}" for number, text in numbered),
             ]
         )
@@ -64,7 +75,7 @@ class MachineResult:
 
 def torture_machine(
     machine: Callable[[], Any] | Callable[[Path], Any],
-    commands: Callable[[Random], Any] | Sequence[Any],
+    commands: Commands,
     *,
     invariant: Callable[[Any], object] = lambda _: True,
     left_out: Collection[str] = (),
@@ -73,18 +84,21 @@ def torture_machine(
     seed: int = 1,
     servers: int = 3,
     other_process: bool = True,
+    shrink: bool = True,
 ) -> MachineResult:
     """Run a state machine on real nodes, in virtual time, while they crash, lose messages and install snapshots.
 
     After the same commands, all copies must have equal results and equal attributes; a dict must also keep its order.
-    So must a copy that is restored from the snapshot of any state, and a copy in another process.
+    So must a copy that is restored from the snapshot of any state, and a copy in another process. If the machine
+    offers `state_hash`, the hashes of all these copies must be equal too.
 
     A `DiskMachine` runs on real files, and also crashes between any two of its own writes. Its files must then have
     the state at the index that it reports.
 
     Args:
         machine: The class of your `raftimpl.node.StateMachine` or `DiskMachine`.
-        commands: A function that draws a command from a `random.Random`, or the commands to choose from.
+        commands: A Hypothesis strategy for one command, a function that draws a command from a `random.Random`, or
+            the commands to choose from.
         invariant: It gets the machine after each command, and may fail an assertion or return False.
         left_out: The attributes that may differ, such as a cache, each as "Class.attribute".
         state: A function that returns the state of a machine, to compare in place of its attributes. A `DiskMachine`
@@ -93,6 +107,8 @@ def torture_machine(
         seed: That of the first run. The same seed gives the same commands and faults.
         servers: The number of nodes.
         other_process: Whether to repeat the commands in another process, which must import `machine`.
+        shrink: Whether to leave out the commands that a violation does not need, and to simplify the values that a
+            strategy has generated.
 
     Returns:
         The result, with the first violation.
@@ -100,24 +116,42 @@ def torture_machine(
     Raises:
         UsageError: An argument or a command is invalid, or the state of the machine cannot be read.
     """
-    if runs < 1 or not 1 <= servers <= MAX_SERVERS or not commands:
+    if runs < 1 or not 1 <= servers <= MAX_SERVERS or (isinstance(commands, Sequence) and not commands):
         raise UsageError(f"expected at least one run and one command, and 1 to {MAX_SERVERS} servers")
-    new_command = commands if callable(commands) else lambda random: random.choice(commands)
-    importable = pickled(machine, state) if other_process else None
+    new_checker = partial(checker_for, machine, left_out, invariant, state)
     counts: Counter[str] = Counter()
-    for each in range(seed, seed + runs):
-        try:
-            checker = checker_for(machine, left_out, invariant, state)
-        except (ConfigurationError, StateMachineError) as error:
-            raise UsageError(str(error)) from None
-        violation = virtual_time.run(simulate(checker, new_command, servers, each, counts))
-        if violation is None and importable:
-            replay_in_subprocess(importable, left_out, checker)
-            violation = checker.violation
-        if violation:
-            texts = [outcome.text for outcome in checker.outcomes[1:]]
-            return MachineResult(violation, each, texts[: checker.found_after], counts)
-    return MachineResult(None, each, (), counts)
+    with ExitStack() as stack:
+        final_checks: list[Callable[[ReplicaChecker], None]] = [check_state_hash]
+        if other_process:
+            final_checks.append(stack.enter_context(OtherProcess(pickled(machine, state), left_out)).replay)
+        for run_seed in range(seed, seed + runs):
+            try:
+                checker = new_checker()
+            except (ConfigurationError, StateMachineError) as error:
+                raise UsageError(str(error)) from None
+            new_command, simplify = prepare_commands(commands, run_seed)
+            checker.violation = virtual_time.run(simulate(checker, new_command, servers, run_seed, counts))
+            remaining_checks = [] if checker.violation else final_checks
+            with checker.reporting_exceptions():
+                for check in remaining_checks:
+                    check(checker)
+            if failure := checker.failure():
+                if shrink and not failure.violation.is_inconclusive:
+                    failure = CommandShrinker(checker, new_checker, remaining_checks).shrink(failure, simplify)
+                texts = [describe(checker.decode(command)) for command in failure.commands]
+                return MachineResult(failure.violation, run_seed, texts, counts)
+    return MachineResult(None, run_seed, (), counts)
+
+
+def prepare_commands(commands: Any, seed: int) -> tuple[Callable[[Random], Any], Simplify | None]:
+    """Return a function that draws the commands of one run, and for a strategy a function that simplifies them."""
+    hypothesis = sys.modules.get("hypothesis.strategies")  # it is optional, but whoever has a strategy has imported it
+    if hypothesis and isinstance(commands, hypothesis.SearchStrategy):
+        from raftproof.torture.state_machine.strategies import draw_commands, simplify_commands
+
+        drawn = draw_commands(commands, seed)
+        return lambda random: random.choice(drawn), partial(simplify_commands, commands, seed)
+    return commands if callable(commands) else lambda random: random.choice(commands), None
 
 
 async def simulate(

@@ -10,7 +10,7 @@ import re
 import sqlite3
 import sys
 import sysconfig
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import closing, contextmanager, nullcontext
 from pathlib import Path
 from random import Random
@@ -18,7 +18,6 @@ from tempfile import TemporaryDirectory
 from types import FrameType
 from typing import Any
 
-from raftimpl.codec import ENCODER
 from raftimpl.node import StateMachineError
 from raftimpl.node.bootstrap import is_disk_machine
 from raftimpl.node.disk_machine import METHODS
@@ -26,7 +25,6 @@ from raftimpl.node.machine import command_type_of, failure, require_methods
 from raftproof.errors import UsageError
 from raftproof.kit.dump import fields_of
 from raftproof.torture.state_machine.replica_checker import (
-    MAX_SHOWN_CHARACTERS,
     CommandOutcome,
     ReplicaChecker,
     difference,
@@ -45,6 +43,8 @@ LOST_FILES_PROBABILITY = 0.2
 
 def may_follow_a_write(frame: FrameType, event: str, function: object) -> bool:
     """Return whether to read the directory at an event of the profiler. Most calls are those of pathlib and json."""
+    if isinstance(getattr(function, "__self__", None), str | bytes | list | dict | set):
+        return False
     file = frame.f_code.co_filename
     if not file.startswith((STANDARD_LIBRARY, "<frozen")) or "site-packages" in file:
         return True
@@ -93,6 +93,26 @@ class DiskCopy:
         except Exception as error:
             raise failure(self.machine, method, error) from error
 
+    def apply(self, command: object, index: int) -> None:
+        self.call("apply", command, index)
+
+    def catch_up(self, checker: ReplicaChecker, count: int) -> None:
+        """Apply those of the first `count` commands that the files lack. A machine may write its files late."""
+        for index in range(self.call("applied_index") + 1, count + 1):
+            self.apply(checker.decoded(index), index)
+
+    def snapshot(self) -> Generator[bytes, None, None]:
+        try:
+            for piece in self.machine.snapshot():
+                if not isinstance(piece, bytes):
+                    raise TypeError(f"it yields {type(piece).__name__}: expected bytes")
+                yield piece
+        except Exception as error:
+            raise failure(self.machine, "snapshot", error) from error
+
+    def restore(self, pieces: Iterable[bytes]) -> None:
+        self.call("restore", iter(pieces))
+
     @contextmanager
     def crash_images(self) -> Iterator[list[Image]]:
         """Collect each content that the directory has between two calls within the block, and at its end."""
@@ -120,22 +140,13 @@ class DiskCopy:
         return images
 
 
-def pieces_of(copy: DiskCopy) -> Iterator[bytes]:
-    """Yield the snapshot of a machine. Raises StateMachineError."""
-    try:
-        for piece in copy.machine.snapshot():
-            if not isinstance(piece, bytes):
-                raise TypeError(f"it yields {type(piece).__name__}: expected bytes")
-            yield piece
-    except Exception as error:
-        raise failure(copy.machine, "snapshot", error) from error
-
-
 class DiskChecker(ReplicaChecker):
     """Also compares the copies that a crash leaves with the state at the index that they report."""
 
     def __init__(self, *arguments: Any) -> None:
         self.crash_points = 0
+        self.only_crashed: range | None = None
+        """If set, crashes and snapshots are tried only at these commands, which makes a replay much faster."""
         self.early_image: Image = {}
         """The files of an earlier state, which the next restore replaces."""
         super().__init__(*arguments)
@@ -184,7 +195,7 @@ class DiskChecker(ReplicaChecker):
         """Restore the snapshot after `count` commands over the files of an earlier state."""
         with closing(DiskCopy(self.new_machine, old)) as copy:
             with copy.crash_images() as images:
-                copy.call("restore", iter(snapshot))
+                copy.restore(snapshot)
             self.compare(count, self.state_of(copy.machine), "incomplete snapshot", "a copy from its snapshot")
             if (index := copy.call("applied_index")) != count:
                 self.report("incomplete snapshot", count, f"a copy from its snapshot has the index {index!r}")
@@ -221,9 +232,10 @@ class ObservedDiskMachine:
         return self.count  # type: ignore[no-any-return]
 
     def outcome_of(self, command: object, index: int) -> CommandOutcome:
-        encoded = ENCODER.encode(command)  # first, because the machine may change the command
-        text = repr(command)[:MAX_SHOWN_CHARACTERS]
-        with self._copy.crash_images() as self._files.images:
+        encoded, text = self._checker.record_command(index, command)
+        only = self._checker.only_crashed
+        is_watched = only is None or (index in only and index == len(self._checker.outcomes))
+        with self._copy.crash_images() if is_watched else nullcontext(list[Image]()) as self._files.images:
             result = self._copy.machine.apply(command, index)
         self.count = index
         return CommandOutcome(encoded, text, self._checker.dump(result), self._checker.state_of(self._copy.machine))
@@ -232,12 +244,29 @@ class ObservedDiskMachine:
         checker = self._checker
         is_new = index == len(checker.outcomes)
         checker.on_applied(index, self.outcome_of(command, index), self._copy.machine)
-        if is_new:
+        if is_new and self._files.images:
             checker.check_crashes(self._files.images[1:], "apply", index)
-            if index.bit_count() <= 2:  # often at first, then rarely: each check copies the whole state several times
+            if self._copy.call("applied_index") != index:
+                self._check_index_at_snapshot(index)
+            # Often at first, then rarely, because each check copies the whole state several times.
+            if index.bit_count() <= 2 or checker.only_crashed:
                 self._check_snapshot(index)
                 self._check_restart(index)
         return index
+
+    def _check_index_at_snapshot(self, index: int) -> None:
+        """A machine may store its index late, but a node rejects a snapshot that begins without the last index."""
+        checker = self._checker
+        if checker.violation:
+            return
+        with closing(DiskCopy(checker.new_machine, self._files.images[0])) as copy:
+            copy.catch_up(checker, index)
+            with closing(copy.snapshot()) as pieces:
+                next(pieces, None)
+                reported = copy.call("applied_index")
+        if reported != index:
+            advice = "store the index of every command, including those that the machine refuses"
+            checker.report("wrong index", index, f"applied_index returns {reported!r} during a snapshot: {advice}")
 
     def _check_snapshot(self, index: int) -> None:
         """Let another copy begin a snapshot before a command, and end it afterwards."""
@@ -245,11 +274,10 @@ class ObservedDiskMachine:
         with closing(DiskCopy(checker.new_machine, self._files.images[0])) as copy:
             if index < 2 or checker.violation:
                 return
-            for lacking in range(copy.call("applied_index") + 1, index):  # a machine may write its files late
-                copy.call("apply", checker.decoded(lacking), lacking)
-            pieces = pieces_of(copy)
+            copy.catch_up(checker, index - 1)
+            pieces = copy.snapshot()
             snapshot = [next(pieces, b"")]
-            copy.call("apply", checker.decoded(index), index)
+            copy.apply(checker.decoded(index), index)
             snapshot += pieces
             checker.compare(index, checker.state_of(copy.machine), "snapshot changes the state", "the same copy")
         checker.check_restore(index - 1, snapshot, checker.early_image)
@@ -261,19 +289,22 @@ class ObservedDiskMachine:
         if checker.violation:
             return
         copy = DiskCopy(checker.new_machine, self._files.images[0], watches=True)
-        for lacking in range(copy.call("applied_index") + 1, index + 1):
-            copy.call("apply", checker.decoded(lacking), lacking)
+        copy.catch_up(checker, index)
         closed = copy.closing_images()
         checker.check_crashes(copy.opening_images[1:], "start", index)
         checker.check_crashes(closed[1:], "close", index)
 
     def snapshot(self) -> Iterator[bytes]:
-        return self._copy.call("snapshot")  # type: ignore[no-any-return]
+        try:
+            yield from self._copy.snapshot()
+        except StateMachineError as error:  # the node would only log a warning, and try again
+            self._checker.report("exception", self.count, str(error))
+            raise
 
     def restore(self, pieces: Iterator[bytes]) -> None:
         whole = list(pieces)
         with self._copy.crash_images() as self._files.images:
-            self._copy.call("restore", iter(whole))
+            self._copy.restore(whole)
         self._checker.restores += 1
         self.count = self._copy.call("applied_index")
         state = self._checker.state_of(self._copy.machine)

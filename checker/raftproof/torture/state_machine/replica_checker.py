@@ -6,13 +6,14 @@ States are read by reflection, not by `snapshot`: a snapshot that lacks a field 
 import json
 import sqlite3
 from collections.abc import Callable, Collection, Iterable, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from itertools import chain
 from typing import Any, NamedTuple
 
 import msgspec
 
 from raftimpl.codec import ENCODER
+from raftimpl.node import StateMachineError
 from raftimpl.node.replica import Replica
 from raftimpl.steps import Steps
 from raftproof.adapter.explore.dumps import differing_fields
@@ -33,11 +34,27 @@ class CommandOutcome(NamedTuple):
     state: bytes
 
 
+class Failure(NamedTuple):
+    """A violation, the encoded commands that lead to it, and the type of the machine's exception if it raised one."""
+
+    violation: TortureViolation
+    commands: list[bytes]
+    exception: type | None
+
+    @property
+    def kind(self) -> object:
+        """What shrinking must preserve."""
+        return self.violation.check, self.exception
+
+
 class StateDumper(Dumper):
     """Also reads SQLite databases, as the statements that would create them."""
 
+    has_seen_sqlite = False
+
     def _parts(self, value: Any) -> Any:
         if isinstance(value, sqlite3.Connection):
+            self.has_seen_sqlite = True
             return [*value.iterdump(), f"user_version {value.execute('pragma user_version').fetchone()[0]}"]
         return super()._parts(value)
 
@@ -69,7 +86,10 @@ class ReplicaChecker:
         self.violation: TortureViolation | None = None
         self.found_after: int | None = None
         self.restores = 0
-        self._dumper = StateDumper(left_out)
+        self.hashes: dict[int, bytes] = {}  # the first state hash after each number of commands
+        self._commands: dict[int, bytes] = {}  # unlike `outcomes`, this includes a command that raises an exception
+        self._exception: type | None = None
+        self.dumper = StateDumper(left_out)
         self._invariant = invariant
         self.outcomes = [self.first_outcome()]
 
@@ -79,7 +99,8 @@ class ReplicaChecker:
         return self.outcome_at_start(replica.machine)
 
     def outcome_at_start(self, machine: object) -> CommandOutcome:
-        self._class_attributes = class_attributes(machine, self._dumper)
+        self.offers_hash = callable(getattr(machine, "state_hash", None))
+        self._class_attributes = class_attributes(machine, self.dumper)
         return CommandOutcome(b"", "the start", b"null", self.state_of(machine))
 
     def state_of(self, machine: object) -> bytes:
@@ -87,11 +108,41 @@ class ReplicaChecker:
 
     def decoded(self, count: int) -> Any:
         """Return a new copy of a command."""
-        return msgspec.msgpack.decode(self.outcomes[count].command, type=self.command_type)
+        return self.decode(self.outcomes[count].command)
+
+    def decode(self, command: bytes) -> Any:
+        return msgspec.msgpack.decode(command, type=self.command_type)
+
+    def record_command(self, count: int, command: object) -> tuple[bytes, str]:
+        """Return a command encoded and in words. Call this before `apply`, which may change the command."""
+        encoded = ENCODER.encode(command)
+        self._commands.setdefault(count, encoded)
+        return encoded, describe(command)
+
+    def failure(self) -> Failure | None:
+        if self.violation is None:
+            return None
+        # A snapshot or a hash may have been spoiled by the following command, so that command is included.
+        end = None if self.found_after is None else self.found_after + 1
+        return Failure(self.violation, [*self._commands.values()][:end], self._exception)
+
+    @contextmanager
+    def reporting_exceptions(self) -> Iterator[None]:
+        """Turn an exception of a machine that runs outside of a node into a violation."""
+        try:
+            yield
+        except UsageError:
+            raise
+        except Exception as error:
+            if self.violation is None:
+                is_explained = isinstance(error, StateMachineError)
+                text = str(error) if is_explained else f"the machine has raised {type(error).__name__}: {error}"
+                self.violation = TortureViolation("exception", text)
+                self._exception = type(error.__cause__ or error)
 
     def dump(self, value: object) -> bytes:
         try:
-            return self._dumper.text(value)
+            return self.dumper.text(value)
         except TypeError as error:
             raise UsageError(str(error)) from None
 
@@ -122,7 +173,7 @@ class ReplicaChecker:
             self.report(check, count, difference("the state", self.outcomes[count].state, state, where))
 
     def _check_class(self, count: int, machine: object) -> None:
-        for name, value in class_attributes(machine, self._dumper).items():
+        for name, value in class_attributes(machine, self.dumper).items():
             if value != self._class_attributes.get(name):
                 self.report("state in the class", count, f"{name} has changed: create it in __init__")
 
@@ -141,6 +192,10 @@ class ReplicaChecker:
         restored.stepped.restore_from_pieces(copy.stepped.snapshot_in_pieces())
         self.compare(count, self.state_of(copy.machine), "snapshot changes the state", "the same copy after `snapshot`")
         self.compare(count, self.state_of(restored.machine), "incomplete snapshot", "a copy from its snapshot")
+
+
+def describe(command: object) -> str:
+    return repr(command)[:MAX_SHOWN_CHARACTERS]
 
 
 def difference(what: str, first: bytes, other: bytes, where: str) -> str:
@@ -166,8 +221,7 @@ class ObservedMachine:
         checker.compare(0, checker.state_of(self._copy.machine), "nondeterministic start", "another new instance")
 
     def outcome_of(self, command: object, is_awaited: bool = True) -> Steps[CommandOutcome]:
-        encoded = ENCODER.encode(command)  # first, because the machine may change the command
-        text = repr(command)[:MAX_SHOWN_CHARACTERS]
+        encoded, text = self._checker.record_command(self.count + 1, command)
         result = yield from self._copy.stepped.apply_in_steps(command, is_awaited)
         dumped_result = self._checker.dump(result)
         yield from self._copy.stepped.tidy_in_steps() or ()

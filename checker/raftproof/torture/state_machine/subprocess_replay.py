@@ -7,11 +7,13 @@ import os
 import pickle
 import subprocess
 import sys
+import warnings
 from collections.abc import Callable, Collection
-from contextlib import closing
+from contextlib import ExitStack, closing, suppress
 from datetime import timedelta
 from pathlib import Path
 from random import Random
+from tempfile import TemporaryFile
 from typing import Any
 
 import time_machine
@@ -20,7 +22,9 @@ from raftimpl.steps import result_of
 from raftproof.errors import UsageError
 from raftproof.torture.checks import TortureViolation
 from raftproof.torture.state_machine.on_disk import DiskChecker, NodeFiles, ObservedDiskMachine, checker_for
-from raftproof.torture.state_machine.replica_checker import ObservedMachine, ReplicaChecker
+from raftproof.torture.state_machine.replica_checker import CommandOutcome, ObservedMachine, ReplicaChecker
+from raftproof.torture.state_machine.sqlite_clock import find_default_vfs, use_python_clock
+from raftproof.torture.state_machine.state_hash import check_state_hash
 
 WHERE = "another process, which has a later date and another order of sets"
 
@@ -40,17 +44,50 @@ def pickled(new_machine: Callable[..., Any], state: Callable[[Any], object] | No
         ) from None
 
 
-def replay_in_subprocess(machine: bytes, left_out: Collection[str], checker: ReplicaChecker) -> None:
-    """Let another process repeat the commands that a checker has seen. The checker gets the first violation."""
-    hash_seed = "2" if os.environ.get("PYTHONHASHSEED") == "1" else "1"
-    environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": os.pathsep.join(sys.path), "TZ": "FAR-13"}
-    task = pickle.dumps((machine, list(left_out), checker.outcomes))
-    done = subprocess.run([sys.executable, "-m", __name__], input=task, env=environment, capture_output=True)
-    if done.returncode:
-        last_line = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]
-        checker.violation = TortureViolation("other process", f"it has failed: {last_line}", is_inconclusive=True)
-    else:
-        checker.violation, checker.found_after = pickle.loads(done.stdout)
+class OtherProcess(ExitStack):
+    """A process that starts at the first replay and serves all later ones, because shrinking needs hundreds."""
+
+    def __init__(self, machine: bytes, left_out: Collection[str]) -> None:
+        super().__init__()
+        self._machine = machine
+        self._left_out = list(left_out)
+        self._process: subprocess.Popen[bytes] | None = None
+
+    def _start(self) -> subprocess.Popen[bytes]:
+        hash_seed = "2" if os.environ.get("PYTHONHASHSEED") == "1" else "1"
+        changes = {"PYTHONHASHSEED": hash_seed, "PYTHONPATH": os.pathsep.join(sys.path), "TZ": "FAR-13"}
+        self._errors = self.enter_context(TemporaryFile())  # noqa: SIM115
+        self.enter_context(suppress(BrokenPipeError))  # from closing the input of a process that has failed
+        process = subprocess.Popen(
+            [sys.executable, "-m", __name__],
+            env=os.environ | changes,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=self._errors,
+        )
+        self.enter_context(process)
+        self.callback(process.kill)
+        return process
+
+    def replay(self, checker: ReplicaChecker) -> None:
+        """Repeat the commands that a checker has seen. The checker gets the first violation."""
+        if checker.violation:
+            return
+        if checker.dumper.has_seen_sqlite and not find_default_vfs():
+            warnings.warn("this Python hides SQLite's clock, so date('now') may go unnoticed", stacklevel=1)
+        process = self._process = self._process or self._start()
+        assert process.stdin is not None
+        assert process.stdout is not None
+        try:
+            pickle.dump((self._machine, self._left_out, checker.outcomes, checker.hashes), process.stdin)
+            process.stdin.flush()
+            checker.violation, checker.found_after = pickle.load(process.stdout)
+        except (BrokenPipeError, EOFError):
+            process.wait()
+            self._process = None
+            self._errors.seek(0)
+            last_line = self._errors.read().decode(errors="replace").strip().rpartition("\n")[2]
+            checker.violation = TortureViolation("other process", f"it has failed: {last_line}", is_inconclusive=True)
 
 
 def replay_in_memory(checker: ReplicaChecker) -> None:
@@ -64,27 +101,39 @@ def replay_in_memory(checker: ReplicaChecker) -> None:
 
 
 def replay_on_disk(checker: DiskChecker) -> None:
+    checker.only_crashed = range(0)
     with closing(ObservedDiskMachine(checker, NodeFiles(Random(0)), Path())) as copy:
         for count in range(1, len(checker.outcomes)):
             if checker.violation is None:
                 checker.compare_outcome(count, copy.outcome_of(checker.decoded(count), count), WHERE)
 
 
-def main() -> None:
-    answer = sys.stdout.buffer
-    sys.stdout = sys.stderr  # the machine may print
-    importable, left_out, outcomes = pickle.load(sys.stdin.buffer)
-    time_machine.travel(CLOCK_AHEAD).start()
+def replay(
+    importable: bytes, left_out: list[str], outcomes: list[CommandOutcome], hashes: dict[int, bytes]
+) -> ReplicaChecker:
     machine, state = pickle.loads(importable)
     checker = checker_for(machine, left_out, lambda _: True, state)
     (start,) = checker.outcomes
     checker.outcomes = outcomes
+    checker.hashes = hashes
     checker.compare(0, start.state, "nondeterministic start", WHERE)
     if isinstance(checker, DiskChecker):
         replay_on_disk(checker)
     else:
         replay_in_memory(checker)
-    answer.write(pickle.dumps((checker.violation, checker.found_after)))
+    check_state_hash(checker, WHERE)
+    return checker
+
+
+def main() -> None:
+    answers = os.fdopen(os.dup(sys.stdout.fileno()), "wb")
+    os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # the machine may print
+    time_machine.travel(CLOCK_AHEAD).start()
+    use_python_clock()
+    while True:  # until the parent ends this process
+        checker = replay(*pickle.load(sys.stdin.buffer))
+        pickle.dump((checker.violation, checker.found_after), answers)
+        answers.flush()
 
 
 if __name__ == "__main__":

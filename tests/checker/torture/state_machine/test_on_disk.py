@@ -117,7 +117,7 @@ def test_each_other_write_must_be_atomic_too(machine: Any, doing: str) -> None:
     ("machine", "options"),
     [
         (Counter, {"commands": [1, 2], "state": Counter.content, "other_process": False, "runs": 1, "seed": 3}),
-        pytest.param(Database, {"commands": statement}, marks=pytest.mark.thorough),
+        pytest.param(Database, {"commands": statement, "runs": 2}, marks=pytest.mark.thorough),
     ],
 )
 def test_a_correct_machine_passes_under_faults_that_have_an_effect(machine: Any, options: dict[str, Any]) -> None:
@@ -146,3 +146,28 @@ class ForgetfulInMemory:
 
 def test_an_sqlite_connection_is_part_of_the_state() -> None:
     assert "incomplete snapshot" in str(torture_machine(ForgetfulInMemory, ["t"], servers=1, other_process=False))
+
+
+class RefusesWithoutIndex(Counter):
+    def apply(self, amount: int, index: int) -> None:
+        if amount > 0:
+            super().apply(amount, index)
+
+
+def test_a_refused_command_must_store_its_index() -> None:
+    result = torture_machine(RefusesWithoutIndex, range(20), state=Counter.content, servers=1, other_process=False)
+    assert "applied_index returns 0 during a snapshot" in str(result)
+    assert result.commands == ["0"]
+
+
+class Unguarded(Database):
+    def apply(self, statement: Any, index: int) -> Any:
+        super().apply([], index)
+        return self.db.execute(statement).fetchall()
+
+
+@pytest.mark.thorough
+def test_the_clock_of_sqlite_is_found() -> None:
+    result = torture_machine(Unguarded, ["select 1", "select date('now')"], servers=1, runs=1)
+    assert "nondeterministic apply" in str(result)
+    assert result.commands == [repr("select date('now')")]
