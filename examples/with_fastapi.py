@@ -54,9 +54,9 @@ async def live() -> Response:
 
 @app.get("/ready")
 async def ready() -> Response:
-    """Without a leader, requests would only wait. A restart does not help."""
+    """A node that is not ready cannot answer requests, for example without a majority. A restart does not help."""
     status = app.state.node.status()
-    return Response(status.role, 200 if status.has_leader else 503)
+    return Response(status.role, 200 if status.is_ready else 503)
 
 
 @app.get("/metrics")

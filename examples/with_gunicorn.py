@@ -43,4 +43,4 @@ def live() -> tuple[str, int]:
 @app.get("/ready")
 def ready() -> tuple[str, int]:
     status = node.status()
-    return status.role, 200 if status.has_leader else 503
+    return status.role, 200 if status.is_ready else 503

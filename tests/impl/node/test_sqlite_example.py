@@ -16,6 +16,7 @@ from examples.replicated_sqlite import Budget, Command, Database, Rows, Statemen
 
 from raftimpl.node.machine import CommandEncoder
 from tests.conftest import cases
+from tests.impl.node.test_api import Cluster, with_cluster
 
 LAST = 2**63 - 1
 ENDLESS = "with recursive c(x) as (select 1 union all select x + 1 from c)"
@@ -112,6 +113,17 @@ def test_a_harmful_command_fails_without_effect(database: Database, other: Datab
     assert database.compared_result(apply(database, command)) == other.compared_result(apply(other, "nonsense"))
     assert state(database) == state(other)
     assert apply(database, "insert into t (n) values (2) returning id") == [(2,)]
+
+
+@with_cluster()
+async def test_column_defaults_do_not_make_a_late_node_differ(cluster: Cluster) -> None:
+    a, b = [await cluster.start(name, Database) for name in "ab"]
+    await a.propose("create table t (n, id default (hex(randomblob(4))), created default current_timestamp)")
+    assert "error" in await a.propose("insert into t (n) values (1)")
+    await a.propose("create table if not exists t (n, id, created)")  # a newer SQLite refuses the first table
+    await b.propose([Statement("insert into t values (?, ?, ?)", (2, b"id", "today"))])
+    for node in (a, b, await cluster.start("c", Database)):
+        assert await node.read(lambda copy: copy.query("select * from t")) == [(2, b"id", "today")]
 
 
 def test_ordinary_sql_works(database: Database) -> None:

@@ -1,4 +1,4 @@
-"""The recipes for FastAPI and gunicorn, under their real servers."""
+"""The recipes for FastAPI, Flask and Django, under their real servers."""
 
 import json
 import os
@@ -10,19 +10,25 @@ from contextlib import contextmanager, suppress
 from http.client import HTTPConnection
 from pathlib import Path
 
+import pytest
+
 from raftproof.torture.processes.ports import free_ports
 from tests.conftest import ROOT
 
+DJANGO_SETTINGS = "--settings=examples.with_django.settings"
+
 SERVERS = {
+    "django": "gunicorn --workers 1 --threads 16 examples.with_django.wsgi --bind 127.0.0.1:{port}",
+    "runserver": "django runserver {port} --noreload " + DJANGO_SETTINGS,
     "fastapi": "uvicorn examples.with_fastapi:app --port {port}",
     "gunicorn": "gunicorn --workers 1 --threads 16 examples.with_gunicorn:app --bind 127.0.0.1:{port}",
 }
 
 
-def request(port: int, path: str, method: str = "GET") -> tuple[int, str]:
+def request(port: int, path: str, method: str = "GET", headers: dict[str, str] | None = None) -> tuple[int, str]:
     connection = HTTPConnection("127.0.0.1", port, timeout=120)
     try:
-        connection.request(method, path)
+        connection.request(method, path, headers=headers or {})
         response = connection.getresponse()
         return response.status, response.read().decode()
     finally:
@@ -39,12 +45,16 @@ def wait_for(port: int, path: str, status: int = 200) -> str:
     raise AssertionError(f"{path} never gives {status}")
 
 
+def environment_of(name: str, peers: dict[str, str], directory: Path) -> dict[str, str]:
+    path = os.pathsep.join([str(ROOT), *sys.path])
+    return os.environ | {"NODE": name, "PEERS": json.dumps(peers), "PYTHONPATH": path, "HOME": str(directory)}
+
+
 @contextmanager
 def serving(command: str, name: str, peers: dict[str, str], directory: Path) -> Iterator[int]:
     """Yield the port for HTTP. The server's log is in the file `log`."""
     (port,) = free_ports(1)
-    path = os.pathsep.join([str(ROOT), *sys.path])
-    environment = os.environ | {"NODE": name, "PEERS": json.dumps(peers), "PYTHONPATH": path, "HOME": str(directory)}
+    environment = environment_of(name, peers, directory)
     arguments = [sys.executable, "-m", *command.format(port=port).split()]
     with (
         (directory / "log").open("a") as log,
@@ -80,3 +90,31 @@ def test_with_preload_requests_are_refused_and_do_not_hang(tmp_path: Path) -> No
     with serving(f"{SERVERS['gunicorn']} --preload", "a", peers_for("a"), tmp_path) as port:
         assert "start the node after the fork" in wait_for(port, "/live", 500)
         assert request(port, "/jobs/wash", "POST")[0] == 503
+
+
+@pytest.mark.thorough
+def test_django_starts_its_node_without_a_request_and_management_commands_start_none(tmp_path: Path) -> None:
+    peers = peers_for("abc")
+    with (
+        serving(SERVERS["django"], "a", peers, tmp_path) as a,
+        serving(SERVERS["runserver"], "b", peers, tmp_path) as b,
+    ):
+        wait_for(a, "/ready")  # this needs the vote of b, which has not had a request
+        assert wait_for(b, "/accounts") == "{}"
+        for command in ("check", "migrate"):
+            arguments = [sys.executable, "-m", "django", command, DJANGO_SETTINGS]
+            subprocess.run(arguments, cwd=tmp_path, env=environment_of("a", peers, tmp_path), check=True)
+        for port in (a, b):
+            assert request(port, "/accounts/ann/deposit/5", "POST", {"Idempotency-Key": "x"}) == (200, '{"ann": 5}')
+        for cents in (2**63 - 1, 2**63, 2**64):
+            assert request(a, f"/accounts/ann/deposit/{cents}", "POST")[0] == 400
+        assert [request(port, "/accounts") for port in (a, b)] == [(200, '{"ann": 5}')] * 2
+    assert "Traceback" not in (tmp_path / "log").read_text(encoding="utf-8")
+
+
+def test_django_closes_its_database_when_gunicorn_stops(tmp_path: Path) -> None:
+    with serving(SERVERS["django"], "a", peers_for("a"), tmp_path) as port:
+        wait_for(port, "/ready")
+        assert request(port, "/accounts/ann/deposit/5", "POST") == (200, '{"ann": 5}')
+    assert "Traceback" not in (tmp_path / "log").read_text(encoding="utf-8")
+    assert [file.name for file in (tmp_path / "a.data/machine").iterdir()] == ["database"]
