@@ -17,7 +17,8 @@ from uuid import UUID
 
 import msgspec
 
-from raftimpl.codec import ENCODER
+SORTING_ENCODER = msgspec.msgpack.Encoder(order="deterministic")
+"""Sorts the keys of dicts. That alone is not canonical: it tells 1 from 1.0, and cannot order sets of sets."""
 
 SCALARS = frozenset({type(None), bool, int, str, bytes})
 """The types whose values are immutable, and already canonical."""
@@ -50,10 +51,13 @@ class ResultChecksum:
         """Add a result now, because it may be a part of the state, which the next command changes."""
         try:
             value = self._select(result) if self._select else result
-            if type(value) not in SCALARS:
+            if type(value) in SCALARS:
+                self._batch.append(value)
+            elif type(value) is dict and is_flat_record(value):  # common enough for a shortcut
+                self._batch.append(value.copy())
+            else:
                 self._remaining_values = MAX_COMPARED_VALUES
-                value = self._canonical(value, 0)
-            self._batch.append(value)
+                self._batch.append(self._canonical(value, 0))
         except ResultTooLargeError:
             self._batch.append(NOT_COMPARED)
         except Exception:  # a result may be any object, and the comparison must never stop a node
@@ -76,14 +80,12 @@ class ResultChecksum:
         return checksum
 
     def _canonical(self, value: Any, depth: int) -> Any:
-        """Return a value as scalars and lists. The order within sets and dicts does not count."""
-        if isinstance(value, list | tuple):
-            return self._canonical_items(value, depth)
+        """Return a value as scalars, lists, and dicts with string keys. The order in sets and dicts does not count."""
         if isinstance(value, dict):
-            keys = map(encode_canonical, self._canonical_items(value, depth))
-            items = map(encode_canonical, self._canonical_items(value.values(), depth))
-            return sorted(zip(keys, items, strict=True))
-        if isinstance(value, set | frozenset):
+            return self._canonical_dict(value, depth)
+        if isinstance(value, (list, tuple)):
+            return self._canonical_items(value, depth)
+        if isinstance(value, (set, frozenset)):
             return sorted(map(encode_canonical, self._canonical_items(value, depth)))
         kind: Any = type(value)
         fields = compared_fields(kind)
@@ -91,11 +93,28 @@ class ResultChecksum:
             return canonical_scalar(value)
         return [kind.__name__, self._canonical_items([getattr(value, name) for name in fields], depth)]
 
+    def _canonical_dict(self, mapping: dict[Any, Any], depth: int) -> Any:
+        items = self._canonical_items(mapping.values(), depth)
+        if all(isinstance(key, str) for key in mapping):
+            return dict(zip(map(str.__str__, mapping), items, strict=True))  # also a plain string for a subclass
+        keys = self._canonical_items(mapping, depth)
+        return sorted(encode_canonical([key, item]) for key, item in zip(keys, items, strict=True))
+
     def _canonical_items(self, items: Any, depth: int) -> list[Any]:
         self._remaining_values -= len(items)
         if self._remaining_values < 0 or depth >= MAX_COMPARED_DEPTH:
             raise ResultTooLargeError
         return [item if type(item) in SCALARS else self._canonical(item, depth + 1) for item in items]
+
+
+def is_flat_record(mapping: dict[Any, Any]) -> bool:
+    """Return whether a dict is already canonical."""
+    if len(mapping) > MAX_COMPARED_VALUES:
+        return False
+    for key, item in mapping.items():  # noqa: SIM110 - faster than a generator
+        if type(key) is not str or type(item) not in SCALARS:
+            return False
+    return True
 
 
 @cache
@@ -129,10 +148,12 @@ def canonical_scalar(value: object) -> object:
 
 def encode_canonical(value: Any) -> bytes:
     try:
-        return ENCODER.encode(value)
+        return SORTING_ENCODER.encode(value)
     except (OverflowError, UnicodeError):  # MessagePack has no integers beyond 64 bits, and no lone surrogates
+        if isinstance(value, dict):
+            value = [[key, value[key]] for key in sorted(value)]
         if isinstance(value, list):
-            return ENCODER.encode(list(map(encode_canonical, value)))
+            return SORTING_ENCODER.encode(list(map(encode_canonical, value)))
         return (hex(value) if isinstance(value, int) else ascii(value)).encode()
 
 

@@ -5,7 +5,7 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
-from http import HTTPStatus
+from http import HTTPMethod, HTTPStatus
 from typing import Any
 from uuid import UUID
 
@@ -45,6 +45,8 @@ def checksum_of(result: object) -> int:
         ({frozenset({1}): 1, frozenset({2}): 2}, {frozenset({2}): 2, frozenset({1}): 1}),
         ((1, 0.0, math.nan, Decimal("1.5")), [1.0, -0.0, -math.nan, Decimal("1.50")]),
         (HTTPStatus.OK, 200),
+        ({"a": 1, "GET": 2}, {HTTPMethod.GET: 2.0, "a": 1}),
+        ({"\ud800": 1, "a": 2**70}, {"a": 2**70, "\ud800": 1.0}),
         (NOON, NOON.astimezone(timezone(timedelta(hours=2)))),
         (Job(), Job(NORMAL)),
         (Cached(1, hits=0), Cached(1, hits=7)),
