@@ -201,3 +201,7 @@ def test_every_rule_of_raft_names_its_source() -> None:
         if callable(method) and name not in {"__init__", "start", "step", "handle", "peers", "number_of_ids"}:
             text = method.__doc__ or ""
             assert any(word in text for word in ("section", "Figure", "thesis", "AppendEntries")), name
+
+
+def test_the_library_and_the_tools_have_one_version() -> None:
+    assert importlib.import_module("raftimpl").__version__ == importlib.import_module("raftproof.version").__version__

@@ -43,6 +43,21 @@ def test_health(trouble: str) -> None:
     run(scenario)
 
 
+def test_a_diverged_server_shows_no_data_and_says_why() -> None:
+    async def scenario(one: Served) -> None:
+        watch = await one.watch(rpc.WatchCreateRequest(key=b"a"))
+        assert (await watch.read()).created
+        one.backend.diverged.set()
+        for call in (watch.read(), one.call("KV/Range", rpc.RangeRequest(key=b"a", serializable=True))):
+            code, text = await refusal(call)
+            assert (code.name, text) == ("UNAVAILABLE", "raftproof: this server's data differs from the majority's")
+        assert [(await one.http("GET", page))[0] for page in ("/health", "/readyz", "/livez")] == [503, 503, 200]
+        assert "raftproof_server_is_diverged 1" in (await one.http("GET", "/metrics"))[1]
+        assert "alarm:CORRUPT" in (await one.call("Maintenance/Status", rpc.StatusRequest())).errors[0]
+
+    run(scenario)
+
+
 def test_prometheus_can_parse_the_metrics() -> None:
     async def scenario(one: Served) -> None:
         await one.put(b"a")

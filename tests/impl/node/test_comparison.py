@@ -2,17 +2,20 @@
 
 import asyncio
 import json
+import shutil
 from collections.abc import Iterator
 from functools import partial
 from random import Random
 from typing import Any
 
 import pytest
+from examples.replicated_sqlite import Database
 from structlog.testing import capture_logs
 
 from raftimpl.node import DiskError, Limits, Reason, RequestRefusedError
 from raftimpl.node.metrics import NodeCollector
 from tests.impl.node.simulated import Hosts, Items, StoredItems, on_hosts
+from tests.impl.node.test_api import Cluster, with_cluster
 from tests.impl.server.machines import until
 
 
@@ -221,3 +224,35 @@ async def test_a_follower_that_has_lost_acknowledged_entries_stops(hosts: Hosts)
     assert isinstance(b.error, DiskError)
     assert "has acknowledged entry" in str(b.error)
     await a.write(4)
+
+
+class NewerDatabase(Database):
+    def connect(self) -> None:
+        super().connect()
+        self.db.create_function("new_function", 1, str.upper, deterministic=True)
+
+
+@with_cluster()
+async def test_a_node_with_an_older_sqlite_is_outvoted(cluster: Cluster) -> None:
+    for name, machine in zip("abc", (NewerDatabase, NewerDatabase, Database), strict=True):
+        await cluster.start(name, machine, limits=Limits())
+    await cluster["a"].propose("create table t as select new_function('paid')")
+    await until(lambda: cluster["c"].status().is_diverged)
+    assert await cluster["b"].read(lambda database: database.query("select * from t")) == [("PAID",)]
+
+
+@with_cluster()
+async def test_a_flipped_bit_in_a_sqlite_file_is_found_and_the_node_is_rebuilt(cluster: Cluster) -> None:
+    start = partial(cluster.start, machine=Database, limits=Limits())
+    await asyncio.gather(*map(start, "abc"))
+    await cluster["a"].propose("create table t as select 'balance=1000' as text")
+    await cluster["a"].stop()
+    file = cluster.directory / "a/machine/database"
+    file.write_bytes(file.read_bytes().replace(b"=1000", b"=9000"))
+    await start("a")
+    await until(lambda: cluster["a"].status().is_diverged)
+    await cluster["a"].stop()
+    shutil.rmtree(file.parent)
+    await start("a")
+    await until(lambda: cluster["a"].status().is_ready)
+    assert await cluster["a"].read(lambda database: database.query("select * from t")) == [("balance=1000",)]

@@ -260,3 +260,18 @@ def test_a_mount_point_is_used_and_restored_with_the_data_dir_alone(tmp_path: Pa
         assert cluster.client(0).get("name") == "x"
         [member] = cluster.client(0).call("cluster/member/list", {})["members"]
         assert (member["name"], member["peerURLs"]) == ("s0", ["http://{}:{}".format(*cluster.peer_address(0))])
+
+
+@on_machines
+async def test_a_store_with_a_flipped_bit_is_outvoted_and_a_restart_rebuilds_it(cluster: Machines) -> None:
+    await cluster.bootstrap(3)
+    await cluster.put(0, b"key")
+    current = cluster.node(0).replica.machine.store._contents.current
+    current[b"key"] = replace(current[b"key"], value=b"damaged")
+    await until(cluster[0].latest.backend.diverged.is_set)
+    with pytest.raises(RefusedError, match="differs from the majority"):
+        await cluster[0].call(lambda api: api.confirm_read())
+    await cluster.put(1)
+    cluster.kill(0)
+    cluster[0].start()
+    await cluster.put(0)

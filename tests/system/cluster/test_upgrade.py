@@ -1,12 +1,14 @@
 """Servers, data directories and backups of earlier commits, which the tests take from the history of the repository."""
 
 import os
+import re
 import shutil
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import get_args
+from urllib.request import urlopen
 
 import pytest
 from msgspec.structs import replace
@@ -20,9 +22,10 @@ from raftimpl.store.snapshots import RevisionChanges
 from raftproof.cli.main import main
 from tests.conftest import ROOT
 from tests.system.cluster.processes import Running, running
+from tests.system.library.programs import PATIENT, answer, starting
 
-COMPATIBLE = ("0d46f73", "f418f71c")
-"""The first has no file `committed`. Neither has a unique id for its cluster, or proves its refusals."""
+COMPATIBLE = ("0d46f73", "f418f71c", "a397803f")
+"""The first has no file `committed`, the first two have no unique cluster id, and none compares its replicas."""
 
 INCOMPATIBLE = "f546f60"
 """Its leaders refuse the field `change` of a forwarded write silently, and remain leaders."""
@@ -71,9 +74,13 @@ def test_a_configuration_has_the_field_of_joint_consensus_only_while_it_is_joint
     assert b"outgoing" in ENCODER.encode(replace(configuration, outgoing=frozenset({2})))
 
 
-@contextmanager
-def running_commit(commit: str, directory: Path) -> Iterator[Running]:
-    """Run three servers of a commit. A server that is restarted has the current code."""
+def metrics_of(cluster: Running, server: int) -> str:
+    with urlopen(f"{cluster.servers[server].client_url}/metrics") as response:
+        return response.read().decode()
+
+
+def extract_commit(commit: str, directory: Path) -> str:
+    """Write the code of a commit to a directory, and return the PYTHONPATH that selects it."""
     packages = ("spec", "impl", "checker")
     archive = directory / "code.tar"
     command = ["git", "-C", ROOT, "archive", "--output", archive, commit, *packages]
@@ -82,13 +89,18 @@ def running_commit(commit: str, directory: Path) -> Iterator[Running]:
     subprocess.run(["tar", "-xf", archive], cwd=directory, check=True)
     if not (directory / "checker/raftproof").exists():
         (directory / "checker/raftproof.py").write_text(OLD_MAIN)
+    return os.pathsep.join(str(directory / package) for package in packages)
+
+
+@contextmanager
+def running_commit(commit: str, directory: Path) -> Iterator[Running]:
+    """Run three servers of a commit. A server that is restarted has the current code."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("PYTHONPATH", os.pathsep.join(str(directory / package) for package in packages))
+        patch.setenv("PYTHONPATH", extract_commit(commit, directory))
         with running(directory, options=["--snapshot-count", "20"]) as cluster:
             patch.undo()
             cluster.wait_for_log(0, '"serving"')
-            [serving] = [line for line in cluster.logs(0) if line["msg"] == "serving"]
-            assert "cluster" in serving, "the current code logs the id later"
+            assert "raftproof_server_is_diverged" not in metrics_of(cluster, 0), "only the current code has it"
             yield cluster
 
 
@@ -122,6 +134,8 @@ def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, leader_first: bool, com
             assert cluster.client(server).get(f"k{known - 1}", serializable=True) == "x"
             write(0, 1, 2)
         assert {cluster.client(server).status()["header"]["cluster_id"] for server in range(3)} == {cluster_id}
+        for server in range(3):
+            assert "raftproof_server_differing_members 0" in metrics_of(cluster, server)
         members = cluster.client(0).call("cluster/member/list", {})["members"]
         assert sorted(member.get("isLearner", False) for member in members) == [False, False, False, True]
     restored = tmp_path / "restored"
@@ -145,3 +159,35 @@ def test_an_incompatible_server_is_named_and_the_upgraded_majority_serves(tmp_pa
             cluster.wait_for_log(server, '"serving"')
             cluster.client(server).put("after", "x")
             assert cluster.client(server).get("name") == "x"
+
+
+@pytest.mark.thorough
+def test_a_rolling_upgrade_of_the_sqlite_example_keeps_serving(tmp_path: Path) -> None:
+    old_path = extract_commit(COMPATIBLE[-1], tmp_path)
+    example = "examples/replicated_sqlite.py"
+    old = subprocess.check_output(["git", "-C", ROOT, "show", f"{COMPATIBLE[-1]}:{example}"], text=True)
+    prelude = f"{PATIENT}; n.Limits.__new__.__defaults__ = n.Limits(snapshot_entries=10, catch_up_entries=2)"
+    with starting(old, tmp_path, prelude) as start:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("PYTHONPATH", old_path)
+            nodes = {name: start(name) for name in "abc"}
+        answer(nodes["a"], "create table t (n)")
+        rows = 0
+
+        def write() -> None:
+            nonlocal rows
+            for node in [*nodes.values()] * 10:
+                assert answer(node, "insert into t values (1)") == "[]"
+                rows += 1
+                assert answer(node, "select count(*) from t") == f"[({rows},)]"
+
+        write()
+        program = tmp_path / "program.py"
+        [peers] = re.findall("PEERS = .*", program.read_text())
+        program.write_text(f"{prelude}\n{re.sub('PEERS = .*', peers, (ROOT / example).read_text())}")
+        for name in "abc":
+            nodes.pop(name).communicate()
+            write()
+            nodes[name] = start(name)
+            assert answer(nodes[name], "select count(*) from t") == f"[({rows},)]"
+            write()

@@ -10,7 +10,7 @@ SECTIONS = {"client-transport-security": "", "peer-transport-security": "peer-"}
 WITHOUT_EFFECT = {
     "logger|log-(outputs|format|package-levels|rotation-config-json)|enable-log-rotation": "logs are JSON on stderr",
     "feature-gates": "there are no feature gates",
-    "initial-corrupt-check|corrupt-check-time|compact-hash-check-.*": "files have checksums; stores are not compared",
+    "initial-corrupt-check|corrupt-check-time|compact-hash-check-.*": "the servers always compare their stores",
     "backend-.*|compaction-(batch-limit|sleep-interval)": "the store is in memory",
     "wal-dir|max-wals|max-snapshots": "the log and the snapshots are in --data-dir, as long as they are needed",
     "cipher-suites|tls-max-version": "TLS 1.2 and 1.3 are used, with the ciphers of Python's ssl module",
