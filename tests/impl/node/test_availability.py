@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from raftimpl.net.sockets import connect_to_any
+from raftimpl.node import Limits
 from raftproof.torture.simulated.network import NetworkedProcess
 from tests.impl.node.simulated import Host, Hosts, Items, on_hosts
 from tests.impl.server.machines import until
@@ -84,3 +85,10 @@ def test_an_address_that_drops_packets_does_not_hide_the_next_one() -> None:
         addresses = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", server.getsockname()) for server in (full, live)]
         with asyncio.run(asyncio.wait_for(connect_to_any(addresses), 60)) as connection:
             assert connection.getpeername() == live.getsockname()
+
+
+@on_hosts
+async def test_a_tiny_inbox_keeps_up_with_the_messages(hosts: Hosts) -> None:
+    _, follower, _ = await hosts.begin(limits=Limits(inputs=1))
+    async with asyncio.timeout(1):
+        await follower.write(*range(20))

@@ -51,6 +51,10 @@ MAX_UNIDENTIFIED = 64
 """Beyond it, the oldest connection from the address with the most of them is dropped. Another server is identified
 within a few round trips."""
 
+MIN_CAPACITY_WAIT_S = 0.001
+"""A full inbox usually has room again after one round. With a longer wait, a small inbox would accept messages more
+slowly than heartbeats and retries produce them, and the backlog would grow for ever."""
+
 MAX_GUESTS = 16
 """Beyond it, the oldest one is forgotten."""
 
@@ -453,14 +457,21 @@ class TcpTransport:
                     self.driver.receive_report(sender, received.message)
                 else:
                     self.driver.receive(sender, received.message, received.clock)
-                while not self.driver.has_capacity:  # backpressure: TCP fills up, and then the sender drops messages
-                    await asyncio.sleep(MIN_RETRY_DELAY_S)
-                    self.driver.heard_from(sender)  # the silence is this server's own doing
+                if not self.driver.has_capacity:
+                    await self._wait_for_capacity(sender)
         except MalformedInputError as error:
             self._warn_invalid[sender](peer=self._names[sender], reason=str(error))
         finally:
             if self._incoming.get((sender, "messages")) is asyncio.current_task():
                 self.driver.disconnected(sender)
+
+    async def _wait_for_capacity(self, sender: int) -> None:
+        """Stop reading a connection while the driver is busy. TCP fills up, and then the sender drops messages."""
+        delay_s = MIN_CAPACITY_WAIT_S
+        while not self.driver.has_capacity:
+            await asyncio.sleep(delay_s)
+            delay_s = min(2 * delay_s, MIN_RETRY_DELAY_S)
+            self.driver.heard_from(sender)  # the silence is this server's own doing
 
     async def _receive_snapshot(
         self, sender: int, name: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
