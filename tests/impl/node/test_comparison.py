@@ -128,6 +128,7 @@ async def test_a_copy_of_a_damaged_snapshot_does_not_outvote_the_healthy_node(ho
     a, b, c = await hosts.begin(Hashed, Hashed, None)
     await asyncio.sleep(3)
     await a.write(1000)
+    await until(lambda: not a.node.driver.replica.has_unchecked_commands)  # the snapshot precedes the next comparison
     a.node.machine.items[0] = 9000
     await a.write(*range(30))
     await c.restart(Hashed)

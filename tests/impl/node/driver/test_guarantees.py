@@ -349,3 +349,20 @@ async def test_messages_wait_while_the_input_queue_is_full() -> None:
         assert not leader.has_capacity
         await asyncio.sleep(0.1)
         assert leader.has_capacity
+
+
+@in_virtual_time
+async def test_a_commit_index_is_recorded_only_after_its_entries_are_durable() -> None:
+    """After a crash in between, the log would end before the commit index, and be refused as an old copy."""
+    async with nodes() as world:
+        follower = await world.follower()
+        leader = await world.leader()
+        disk = world.network.disks[follower.state.id]
+        recorded_and_durable = []
+        disk.record_commit = lambda index: recorded_and_durable.append((index, disk.durable.log.last_index))
+        world.isolate(follower.state.id)
+        await leader.write(Put(b"missed"))
+        world.heal()  # the entry and its commit now arrive in one message
+        await follower.confirm_read()
+        assert recorded_and_durable
+        assert all(recorded <= durable for recorded, durable in recorded_and_durable)

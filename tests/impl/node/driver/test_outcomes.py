@@ -177,3 +177,22 @@ def test_retries_with_a_request_id_are_applied_once_under_faults(seed: int) -> N
                 assert list(versions(node).values()) == [1] * 30
 
     scenario()
+
+
+@in_virtual_time
+async def test_an_own_write_within_a_received_snapshot_is_not_proposed_again() -> None:
+    """The node never applies the write's entry, so its next batch would otherwise seem to have overtaken the write."""
+    async with nodes(limits=Limits(snapshot_entries=4, catch_up_entries=1, retained_entries=1)) as world:
+        follower = await settled_follower(world)
+        leader = await world.leader()
+        world.network.cut.add((leader.state.id, follower.state.id))
+        own = follower.propose(Put(b"own"))
+        for _ in range(20):
+            await leader.write(Put(b"other"))
+        assert leader.state.log.first_index > follower.state.log.last_index + 2
+        world.heal()
+        await follower.confirm_read()
+        await follower.write(Put(b"next"))
+        with pytest.raises(OutcomeUnknownError):
+            await own
+        assert versions(follower)[b"own"] == 1
