@@ -8,6 +8,8 @@ leases and watches. Start reading at `runs.py`. In a run,
 3. meanwhile the clients of `workload` send `requests`, and record a history,
 4. the faults end, and `checks` judges the history, the servers' trace (`trace_merge`) and their stores.
 
+A simulated run then continues with `library`, for the parts of a node that the servers do not use.
+
 `series` repeats this with further seeds. `mutants` has broken servers, which show that the checks find bugs.
 `state_machine` runs a state machine of your own in such a cluster.
 """

@@ -35,12 +35,22 @@ class TortureViolation(NamedTuple):
     """The check could neither confirm nor exclude a violation."""
 
 
+class FailedCheckError(Exception):
+    """Ends a simulated process or a part of a run, because a check has failed."""
+
+    def __init__(self, check: str, text: str) -> None:
+        super().__init__(text)
+        self.check = check
+
+
 # The files of a run
 HISTORY_FILE = "history.jsonl"
 TRACE_FILE = "trace.jsonl"
 FAULTS_FILE = "faults.txt"
 LOG_FILE = "servers.log"
 """In a simulated run: the logs of all servers, the faults and the calls of operators, in virtual time."""
+LIBRARY_LOG_FILE = "library.log"
+"""The same for the nodes of the library."""
 
 
 async def poll_until_gone(problem: Callable[[], Awaitable[T]], timeout_s: float) -> T:

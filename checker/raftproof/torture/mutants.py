@@ -293,6 +293,37 @@ class MixesClusters(TcpTransport):
         dialer._require_accepted = lambda handshake, answer, is_verified: trusting(handshake, answer)
 
 
+# Bugs under lasting faults and in interrupted recoveries that this server once had
+
+
+class RestartsTimersAfterPause(Driver):
+    """A server restarts its timers after each pause of its process, so throttled followers never start an election."""
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        timers = self._timers
+
+        def restart_timers(seconds: float) -> None:
+            timers.reset_election()
+            timers._last_heard.clear()
+
+        timers._after_pause = restart_timers  # type: ignore[method-assign]
+
+
+class ResendsDamagedSnapshot(Driver):
+    """A leader whose snapshot file is damaged keeps trying to send that file."""
+
+    def on_damaged_snapshot(self, name: bytes) -> None:
+        pass
+
+
+class ForgetsInterruptedForce(DataDir):
+    """An interrupted force_new_cluster leaves no mark, although a disk machine has applied uncommitted commands."""
+
+    def begin_force(self, generation: int) -> None:
+        pass
+
+
 class UncheckedDriver(Driver):
     """A server without its built-in checks, so that the checks of torture must find the bug."""
 
@@ -324,6 +355,9 @@ DRIVER_MUTANTS: Mapping[str, type[Any]] = {
     "resends-abandoned-writes": ResendsAbandonedWrites,
     "reads-before-outcome": ReadsBeforeOutcome,
     "mixes-clusters": MixesClusters,
+    "restarts-timers-after-pause": RestartsTimersAfterPause,
+    "resends-damaged-snapshot": ResendsDamagedSnapshot,
+    "forgets-interrupted-force": ForgetsInterruptedForce,
 }
 """Mutants of the code around the core."""
 

@@ -7,12 +7,13 @@ faults and the clients' requests, not the result: the timing of processes is ran
 import asyncio
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import AsyncIterator, Awaitable, Sequence
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import chain, islice
 from pathlib import Path
 from random import Random
+from typing import TypeVar
 
 from raftimpl.server.process import Build
 from raftproof.history.models.etcd import Changes
@@ -20,6 +21,7 @@ from raftproof.raft.rules import variant_options
 from raftproof.torture.checks import (
     FAULTS_FILE,
     HISTORY_FILE,
+    LIBRARY_LOG_FILE,
     LOG_FILE,
     TRACE_FILE,
     TortureViolation,
@@ -28,6 +30,7 @@ from raftproof.torture.checks import (
     poll_until_gone,
     store_violations,
 )
+from raftproof.torture.library import rounds
 from raftproof.torture.mutants import ServerMutant
 from raftproof.torture.nemesis import Fault, schedule
 from raftproof.torture.processes.cluster import RealCluster
@@ -42,6 +45,8 @@ from raftproof.torture.trace_merge import count_events, merge_traces
 from raftproof.torture.workload import HistoryRecorder, WorkloadClient
 from raftproof.verdict import Verdict
 
+T = TypeVar("T")
+
 CLIENTS = 4
 
 FINAL_CLIENT = 1_000
@@ -51,6 +56,9 @@ FAULTS_PER_SIMULATION = 18
 
 VIRTUAL_SECONDS = 15.0
 """Duration of the requests and faults in a simulated run."""
+
+MAX_STEPS_PER_SERVER = 1_000_000
+"""Callbacks after which a simulation counts as stuck. An ordinary one needs a few percent of these."""
 
 REAL_SECONDS_PER_FAULT = 2.0
 
@@ -85,6 +93,10 @@ class TorturePlan:
         return schedule(self.random_seed, self.servers, self.seconds, faults, REAL_FAULT_KINDS)
 
     @property
+    def build(self) -> Build:
+        return self.mutant.build if self.mutant else Build()
+
+    @property
     def command(self) -> tuple[str, ...]:
         """The command that repeats the run."""
         seed = ["--seed", str(self.seed)]
@@ -107,13 +119,13 @@ class TortureRun:
     directory: Path
     """The place of its history, its trace, its list of faults, and its logs."""
     violations: Sequence[TortureViolation]
-    operations: Counter[str]
+    operations: Counter[str] = field(default_factory=Counter)
     """The requests of clients, by function."""
-    outcomes: Counter[str]
+    outcomes: Counter[str] = field(default_factory=Counter)
     """The requests by outcome, in Jepsen's words: ok, fail, or info for unknown."""
-    faults: Counter[str]
+    faults: Counter[str] = field(default_factory=Counter)
     """The faults by kind."""
-    counts: Counter[str]
+    counts: Counter[str] = field(default_factory=Counter)
     """Events of the servers, such as crashes and elections. They show that the faults had an effect."""
     changes: Changes | None = None
     """The writes of each revision, as the servers have them at the end."""
@@ -141,13 +153,45 @@ def torture(plan: TorturePlan, directory: Path, max_violations: int | None = Non
     """
     started = time.monotonic()
     directory.mkdir(parents=True, exist_ok=True)
-    run = (
-        virtual_time.run(simulate(plan, directory))
-        if plan.seconds is None
-        else asyncio.run(run_cluster(plan, directory))
-    )
-    violations = list(islice(chain(run.violations, judge_files(directory, run.changes)), max_violations))
-    return replace(run, violations=violations, seconds=time.monotonic() - started)
+    run = torture_servers(plan, directory, max_violations)
+    if plan.seconds is None and run.verdict != "violated":
+        library = torture_library(plan, directory)
+        violations = [*library.violations, *run.violations][:max_violations]
+        run = replace(
+            run, violations=violations, faults=run.faults + library.faults, counts=run.counts + library.counts
+        )
+    return replace(run, seconds=time.monotonic() - started)
+
+
+def torture_servers(plan: TorturePlan, directory: Path, max_violations: int | None = None) -> TortureRun:
+    """Run and judge the first part of a run, with servers of etcd's API."""
+    if plan.seconds is not None:
+        run = asyncio.run(run_cluster(plan, directory))
+    else:
+        try:
+            run = simulate(plan, run_cluster(plan, directory), directory / LOG_FILE)
+        except virtual_time.OutOfStepsError as error:
+            return unfinished_run(plan, directory, error)
+    violations = chain(run.violations, judge_files(directory, run.changes))
+    return replace(run, violations=list(islice(violations, max_violations)))
+
+
+def torture_library(plan: TorturePlan, directory: Path) -> TortureRun:
+    """Run the second part of a simulated run, with nodes of the library."""
+    faults = rounds.draw_faults(plan.random_seed, plan.servers, FAULTS_PER_SIMULATION)[: plan.faults]
+    work = rounds.run_library(plan.random_seed, plan.servers, plan.build, faults)
+    try:
+        cluster = simulate(plan, work, directory / LIBRARY_LOG_FILE)
+    except virtual_time.OutOfStepsError as error:
+        return unfinished_run(plan, directory, error)
+    # Later violations are usually consequences of the first one.
+    violations = [first._replace(text=f"{first.text} (see {LIBRARY_LOG_FILE})") for first in cluster.violations[:1]]
+    kinds = Counter(fault.kind for fault in faults)
+    return TortureRun(plan.seed, plan.command, directory, violations, faults=kinds, counts=cluster.counts)
+
+
+def unfinished_run(plan: TorturePlan, directory: Path, error: virtual_time.OutOfStepsError) -> TortureRun:
+    return TortureRun(plan.seed, plan.command, directory, [TortureViolation("steps", str(error), is_inconclusive=True)])
 
 
 def with_fewest_faults(plan: TorturePlan, directory: Path) -> TortureRun:
@@ -163,9 +207,14 @@ def with_fewest_faults(plan: TorturePlan, directory: Path) -> TortureRun:
     return torture(replace(plan, faults=enough), directory)
 
 
-async def simulate(plan: TorturePlan, directory: Path) -> TortureRun:
-    with logging_to(directory / LOG_FILE):
-        return await run_cluster(plan, directory)
+def simulate(plan: TorturePlan, work: Awaitable[T], log_file: Path) -> T:
+    """Run a part of a run in virtual time. Raises OutOfStepsError."""
+
+    async def logged() -> T:
+        with logging_to(log_file):
+            return await work
+
+    return virtual_time.run(logged(), MAX_STEPS_PER_SERVER * plan.servers)
 
 
 async def run_cluster(plan: TorturePlan, directory: Path) -> TortureRun:
@@ -175,8 +224,7 @@ async def run_cluster(plan: TorturePlan, directory: Path) -> TortureRun:
     faults = plan.schedule
     cluster: VirtualCluster | RealCluster
     if plan.seconds is None:
-        build = plan.mutant.build if plan.mutant else Build()
-        cluster = VirtualCluster(plan.random_seed, plan.servers, build, history, SIMULATED_FAULT_KINDS)
+        cluster = VirtualCluster(plan.random_seed, plan.servers, plan.build, history, SIMULATED_FAULT_KINDS)
     else:
         cluster = RealCluster(directory, plan.servers, plan.mutant.name if plan.mutant else None, REAL_FAULT_KINDS)
 

@@ -9,7 +9,7 @@ from raftproof.cli.main import main
 from raftproof.history import judge as history_judge
 from raftproof.torture.checks import FAULTS_FILE, HISTORY_FILE, TRACE_FILE
 from raftproof.torture.mutants import DRIVER_MUTANTS, MUTANTS, mutant_named
-from raftproof.torture.runs import FAULTS_PER_SIMULATION, TorturePlan, torture
+from raftproof.torture.runs import FAULTS_PER_SIMULATION, TorturePlan, torture, torture_library, torture_servers
 from raftproof.torture.simulated.faults import FAULT_KINDS
 from tests.support.marks import thorough, thorough_except
 
@@ -44,8 +44,14 @@ CAUGHT = {
     "half-rounded-down": (5, "trace"),
     "vote-for-whoever-asks-first": (5, "trace"),
     "snapshot-has-uncommitted-members": (3, "trace"),
+    "restarts-timers-after-pause": (3, "progress"),
+    "resends-damaged-snapshot": (3, "progress"),
+    "forgets-interrupted-force": (3, "replicas"),
 }
 """By mutant: the number of servers, and the check that finds it."""
+
+LIBRARY_CHECKS = {"progress", "replicas"}
+"""To save time, a mutant runs only in the part of a run that has its check."""
 
 RUNS = 60
 """How many runs a mutant is given; most need one or two, but which ones may change with everything that servers do."""
@@ -66,12 +72,22 @@ def test_nothing_is_found(tmp_path: Path, seed: int, servers: int) -> None:
     assert run.outcomes["ok"] > 20  # each fault stops a cluster of two
     assert run.counts["crashes"] > 0
     assert run.counts["majorities left alone"] > 0
+    assert run.counts["majorities under lasting faults"] > 0
+    assert run.counts["retries with a request id"] > 0
+    assert run.counts["recoveries"] > 0
+
+
+def test_a_run_that_exceeds_its_steps_is_inconclusive(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftproof.torture.runs.MAX_STEPS_PER_SERVER", 1_000)
+    run = torture(TorturePlan(1), tmp_path)
+    assert run.verdict == "inconclusive"
+    assert [violation.check for violation in run.violations] == ["steps", "steps"]
 
 
 @pytest.mark.thorough
 def test_the_same_seed_does_the_same(tmp_path: Path) -> None:
-    for name in ("one", "two"):
-        torture(TorturePlan(7, 3), tmp_path / name)
+    one, two = (torture(TorturePlan(7, 3), tmp_path / name) for name in ("one", "two"))
+    assert one.counts == two.counts
     for file in (HISTORY_FILE, TRACE_FILE, FAULTS_FILE):
         assert (tmp_path / "one" / file).read_bytes() == (tmp_path / "two" / file).read_bytes()
 
@@ -97,9 +113,10 @@ def test_a_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.Monke
     monkeypatch.setattr(history_judge, "MAX_EXPLANATION_STEPS", 10_000)
     monkeypatch.setattr("raftproof.torture.checks.MIN_CONFIGURATIONS", 10_000)
     servers, judge = CAUGHT[name]
+    part = torture_library if judge in LIBRARY_CHECKS else torture_servers
     first = FIRST_SEEDS.get(name, 1)
     for seed in range(first, first + RUNS):
-        run = torture(TorturePlan(seed, servers, mutant_named(name)), tmp_path)
+        run = part(TorturePlan(seed, servers, mutant_named(name)), tmp_path)
         if judge in {violation.check for violation in run.violations if not violation.is_inconclusive}:
             print(f"{name}: found with seed {seed}")  # `pytest -rP` shows it, for FIRST_SEEDS
             return

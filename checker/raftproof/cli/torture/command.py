@@ -56,8 +56,9 @@ def torture(
     not the result.
 
     With --simulated, complete servers run on virtual disks and virtual TCP, a few seconds for each run. They suffer
-    lost, repeated and reordered messages, crashes during an fsync, wrong clocks, and membership changes. The same seed
-    gives the same run, to the byte. A violation is repeated with as few faults as possible.
+    lost, repeated and reordered messages, failed fsyncs, damaged files, wrong clocks, and membership changes. Nodes of
+    the library then suffer lasting faults and interrupted recoveries. The same seed gives the same run, to the byte. A
+    violation is repeated with as few faults as possible.
 
     docs/guides/torture.md lists all faults and checks.
 

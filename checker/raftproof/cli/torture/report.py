@@ -21,6 +21,9 @@ CHECKS = (
     "listed voters and answered changes are committed; restarts do not go back (simulated runs only)",
     "any majority of the voters, left alone, writes and has all acknowledged writes (simulated runs only)",
     "backups, a restore and --force-new-cluster lose no write; wiped servers do not start (simulated runs only)",
+    "calls return, stopped nodes close their files, disks open after a power failure (simulated runs only)",
+    "the comparison of replicas raises no false alarm, and detects a damaged state (simulated runs only)",
+    "library nodes: request ids, progress under lasting faults, interrupted recoveries (simulated runs only)",
 )
 
 MAX_DETAIL_LINES = 30
@@ -69,6 +72,8 @@ def violation_lines(run: TortureRun) -> Iterator[str]:
     yield f"  logs and recordings: {run.directory}"
     yield "  to repeat the run:"
     yield f"    {shlex.join(run.repeat)}"
+    if not (run.directory / TRACE_FILE).exists():  # the run has reached its step limit
+        return
     yield "  to judge it again:"
     yield f"    raftproof judge history {shlex.quote(str(run.directory / HISTORY_FILE))} --format json --model etcd"
     yield f"    raftproof judge trace {shlex.quote(str(run.directory / TRACE_FILE))}"

@@ -1,9 +1,9 @@
 """A cluster in one process, in virtual time. The same seed gives the same run, to the byte.
 
-The servers run their real code. Three things below it are replaced: the event loop (`virtual_time`), the system calls
-for files (`file_system`, `disk`), and TCP (`network`). `server` joins these into a machine, and `cluster` supervises
-the machines; `base_cluster` is the part that does not know etcd. `faults` and `operators` disturb them. `watches` and
-`disasters` are checks that need this access.
+The servers run their real code. Four things below it are replaced: the event loop (`virtual_time`), `threads`, the
+system calls for files (`file_system`, `disk`), and TCP (`network`). `server` joins these into a machine, and `cluster`
+supervises the machines; `base_cluster` is the part that does not know etcd. Each seed draws its own `limits`. `faults`
+and `operators` disturb the servers. `watches` and `disasters` are checks that need this access.
 
 To keep runs repeatable, every random choice uses a `Random` that derives from the seed.
 """

@@ -1,7 +1,6 @@
 """A simulated cluster: its machines, a supervisor that restarts their servers, and the checks during a run."""
 
 import asyncio
-import errno
 from collections.abc import Collection, Sequence
 from functools import partial
 from itertools import islice
@@ -11,26 +10,29 @@ from typing import Any, NamedTuple
 from raftimpl.core.types import Configuration, Role
 from raftimpl.logs import logger
 from raftimpl.node.driver.driver import Driver
-from raftimpl.node.errors import ConfigurationError, DiskError, RemovedError
+from raftimpl.node.errors import ConfigurationError, RemovedError
 from raftimpl.node.replica import Replica
 from raftimpl.server.backend import NodeBackend
 from raftimpl.server.config.options import ServerOptions
 from raftimpl.server.process import Build, StartedServer
 from raftimpl.store.errors import RequestError
 from raftimpl.store.requests import Range, Write
-from raftproof.torture.checks import TortureViolation, poll_until_gone
+from raftproof.torture.checks import poll_until_gone
 from raftproof.torture.nemesis import Fault, FaultKinds
 from raftproof.torture.simulated.base_cluster import SimulatedCluster
 from raftproof.torture.simulated.disasters import Backup, ClusterImage, DisasterChecks, cluster_image
-from raftproof.torture.simulated.disk import SimulatedDataDir
-from raftproof.torture.simulated.network import SimulatedTransport, VirtualListener, VirtualNetwork
+from raftproof.torture.simulated.limits import LIMITS, draw_file_sizes, draw_limits
+from raftproof.torture.simulated.network import VirtualNetwork
 from raftproof.torture.simulated.outcomes import AbandonedWrites, ProposalRecorder
-from raftproof.torture.simulated.server import NAMES, VirtualHost, VirtualServer, initial_member_options
+from raftproof.torture.simulated.server import (
+    NAMES,
+    VirtualHost,
+    VirtualServer,
+    initial_member_options,
+    simulated_build,
+)
 from raftproof.torture.simulated.watches import WatchClient
 from raftproof.torture.workload import HistoryRecorder
-
-RESTART_DELAY_S = 1.0
-"""Seconds until a server restarts after an error."""
 
 DISTANCES_S = (0.0002, 0.0002, 0.01, 0.04)
 """One-way delays between servers, one for each run. With the last, a round trip is longer than a heartbeat interval."""
@@ -71,14 +73,13 @@ class VirtualCluster(SimulatedCluster):
     def __init__(
         self, seed: str, servers: int, build: Build, history: HistoryRecorder, kinds: FaultKinds["VirtualCluster"]
     ) -> None:
-        self.random = Random(
-            f"{seed}/cluster"
-        )  # each part has its own, so that a change in one leaves the others alone
-        super().__init__(VirtualNetwork(Random(f"{seed}/network"), self.random.choice(DISTANCES_S)))
+        random = Random(f"{seed}/cluster")  # each part has its own, so that a change in one leaves the others alone
+        super().__init__(VirtualNetwork(Random(f"{seed}/network"), random.choice(DISTANCES_S)), random)
+        self.limits = draw_limits(Random(f"{seed}/limits"))
+        self.file_sizes = draw_file_sizes(Random(f"{seed}/files"))
         self.initial_size = servers
         self.history = history
         self.options = {name: self.random.random() < 0.5 for name in ("pre_vote", "strict_reconfig_check")}
-        self.violations: list[TortureViolation] = []
         self.backups: list[Backup] = []
         self.active: list[VirtualServer] = []
         self.switched_off: set[VirtualServer] = set()
@@ -91,10 +92,7 @@ class VirtualCluster(SimulatedCluster):
         self._kinds = kinds
         self.appended_change = asyncio.Event()
         """Lets a fault crash the leader between storing a membership change and sending it."""
-        # A mutant may replace the transport too, so the simulated one is mixed into that of the build.
-        transport = type("Transport", (SimulatedTransport, build.transport), {"appended_change": self.appended_change})
-        directory = type("Directory", (SimulatedDataDir, build.directory), {})
-        self.build = build._replace(transport=transport, directory=directory, listener=VirtualListener)
+        self.build = simulated_build(build, self.on_alarm, self.appended_change)
         self._all: list[VirtualServer] = []  # with the retired ones, whose steps belong to the trace
         self._started: list[StartedServer] = []  # with the killed ones: only they may know the latest commit
         self._lost_power: set[VirtualHost] = set()  # since their last start: they may restart with an older revision
@@ -106,18 +104,18 @@ class VirtualCluster(SimulatedCluster):
         self._images: list[ClusterImage] = []
         self._stored_changes: dict[tuple[int, int], StoredChange] = {}  # by term and index
 
-    def report(self, check: str, text: str) -> None:
-        self.violations.append(TortureViolation(check, text))
-
     # Start and stop
 
     async def begin(self) -> None:
+        logger.info("limits", **self.limits._asdict(), **self.file_sizes._asdict())
         for options in initial_member_options(self.initial_size, **self.options):
             self.start(self.install(options))
 
     def install(self, options: ServerOptions) -> VirtualServer:
         """Add a machine with an empty disk."""
         server = VirtualServer(options, self.build, self.network, self._seed)
+        server.limits = self.limits
+        server.disk.sizes = self.file_sizes
         server.recorder = ProposalRecorder(server.trace, self._abandoned)
         server.disk.after_log_sync = partial(self._note_stored_change, server)
         server.on_start = partial(self._on_start, server)
@@ -155,17 +153,16 @@ class VirtualCluster(SimulatedCluster):
     def _on_error(self, server: VirtualServer, error: BaseException) -> None:
         """Retire or restart a server after an error that the faults explain. Any other error is a violation."""
         logger.error(str(error), server=server.name)
-        cause = error.__cause__
-        is_full = isinstance(error, DiskError) and isinstance(cause, OSError) and cause.errno == errno.ENOSPC
+        is_of_disk = server.disk.explains(error)
         is_refused_first_start = isinstance(error, ConfigurationError) and server.latest is None
         if isinstance(error, RemovedError) and self._is_removed(server):
             self.retire(server)
-        elif is_full or is_refused_first_start:
-            self.counts["stopped by the disk" if is_full else "refused first starts"] += 1
-            server.clock.true_loop.call_later(RESTART_DELAY_S, self.start, server)
+        elif is_of_disk or is_refused_first_start:
+            self.counts["stopped by the disk" if is_of_disk else "refused first starts"] += 1
+            self.restart_later(server)
         else:
             self.switched_off.add(server)
-            self.report("servers", f"server {server.name} stopped: {error!r}")
+            self.report_stop(server, error)
 
     async def end(self) -> list[Replica]:
         """Stop all servers, and judge the disasters. Return the replicas of the servers that were up."""
@@ -185,8 +182,7 @@ class VirtualCluster(SimulatedCluster):
         self.violations += islice(self._abandoned.violations(self._best_informed().backend.store), 1)
         last = self._take_image()
         self.switched_off.update(self._all)
-        for server in self._all:
-            server.kill()
+        self.cut_power_and_check_disks(self._all)
         disasters = DisasterChecks(self._seed, self.build, self.counts)
         greatest = sorted(self._disagreements, key=disputed_servers)[-MAX_DISAGREEMENTS_JUDGED:]
         disputed = [self._disagreements[configurations] for configurations in greatest]
@@ -324,6 +320,9 @@ class VirtualCluster(SimulatedCluster):
         logger.warning("the faults end")
         self._images.append(self._take_image())
         self.end_faults()
+        if self.limits.retained_entries < LIMITS.retained_entries or self.limits.retained_bytes < LIMITS.retained_bytes:
+            for server in self.active:  # a leader promises to wait for a slow follower only within these limits
+                server.disk.restore_s = 0.0
         if self._faults:
             await asyncio.wait(self._faults, timeout=OPERATORS_TIMEOUT_S)
         for task, fault in self._faults.items():

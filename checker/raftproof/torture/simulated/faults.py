@@ -6,17 +6,20 @@ in docs/guides/torture.md.
 """
 
 import asyncio
+import errno
 from contextlib import suppress
+from itertools import count
 
 from raftproof.torture.checks import POLL_INTERVAL_S
 from raftproof.torture.nemesis import Fault, FaultKind, FaultKinds
 from raftproof.torture.simulated import operators
 from raftproof.torture.simulated.base_cluster import SimulatedCluster
 from raftproof.torture.simulated.cluster import VirtualCluster
-from raftproof.torture.simulated.disk import MAX_SYNC_S
+from raftproof.torture.simulated.disk import MAX_SYNC_S, SYNC_CALLS
+from raftproof.torture.simulated.file_system import error
 from raftproof.torture.simulated.foreign import foreign_server
 from raftproof.torture.simulated.network import JITTER_S
-from raftproof.torture.simulated.server import VirtualHost
+from raftproof.torture.simulated.server import TIMING, VirtualHost
 
 POWER_LOSS_ABOVE = 0.3
 """A crash with a greater `amount` is a loss of power. The others only kill the process."""
@@ -29,6 +32,14 @@ CHANGES_PER_JOIN = 3
 
 MESSAGES_PER_CHANGE = 6
 """About as many messages, one after another, lie between two of these."""
+
+MAX_LOOKUP_S = 6.0
+"""Longer than the timeout of a handshake, as with a dead name server."""
+
+WRITES_PER_START = 20
+"""About as many system calls change or sync files while a server starts."""
+
+DAMAGE_INTERVAL_S = 0.2
 
 MAX_LOSS = 0.5
 MAX_DELAY_S = 0.4
@@ -89,6 +100,14 @@ async def broken_connections(cluster: SimulatedCluster, fault: Fault) -> None:
         process.close_sockets()
 
 
+async def slow_lookups(cluster: SimulatedCluster, fault: Fault) -> None:
+    """Delay all name lookups, and make a server reconnect meanwhile."""
+    cluster.network.lookup_s = MAX_LOOKUP_S * fault.amount**2
+    await broken_connections(cluster, fault)
+    await asyncio.sleep(fault.seconds)
+    cluster.network.lookup_s = 0.0
+
+
 # Processes and disks
 
 
@@ -146,11 +165,106 @@ async def power_failure(cluster: SimulatedCluster, fault: Fault) -> None:
 
 
 async def pause(cluster: SimulatedCluster, fault: Fault) -> None:
-    process = cluster.active[fault.victim].process
+    await pause_for(cluster.active[fault.victim], fault.seconds)
+
+
+async def pause_for(host: VirtualHost, seconds: float) -> None:
+    process = host.process
     if process:
         process.pause()
-        await asyncio.sleep(fault.seconds)
-        process.resume()
+        try:
+            await asyncio.sleep(seconds)
+        finally:
+            process.resume()
+
+
+def victim_or_all(cluster: SimulatedCluster, fault: Fault) -> list[VirtualHost]:
+    """Return the hosts for a fault whose cause, such as a setting or a batch of bad disks, may be common to all."""
+    return list(cluster.active) if cluster.random.random() < 0.5 else [cluster.active[fault.victim]]
+
+
+async def short_pauses(cluster: SimulatedCluster, fault: Fault) -> None:
+    """Pause servers again and again, each time for less than an election timeout, as a CPU quota does."""
+    now = asyncio.get_running_loop().time
+    end = now() + fault.seconds
+
+    async def throttle(host: VirtualHost) -> None:
+        while now() < end:
+            await asyncio.sleep(TIMING.election_timeout * cluster.random.uniform(0.2, 0.6))
+            await pause_for(host, TIMING.election_timeout * (0.4 + 0.55 * fault.amount))
+
+    await asyncio.gather(*map(throttle, victim_or_all(cluster, fault)))
+
+
+def interrupt_write(cluster: SimulatedCluster, host: VirtualHost, among: int) -> None:
+    """Let one of a host's next system calls that write fail, or crash the host just before that call."""
+    remaining = count(cluster.random.randrange(among), -1)
+
+    def before_write(_call: str) -> None:
+        if next(remaining) == 0:
+            cluster.counts["interrupted writes"] += 1
+            if cluster.random.random() < 0.5:
+                raise error(cluster.random.choice((errno.EIO, errno.ENOSPC)))
+            cluster.crash(host, loses_power=cluster.random.random() < 0.5)
+
+    host.disk.before_write = before_write
+
+
+async def interrupted_write(cluster: SimulatedCluster, fault: Fault) -> None:
+    host = cluster.active[fault.victim]
+    interrupt_write(cluster, host, among=WRITES_PER_START)
+    await asyncio.sleep(fault.seconds)
+    host.disk.before_write = None
+    cluster.start(host)
+
+
+async def interrupted_start(cluster: SimulatedCluster, fault: Fault) -> None:
+    """Crash a server, and interrupt its recovery from that crash."""
+    host = cluster.active[fault.victim]
+    cluster.crash(host, loses_power=fault.amount > POWER_LOSS_ABOVE)
+    cluster.start(host)
+    await interrupted_write(cluster, fault)
+
+
+async def failed_sync(cluster: SimulatedCluster, fault: Fault) -> None:
+    """Let one sync fail. Its data stays readable, but a later power failure shows that it never reached the disk."""
+    disk = cluster.active[fault.victim].disk
+
+    def before_write(call: str) -> None:
+        if call in SYNC_CALLS and cluster.random.random() < 0.3:
+            disk.before_write = None
+            cluster.counts["failed syncs"] += 1
+            raise error(errno.EIO)
+
+    disk.before_write = before_write
+    await asyncio.sleep(fault.seconds)
+    disk.before_write = None
+
+
+async def hanging_disk(cluster: SimulatedCluster, fault: Fault) -> None:
+    disk = cluster.active[fault.victim].disk
+    disk.is_hanging = True
+    await asyncio.sleep(fault.seconds)
+    disk.is_hanging = False
+
+
+async def no_descriptors(cluster: SimulatedCluster, fault: Fault) -> None:
+    """Let the rest of the program use up all file descriptors."""
+    disk = cluster.active[fault.victim].disk
+    disk.lacks_descriptors = True
+    await asyncio.sleep(fault.seconds)
+    disk.lacks_descriptors = False
+
+
+async def flipped_bits(cluster: SimulatedCluster, fault: Fault) -> None:
+    """Keep damaging random files of running servers. The damage stays until a server refuses to start."""
+    hosts = victim_or_all(cluster, fault)
+    for _ in range(1 + int(fault.seconds / DAMAGE_INTERVAL_S)):
+        for host in hosts:
+            for _, file in host.disk.root.files():
+                if host.is_serving and file.content and cluster.random.random() < fault.amount:
+                    host.disk.damage.setdefault(file, cluster.random.randrange(len(file.content)))
+        await asyncio.sleep(DAMAGE_INTERVAL_S)
 
 
 async def slow_disk(cluster: SimulatedCluster, fault: Fault) -> None:
@@ -263,6 +377,14 @@ BASIC_FAULT_KINDS: FaultKinds[SimulatedCluster] = {
     "slow disk": FaultKind(2, slow_disk),
     "slow restore": FaultKind(5, slow_restore),
     "full disk": FaultKind(1, full_disk),
+    "hanging disk": FaultKind(1, hanging_disk),
+    "failed sync": FaultKind(1, failed_sync),
+    "interrupted write": FaultKind(1, interrupted_write),
+    "interrupted start": FaultKind(1, interrupted_start),
+    "no descriptors": FaultKind(1, no_descriptors),
+    "flipped bits": FaultKind(1, flipped_bits),
+    "short pauses": FaultKind(1, short_pauses),
+    "slow lookups": FaultKind(1, slow_lookups),
     "clock rate": FaultKind(1, clock_rate),
     "clock jump": FaultKind(1, clock_jump),
     "isolation and slow clock": FaultKind(2, isolation_and_slow_clock),

@@ -9,7 +9,7 @@ import os
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from pathlib import PurePosixPath
+from posixpath import basename, dirname
 from random import Random
 
 from raftimpl.node.storage.files import SystemCalls
@@ -35,14 +35,28 @@ class Inode:
         self.durable_entries: dict[str, Inode] = {}
         self.unsynced: list[InodeChange] = []
 
-    def sync(self) -> None:
-        """Make the changes durable, but not those that a failed sync has dropped."""
+    def sync(self, count: int | None = None) -> None:
+        """Make the first `count` changes durable, by default all, but not those that a failed sync has dropped."""
         device = self._durable_copy()
-        for change in self.unsynced:
+        for change in self.unsynced[:count]:
             change(device, None)
         self.durable_content = bytes(device.content)
         self.durable_entries = device.entries
-        self.unsynced.clear()
+        del self.unsynced[:count]
+
+    def copy(self) -> "Inode":
+        """Return a durable copy of this file or tree as it is now."""
+        copy = Inode(self.is_directory)
+        copy.content = self.content.copy()
+        copy.entries = {name: entry.copy() for name, entry in self.entries.items()}
+        copy.durable_content = bytes(copy.content)
+        copy.durable_entries = dict(copy.entries)
+        return copy
+
+    def files(self, path: str = "") -> Iterator[tuple[str, "Inode"]]:
+        """Yield each file in this tree, with its path."""
+        for name, entry in sorted(self.entries.items()):
+            yield from entry.files(f"{path}/{name}") if entry.is_directory else [(f"{path}/{name}", entry)]
 
     def after_power_loss(self, random: Random) -> "Inode":
         """Return a copy of this file or tree with a random part of its unsynced changes. All of it is durable."""
@@ -193,7 +207,7 @@ class MemoryFileSystem(SystemCalls):
         return inode
 
     def _parent_of(self, path: str) -> Inode:
-        return self._find(str(PurePosixPath(path).parent))
+        return self._find(dirname(path))
 
     def _change(self, inode: Inode, change: InodeChange) -> None:
         change(inode, None)
@@ -203,7 +217,7 @@ class MemoryFileSystem(SystemCalls):
         creates = bool(flags & os.O_CREAT)
         with self._call("create" if creates else "open"):
             directory = self._parent_of(path)
-            name = PurePosixPath(path).name
+            name = basename(path)
             if creates and name not in directory.entries:
                 self._change(directory, linked(name, Inode(is_directory=False)))
             inode = self._find(path)
@@ -243,17 +257,17 @@ class MemoryFileSystem(SystemCalls):
         with self._call("rename"):
             inode = self._find(old)
             directory = self._parent_of(new)
-            self._change(directory, linked(PurePosixPath(new).name, inode, PurePosixPath(old).name))
+            self._change(directory, linked(basename(new), inode, basename(old)))
 
     def unlink(self, path: str) -> None:  # type: ignore[override]
         with self._call("unlink"):
             self._find(path)
-            self._change(self._parent_of(path), linked(PurePosixPath(path).name, None))
+            self._change(self._parent_of(path), linked(basename(path), None))
 
     def mkdir(self, path: str, mode: int = 0o777) -> None:  # type: ignore[override]
         with self._call("mkdir"):
             directory = self._parent_of(path)
-            self._change(directory, linked(PurePosixPath(path).name, Inode(is_directory=True)))
+            self._change(directory, linked(basename(path), Inode(is_directory=True)))
 
     def listdir(self, path: str) -> list[str]:  # type: ignore[override]
         with self._call("listdir"):
@@ -286,7 +300,7 @@ class MemoryFileSystem(SystemCalls):
 
     def remove(self, path: str) -> None:
         directory = self._parent_of(path)
-        self._change(directory, linked(PurePosixPath(path).name, None))
+        self._change(directory, linked(basename(path), None))
         directory.sync()
 
     def listing(self, path: str) -> list[str]:

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, cast
 
 from raftimpl.core.types import InstallSnapshot, Message
 from raftimpl.net.listener import Address, Listener
-from raftimpl.net.sockets import SimulatedNetwork
+from raftimpl.net.sockets import SimulatedNetwork, SocketAddresses
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.membership import MembershipView
 from raftimpl.node.transport.tcp import TcpTransport
@@ -50,6 +50,8 @@ class VirtualNetwork:
         """Senders and receivers between which nothing arrives."""
         self.bytes_per_s: dict[str, float] = {}
         """The hosts with a narrow link, and the speed of each of their connections."""
+        self.lookup_s = 0.0
+        """The time that the name servers take to answer."""
         self.listeners: dict[Address, VirtualListener] = {}
 
     def delay_s(self) -> float:
@@ -59,6 +61,7 @@ class VirtualNetwork:
         self.conditions = NetworkConditions()
         self.cut.clear()
         self.bytes_per_s.clear()
+        self.lookup_s = 0.0
 
 
 class NetworkedProcess(ProcessLoop, SimulatedNetwork):
@@ -75,6 +78,11 @@ class NetworkedProcess(ProcessLoop, SimulatedNetwork):
         for socket in list(self.sockets):
             socket.has_power = not unnoticed_s
             socket.close(unnoticed_s)
+
+    async def look_up(self, host: str, port: int) -> SocketAddresses:
+        if self.network.lookup_s:
+            await asyncio.sleep(self.network.lookup_s)
+        return await super().look_up(host, port)
 
     async def create_connection(self, protocol_factory: Any, host: str, port: int, **_: Any) -> Any:  # type: ignore[override]
         await asyncio.sleep(2 * self.network.delay_s())
@@ -162,7 +170,7 @@ class VirtualSocket(asyncio.Transport):
         first = self._sent[0]
         speed = min(self._network.bytes_per_s.get(end.process.host_name, inf) for end in (self, self.peer))
         start = max(first.due, self._true_loop.time())
-        self._true_loop.call_at(start + len(first.data) / speed, self._arrive)
+        self._true_loop.schedule(start + len(first.data) / speed, VirtualSocket._arrive, self)
 
     def _arrive(self) -> None:
         """Deliver the first segment. Over a cut link, retransmit it until the connection breaks."""

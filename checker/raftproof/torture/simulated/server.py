@@ -15,16 +15,19 @@ from msgspec.structs import replace
 from structlog.contextvars import bind_contextvars, merge_contextvars
 
 from raftimpl.core.checks import MAX_SERVER_ID
+from raftimpl.node.driver.driver import Driver
 from raftimpl.node.driver.recorder import StepRecorder
 from raftimpl.node.errors import DiskError, RequestFailedError
-from raftimpl.node.limits import Limits, Timing
+from raftimpl.node.limits import Timing
 from raftimpl.server.backend import NodeBackend
 from raftimpl.server.config.options import ServerOptions, configuration_of, url_of
 from raftimpl.server.process import Build, StartedServer, started
 from raftimpl.store import errors
 from raftimpl.store.errors import RequestError
-from raftproof.torture.simulated.disk import ProcessSystem, VirtualDisk
-from raftproof.torture.simulated.network import NetworkedProcess, VirtualNetwork
+from raftproof.torture.checks import FailedCheckError
+from raftproof.torture.simulated.disk import DATA_DIR, ProcessSystem, SimulatedDataDir, VirtualDisk
+from raftproof.torture.simulated.limits import LIMITS
+from raftproof.torture.simulated.network import NetworkedProcess, SimulatedTransport, VirtualListener, VirtualNetwork
 from raftproof.torture.simulated.virtual_time import HostClock
 from raftproof.torture.workload import RefusedError, UnknownOutcomeError
 
@@ -38,8 +41,8 @@ SLOW_MACHINE_TIMING = TIMING._replace(work_slice=0, work_pause=0.002)
 
 SLOW_MACHINE_PROBABILITY = 0.25
 
-LIMITS = Limits(batch_requests=8, append_entries=4, inputs=16, snapshot_entries=12, catch_up_entries=4)
-"""Small, so that logs are compacted and snapshots sent all the time."""
+CALLS_AFTER_STOP_S = 10.0
+"""Time within which all calls at a stopped node must have returned. It is longer than every timeout of a node."""
 
 SHUTDOWN_S = 0.01
 """Time for running calls to end when a server stops."""
@@ -60,7 +63,7 @@ class TraceFile(io.BytesIO):
 class VirtualHost:
     """A machine with its disk, on which one process at a time runs `serve`. `host_name` is its name in the network.
 
-    `on_error` is called when an error has ended a process.
+    `on_error` is called when an error has ended a process, and `on_exit` when a process has stopped cleanly.
     """
 
     def __init__(self, name: str, host_name: str, network: VirtualNetwork, seed: str) -> None:
@@ -72,6 +75,7 @@ class VirtualHost:
         self.is_serving = False
         self.error: BaseException | None = None
         self.on_error: Callable[[BaseException], None] = lambda _: None
+        self.on_exit: Callable[[], None] = lambda: None
         self._network = network
         self._random = Random(f"{seed}/{name}")
 
@@ -107,12 +111,14 @@ class VirtualHost:
     async def _run(self, process: NetworkedProcess) -> None:
         bind_contextvars(server=self.name)
         system = ProcessSystem(self.disk, process, Random(self._random.random()))
+        failure = None
         try:
             await self.serve(system)
         except Exception as error:
-            self._end(process, error)
-        else:
-            self._end(process, None)
+            failure = error
+        if process is self.process:
+            self.is_serving = False
+            self._end(process, await leftovers(process, system) or failure)
 
     def _on_unhandled_error(self, process: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         error = context.get("exception")
@@ -126,6 +132,19 @@ class VirtualHost:
             self.error = error
             if error:
                 self.on_error(error)
+            else:
+                self.on_exit()
+
+
+async def leftovers(process: NetworkedProcess, system: ProcessSystem) -> FailedCheckError | None:
+    """Check that a stopped node leaves nothing behind, because the program around it may live on."""
+    if paths := [path for path in system.open_paths() if Path(path).is_relative_to(DATA_DIR)]:
+        return FailedCheckError("open files", f"it has stopped, but keeps {', '.join(paths)} open")
+    if process.calls:
+        await asyncio.wait(process.calls, timeout=CALLS_AFTER_STOP_S)
+    if not all(call.done() for call in process.calls):
+        return FailedCheckError("calls", f"a call has not returned {CALLS_AFTER_STOP_S:g} s after its stop")
+    return None
 
 
 class VirtualServer(VirtualHost):
@@ -180,10 +199,37 @@ class VirtualServer(VirtualHost):
         await asyncio.sleep(SHUTDOWN_S)
 
 
+class WatchedDriver(Driver):
+    """Calls `on_alarm` when the node's own comparison of the replicas first finds a difference."""
+
+    on_alarm: Callable[[str], None]
+    _has_alarmed = False
+
+    def tick(self) -> None:
+        super().tick()
+        comparison = self.comparison
+        if (comparison.problem or comparison.differing) and not self._has_alarmed:
+            self._has_alarmed = True
+            problem = comparison.problem or f"its copy differs from servers {sorted(comparison.differing)}"
+            self.on_alarm(f"{NAMES[self.state.id]} raises an alarm: {problem}")
+
+
+def simulated_build(
+    build: Build, on_alarm: Callable[[str], None], appended_change: asyncio.Event | None = None
+) -> Build:
+    """Return the classes for a simulation. They are mixed into the build's own, which a mutant may have replaced."""
+    driver = type("Driver", (WatchedDriver, build.driver), {"on_alarm": staticmethod(on_alarm)})
+    transport = type("Transport", (SimulatedTransport, build.transport), {"appended_change": appended_change})
+    directory = type("Directory", (SimulatedDataDir, build.directory), {})
+    return build._replace(driver=driver, transport=transport, directory=directory, listener=VirtualListener)
+
+
 def options_for(name: str, url: str, others: Iterable[str], **more: Any) -> ServerOptions:
     """Return the options of a server; `others` are the other parts of --initial-cluster."""
     initial_cluster = ",".join([f"{name}={url}", *others])
-    return ServerOptions(name=name, data_dir="/data", listen_peer_urls=url, initial_cluster=initial_cluster, **more)
+    return ServerOptions(
+        name=name, data_dir=str(DATA_DIR), listen_peer_urls=url, initial_cluster=initial_cluster, **more
+    )
 
 
 def initial_member_options(servers: int, **more: Any) -> list[ServerOptions]:

@@ -18,8 +18,9 @@ from raftproof.torture.nemesis import Fault, schedule
 from raftproof.torture.simulated.base_cluster import SimulatedCluster
 from raftproof.torture.simulated.disk import ProcessSystem
 from raftproof.torture.simulated.faults import BASIC_FAULT_KINDS
+from raftproof.torture.simulated.limits import LIMITS
 from raftproof.torture.simulated.network import SimulatedTransport, VirtualListener, VirtualNetwork
-from raftproof.torture.simulated.server import LIMITS, TIMING, VirtualHost
+from raftproof.torture.simulated.server import TIMING, VirtualHost
 from raftproof.torture.state_machine.on_disk import DiskChecker, NodeFiles, ObservedDiskMachine
 from raftproof.torture.state_machine.replica_checker import ObservedMachine, ReplicaChecker
 
@@ -75,7 +76,7 @@ class MachineCluster(SimulatedCluster):
     """One run. The members never change."""
 
     def __init__(self, checker: ReplicaChecker, new_command: Callable[[Random], Any], servers: int, seed: str) -> None:
-        super().__init__(VirtualNetwork(Random(f"{seed}/network")))
+        super().__init__(VirtualNetwork(Random(f"{seed}/network")), Random(f"{seed}/cluster"))
         peers = {f"s{number}": f"http://s{number}:1" for number in range(servers)}
         self.active: list[NodeHost] = [NodeHost(name, peers, checker, self.network, seed) for name in peers]
         self._checker = checker

@@ -1,0 +1,101 @@
+"""A run of library nodes: rounds of random faults, each followed by a check that a majority makes progress.
+
+A liveness check that first heals everything misses the bugs in which a lasting fault keeps a working majority from
+serving. So, as in the liveness mode of TigerBeetle's simulator, only a random majority is healed.
+"""
+
+import asyncio
+from collections.abc import Sequence
+from random import Random
+
+from raftimpl.logs import logger
+from raftimpl.server.process import Build
+from raftproof.torture.library.cluster import PATIENCE_S, LedgerCluster, Setup
+from raftproof.torture.library.faults import FAULT_KINDS, MINORITY_FAULTS, TOLERATED_FAULTS
+from raftproof.torture.library.recoveries import LedgerImage, check_recoveries, take_images
+from raftproof.torture.nemesis import Fault, schedule
+from raftproof.torture.simulated.limits import draw_file_sizes, draw_limits
+
+ROUNDS = 4
+ROUND_S = 2.0
+
+SETTLING_S = 0.1
+"""Time for the lasting faults to take effect before progress is checked."""
+
+LASTING_S = 3 * PATIENCE_S
+"""The duration of a fault that outlasts a check of progress."""
+
+DISK_MACHINE_PROBABILITY = 0.7
+
+
+def draw_faults(seed: str, servers: int, count: int) -> tuple[Fault, ...]:
+    """Return the faults of all rounds. Their times do not count the checks between the rounds."""
+    return schedule(f"{seed}/library", servers, ROUNDS * ROUND_S, count, FAULT_KINDS)
+
+
+async def run_library(seed: str, servers: int, build: Build, faults: Sequence[Fault]) -> LedgerCluster:
+    """Run the rounds, and then the checks on copies of the disks. Return the cluster, which has the violations."""
+    random = Random(f"{seed}/library")
+    is_on_disk = random.random() < DISK_MACHINE_PROBABILITY
+    setup = Setup(build, draw_limits(random), draw_file_sizes(random), is_on_disk)
+    logger.info("limits", **setup.limits._asdict(), **setup.file_sizes._asdict(), is_on_disk=is_on_disk)
+    cluster = LedgerCluster(f"{seed}/library", servers, setup)
+    images: list[LedgerImage] = []
+    async with cluster.running():
+        cluster.end_faults()
+        background = [cluster.spawn(cluster.send_requests()), cluster.spawn(take_images(cluster, images))]
+        await run_rounds(cluster, faults)
+        for task in background:
+            task.cancel()
+        await cluster.require_recovery()
+    if images and not cluster.violations:
+        await check_recoveries(cluster, images)
+    return cluster
+
+
+async def run_rounds(cluster: LedgerCluster, faults: Sequence[Fault]) -> None:
+    active: list[asyncio.Task[object]] = []
+
+    def end_faults() -> None:
+        logger.warning("the faults end")
+        while active:
+            active.pop().cancel()
+        cluster.end_faults()
+
+    for number in range(ROUNDS):
+        due = [fault._replace(at=fault.at % ROUND_S) for fault in faults if fault.at // ROUND_S == number]
+        active += [cluster.spawn(inject(cluster, fault)) for fault in due]
+        await asyncio.sleep(ROUND_S)
+        end_faults()
+
+        minority = cluster.random.sample(range(cluster.servers), (cluster.servers - 1) // 2)
+        lasting = draw_lasting_faults(cluster, minority)
+        active += [cluster.spawn(inject(cluster, fault)) for fault in lasting]
+        await asyncio.sleep(SETTLING_S)
+        majority = [host for position, host in enumerate(cluster.active) if position not in minority]
+        situation = " and ".join(f"{fault.kind} (s{fault.victim})" for fault in lasting)
+        await cluster.require_service(majority, "progress", f"during {situation}")
+        cluster.counts["majorities under lasting faults"] += 1
+        if cluster.random.random() < 0.5:  # otherwise, the minority falls far behind during the next round
+            end_faults()
+    end_faults()
+
+
+def draw_lasting_faults(cluster: LedgerCluster, minority: Sequence[int]) -> list[Fault]:
+    """Return a severe fault for each node of a minority, and a mild fault that may hit any node."""
+    random = cluster.random
+
+    def draw(kinds: Sequence[str], victim: int) -> Fault:
+        return Fault(0.0, random.choice(kinds), victim, random.randrange(cluster.servers), LASTING_S, random.random())
+
+    severe = [draw(MINORITY_FAULTS, victim) for victim in minority]
+    return [*severe, draw(TOLERATED_FAULTS, random.randrange(cluster.servers))]
+
+
+async def inject(cluster: LedgerCluster, fault: Fault) -> None:
+    await asyncio.sleep(fault.at)
+    fault = fault.aimed(cluster.leader, cluster.servers)
+    logger.warning(
+        f"fault: {fault.kind}", victim=f"s{fault.victim}", other=f"s{fault.other}", amount=f"{fault.amount:.2f}"
+    )
+    await FAULT_KINDS[fault.kind].inject(cluster, fault)
