@@ -1,0 +1,50 @@
+"""Measure which statements of `raftimpl.node` the runs of `raftproof torture --simulated` execute.
+
+    python benchmarks/simulation_coverage.py [--seed 1] [--runs 60]
+
+It prints the lines that never ran, and exits with 1 if the driver and the storage together stay below 95%, or if a run
+finds a problem.
+"""
+
+import argparse
+import io
+import sys
+
+from coverage import Coverage
+
+TARGET_PERCENT = 95
+TARGET_PACKAGES = ("driver", "storage")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--seed", type=int, default=1, help="the seed of the first run")
+    parser.add_argument("--runs", type=int, default=60)
+    options = parser.parse_args()
+
+    # Simulated threads are greenlets.
+    coverage = Coverage(data_file=None, config_file=False, include="*/raftimpl/node/*", concurrency="greenlet")
+    has_problems = False
+    with coverage.collect():
+        # Imported only now, so that the definitions in the node's modules count as executed.
+        from raftproof.torture.runs import TorturePlan
+        from raftproof.torture.series import run_without_files
+
+        for seed in range(options.seed, options.seed + options.runs):
+            run = run_without_files(TorturePlan(seed))
+            has_problems |= bool(run.violations)
+            print(f"seed {seed}: {run.verdict}", file=sys.stderr)
+
+    def percent_of(*packages: str) -> float:
+        return coverage.report(include=[f"*/node/{package}/*" for package in packages], file=io.StringIO())
+
+    coverage.report(show_missing=True)
+    for package in TARGET_PACKAGES:
+        print(f"node/{package}: {percent_of(package):.1f}%")
+    together = percent_of(*TARGET_PACKAGES)
+    print(f"together: {together:.1f}% (target: {TARGET_PERCENT}%)")
+    return int(has_problems or together < TARGET_PERCENT)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
