@@ -154,6 +154,14 @@ def test_a_query_only_reads(database: Database, sql: str) -> None:
     assert apply(database, "delete from t returning id") == [(1,)]
 
 
+def test_the_count_of_steps_does_not_depend_on_earlier_commands(database: Database) -> None:
+    steps_left = set()
+    for _ in range(10):
+        apply(database, f"{ENDLESS} select x from c limit 20")
+        steps_left.add(database.guard.steps_left)
+    assert len(steps_left) == 1
+
+
 def test_local_faults_are_raised(database: Database) -> None:
     insert = "insert into auto (n) values (zeroblob(9000000))"
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
