@@ -42,7 +42,9 @@ class ResultChecksum:
 
     def __init__(self, select: Callable[[Any], Any] | None) -> None:
         self._select = select
-        self._batch: list[Any] = []  # encoded together, which is much faster than one by one
+        self.plain_types = frozenset() if select else SCALARS
+        """The types of results that a caller may append to `batch` itself, which saves a call for each command."""
+        self.batch: list[Any] = []  # encoded together, which is much faster than one by one
         self._checksum: int | None = None  # None until there is a result
         self._is_complete = True
         self._remaining_values = 0  # of MAX_COMPARED_VALUES, for the current result
@@ -52,14 +54,14 @@ class ResultChecksum:
         try:
             value = self._select(result) if self._select else result
             if type(value) in SCALARS:
-                self._batch.append(value)
+                self.batch.append(value)
             elif type(value) is dict and is_flat_record(value):  # common enough for a shortcut
-                self._batch.append(value.copy())
+                self.batch.append(value.copy())
             else:
                 self._remaining_values = MAX_COMPARED_VALUES
-                self._batch.append(self._canonical(value, 0))
+                self.batch.append(self._canonical(value, 0))
         except ResultTooLargeError:
-            self._batch.append(NOT_COMPARED)
+            self.batch.append(NOT_COMPARED)
         except Exception:  # a result may be any object, and the comparison must never stop a node
             self.skip()
 
@@ -68,9 +70,9 @@ class ResultChecksum:
         self._is_complete = False
 
     def end_batch(self) -> None:
-        if self._batch:
-            self._checksum = zlib.crc32(encode_canonical(self._batch), self._checksum or 0)
-            self._batch.clear()
+        if self.batch:
+            self._checksum = zlib.crc32(encode_canonical(self.batch), self._checksum or 0)
+            self.batch.clear()
 
     def take(self) -> int | None:
         """Return the checksum, and begin the next one. Return None if there were no results, or unknown ones."""

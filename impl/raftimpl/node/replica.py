@@ -275,7 +275,9 @@ class Replica:
                 raise failure(self.machine, doing, error) from error
             if request_id is not None:
                 self.requests.add(request_id, result, batch.window)
-            if self._compares_results:
+            if self._compares_results and type(result) in self.results.plain_types:
+                self.results.batch.append(result)
+            elif self._compares_results:
                 self.results.add(result)
             results.append(copied(result) if is_awaited and self._copies_results else result)
         self.results.end_batch()

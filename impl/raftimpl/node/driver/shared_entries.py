@@ -31,6 +31,8 @@ class SharedEntries(Sequence[Entry]):
 
     def __getitem__(self, key: Any) -> Any:
         """Return an entry or a slice. Only a prefix shares the list, so compaction frees the earlier entries."""
+        if type(key) is int and 0 <= key < self._length:  # the core searches for terms entry by entry
+            return self._items[key]
         positions = range(self._length)[key]
         if isinstance(positions, int):
             return self._items[positions]
