@@ -34,7 +34,7 @@ class CommandOutcome(NamedTuple):
     state: bytes
 
 
-class Failure(NamedTuple):
+class FailingRun(NamedTuple):
     """A violation, the encoded commands that lead to it, and the type of the machine's exception if it raised one."""
 
     violation: TortureViolation
@@ -119,12 +119,12 @@ class ReplicaChecker:
         self._commands.setdefault(count, encoded)
         return encoded, describe(command)
 
-    def failure(self) -> Failure | None:
+    def failure(self) -> FailingRun | None:
         if self.violation is None:
             return None
         # A snapshot or a hash may have been spoiled by the following command, so that command is included.
         end = None if self.found_after is None else self.found_after + 1
-        return Failure(self.violation, [*self._commands.values()][:end], self._exception)
+        return FailingRun(self.violation, [*self._commands.values()][:end], self._exception)
 
     @contextmanager
     def reporting_exceptions(self) -> Iterator[None]:

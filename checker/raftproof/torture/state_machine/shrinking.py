@@ -12,7 +12,7 @@ from raftimpl.steps import result_of
 from raftproof.engine.shrinking import shrink
 from raftproof.errors import UsageError
 from raftproof.torture.state_machine.on_disk import DiskChecker, NodeFiles, ObservedDiskMachine
-from raftproof.torture.state_machine.replica_checker import Failure, ObservedMachine, ReplicaChecker
+from raftproof.torture.state_machine.replica_checker import FailingRun, ObservedMachine, ReplicaChecker
 
 # Shrinking is limited in commands rather than in seconds, so that the same seed gives the same report.
 MAX_COMMANDS_IN_MEMORY = 20_000
@@ -58,10 +58,10 @@ class CommandShrinker:
         self._encoder = CommandEncoder(failed.command_type)
         self._commands_left = MAX_COMMANDS_ON_DISK if isinstance(failed, DiskChecker) else MAX_COMMANDS_IN_MEMORY
         # Hypothesis needs the same answer each time it asks, even about a machine that is nondeterministic.
-        self._tried: dict[tuple[bytes, ...], Failure | None] = {}
-        self._first: Failure | None = None
+        self._tried: dict[tuple[bytes, ...], FailingRun | None] = {}
+        self._first: FailingRun | None = None
 
-    def shrink(self, original: Failure, simplify: Simplify | None) -> Failure:
+    def shrink(self, original: FailingRun, simplify: Simplify | None) -> FailingRun:
         """Return the smallest failure found; the original one if it does not recur without a cluster."""
         self._first = self._run(original.commands)
         if self._first is None or self._first.violation.check != original.violation.check:
@@ -73,16 +73,16 @@ class CommandShrinker:
             failure = self._shorten(self._try_values(simpler) or failure)
         return failure
 
-    def _shorten(self, failure: Failure) -> Failure:
+    def _shorten(self, failure: FailingRun) -> FailingRun:
         return [failure, *shrink(failure, lambda found: found.commands, self._try)][-1]
 
-    def _try_values(self, values: list[Any]) -> Failure | None:
+    def _try_values(self, values: list[Any]) -> FailingRun | None:
         try:
             return self._try([bytes(self._encoder.encode(value)) for value in values])
         except RequestRefusedError:
             return None
 
-    def _try(self, commands: Sequence[bytes]) -> Failure | None:
+    def _try(self, commands: Sequence[bytes]) -> FailingRun | None:
         key = tuple(commands)
         if key not in self._tried and self._commands_left > 0:
             self._commands_left -= len(commands)
@@ -90,7 +90,7 @@ class CommandShrinker:
         found = self._tried.get(key)
         return found if found and self._first and found.kind == self._first.kind else None
 
-    def _run(self, commands: Sequence[bytes]) -> Failure | None:
+    def _run(self, commands: Sequence[bytes]) -> FailingRun | None:
         try:
             checker = self._new_checker()
             with checker.reporting_exceptions():
