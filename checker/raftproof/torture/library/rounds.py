@@ -68,7 +68,7 @@ async def run_rounds(cluster: LedgerCluster, faults: Sequence[Fault]) -> None:
         await asyncio.sleep(ROUND_S)
         end_faults()
 
-        minority = cluster.random.sample(range(cluster.servers), (cluster.servers - 1) // 2)
+        minority = draw_minority(cluster)
         lasting = draw_lasting_faults(cluster, minority)
         active += [cluster.spawn(inject(cluster, fault)) for fault in lasting]
         await asyncio.sleep(SETTLING_S)
@@ -79,6 +79,14 @@ async def run_rounds(cluster: LedgerCluster, faults: Sequence[Fault]) -> None:
         if cluster.random.random() < 0.5:  # otherwise, the minority falls far behind during the next round
             end_faults()
     end_faults()
+
+
+def draw_minority(cluster: LedgerCluster) -> list[int]:
+    """Return the positions of a largest minority. Like other faults, it aims at the leader in half of the cases."""
+    positions = cluster.random.sample(range(cluster.servers), cluster.servers)
+    if cluster.random.random() < 0.5:
+        positions.sort(key=lambda position: position != cluster.leader)
+    return positions[: (cluster.servers - 1) // 2]
 
 
 def draw_lasting_faults(cluster: LedgerCluster, minority: Sequence[int]) -> list[Fault]:

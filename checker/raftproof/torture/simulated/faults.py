@@ -191,7 +191,7 @@ async def short_pauses(cluster: SimulatedCluster, fault: Fault) -> None:
     async def throttle(host: VirtualHost) -> None:
         while now() < end:
             await asyncio.sleep(TIMING.election_timeout * cluster.random.uniform(0.2, 0.6))
-            await pause_for(host, TIMING.election_timeout * (0.4 + 0.55 * fault.amount))
+            await pause_for(host, TIMING.election_timeout * (0.95 - 0.55 * fault.amount**3))  # mostly long ones
 
     await asyncio.gather(*map(throttle, victim_or_all(cluster, fault)))
 
