@@ -184,8 +184,10 @@ def torture_library(plan: TorturePlan, directory: Path) -> TortureRun:
         cluster = simulate(plan, work, directory / LIBRARY_LOG_FILE)
     except virtual_time.OutOfStepsError as error:
         return unfinished_run(plan, directory, error)
-    # Later violations are usually consequences of the first one.
-    violations = [first._replace(text=f"{first.text} (see {LIBRARY_LOG_FILE})") for first in cluster.violations[:1]]
+    first_by_check: dict[str, TortureViolation] = {}  # one bug usually fails the same check many times
+    for violation in cluster.violations:
+        first_by_check.setdefault(violation.check, violation)
+    violations = [first._replace(text=f"{first.text} (see {LIBRARY_LOG_FILE})") for first in first_by_check.values()]
     kinds = Counter(fault.kind for fault in faults)
     return TortureRun(plan.seed, plan.command, directory, violations, faults=kinds, counts=cluster.counts)
 

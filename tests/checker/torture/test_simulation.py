@@ -56,9 +56,6 @@ LIBRARY_CHECKS = {"progress", "replicas"}
 RUNS = 60
 """How many runs a mutant is given; most need one or two, but which ones may change with everything that servers do."""
 
-FIRST_SEEDS = {"limits-restore-time": 38}
-"""For bugs that few runs show: a seed that does, to save time."""
-
 TOO_RARE = {"appends-stale-changes"}
 """60 seeds may miss these. `test_a_delayed_request_is_dropped_after_another_change` has the order that it needs."""
 
@@ -114,11 +111,10 @@ def test_a_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.Monke
     monkeypatch.setattr("raftproof.torture.checks.MIN_CONFIGURATIONS", 10_000)
     servers, judge = CAUGHT[name]
     part = torture_library if judge in LIBRARY_CHECKS else torture_servers
-    first = FIRST_SEEDS.get(name, 1)
-    for seed in range(first, first + RUNS):
+    for seed in range(1, 1 + RUNS):
         run = part(TorturePlan(seed, servers, mutant_named(name)), tmp_path)
         if judge in {violation.check for violation in run.violations if not violation.is_inconclusive}:
-            print(f"{name}: found with seed {seed}")  # `pytest -rP` shows it, for FIRST_SEEDS
+            print(f"{name}: found with seed {seed}")  # `pytest -rP` shows it
             return
     pytest.fail(f"not found in {RUNS} runs")
 

@@ -192,10 +192,12 @@ class LedgerCluster(SimulatedCluster):
 
     # Clients. Each request returns whether it has succeeded.
 
-    async def send_requests(self) -> None:
-        """Send random requests to random nodes, without waiting for the answers, until this is cancelled."""
+    async def send_requests(self, seconds: float) -> None:
+        """Send random requests to random nodes for some time, without waiting for the answers."""
         requests = (self.write, self.write, self.write_with_id, self.write_with_id, self.cancel_write, self.read)
-        while True:
+        now = asyncio.get_running_loop().time
+        end = now() + seconds
+        while now() < end:
             await asyncio.sleep(self.random.uniform(0, MAX_REQUEST_INTERVAL_S))
             self.spawn(self.random.choice(requests)(self.random.choice(self.active)))
 

@@ -22,6 +22,10 @@ ROUND_S = 2.0
 SETTLING_S = 0.1
 """Time for the lasting faults to take effect before progress is checked."""
 
+MAX_LOADED_CHECK_S = 5.0
+"""How long the other clients continue during a check of progress. A throttled cluster with tiny limits can commit more
+slowly than they send, so that every request times out. That is overload, and must end when the load does."""
+
 LASTING_S = 3 * PATIENCE_S
 """The duration of a fault that outlasts a check of progress."""
 
@@ -43,10 +47,9 @@ async def run_library(seed: str, servers: int, build: Build, faults: Sequence[Fa
     images: list[LedgerImage] = []
     async with cluster.running():
         cluster.end_faults()
-        background = [cluster.spawn(cluster.send_requests()), cluster.spawn(take_images(cluster, images))]
+        imaging = cluster.spawn(take_images(cluster, images))
         await run_rounds(cluster, faults)
-        for task in background:
-            task.cancel()
+        imaging.cancel()
         await cluster.require_recovery()
     if images and not cluster.violations:
         await check_recoveries(cluster, images)
@@ -63,6 +66,7 @@ async def run_rounds(cluster: LedgerCluster, faults: Sequence[Fault]) -> None:
         cluster.end_faults()
 
     for number in range(ROUNDS):
+        clients = cluster.spawn(cluster.send_requests(ROUND_S + MAX_LOADED_CHECK_S))
         due = [fault._replace(at=fault.at % ROUND_S) for fault in faults if fault.at // ROUND_S == number]
         active += [cluster.spawn(inject(cluster, fault)) for fault in due]
         await asyncio.sleep(ROUND_S)
@@ -75,6 +79,7 @@ async def run_rounds(cluster: LedgerCluster, faults: Sequence[Fault]) -> None:
         majority = [host for position, host in enumerate(cluster.active) if position not in minority]
         situation = " and ".join(f"{fault.kind} (s{fault.victim})" for fault in lasting)
         await cluster.require_service(majority, "progress", f"during {situation}")
+        clients.cancel()
         cluster.counts["majorities under lasting faults"] += 1
         if cluster.random.random() < 0.5:  # otherwise, the minority falls far behind during the next round
             end_faults()

@@ -271,7 +271,10 @@ class MemoryFileSystem(SystemCalls):
 
     def listdir(self, path: str) -> list[str]:  # type: ignore[override]
         with self._call("listdir"):
-            return list(self._find(path).entries)
+            directory = self._find(path)
+            if not directory.is_directory:
+                raise error(errno.ENOTDIR)
+            return list(directory.entries)
 
     def isdir(self, path: str) -> bool:  # type: ignore[override]
         with self._mutex:
