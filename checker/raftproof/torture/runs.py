@@ -270,7 +270,7 @@ async def heal_under_load(cluster: VirtualCluster, client: WorkloadClient) -> li
     is_done = False
 
     async def write_steadily() -> None:
-        while not is_done:
+        while cluster.retains_log and not is_done:
             if cluster.leader:
                 await client.fails_to_write(cluster.active.index(cluster.leader))
             await asyncio.sleep(LOAD_PAUSE_S)

@@ -238,6 +238,12 @@ class VirtualCluster(SimulatedCluster):
         """Virtual time without faults within which every member must catch up, while clients write."""
         return self.recovery_timeout_s + MAX_RESTORES * max(server.disk.restore_s for server in self.active)
 
+    @property
+    def retains_log(self) -> bool:
+        """Whether the limits let a leader keep the entries for a follower. Otherwise any load can outrun a snapshot."""
+        limits = self.limits
+        return limits.retained_entries >= LIMITS.retained_entries and limits.retained_bytes >= LIMITS.retained_bytes
+
     async def lagging_members(self) -> list[str]:
         """Return a description of each member that is down or far behind the leader, or that there is no leader."""
         if self.leader is None:
@@ -320,8 +326,8 @@ class VirtualCluster(SimulatedCluster):
         logger.warning("the faults end")
         self._images.append(self._take_image())
         self.end_faults()
-        if self.limits.retained_entries < LIMITS.retained_entries or self.limits.retained_bytes < LIMITS.retained_bytes:
-            for server in self.active:  # a leader promises to wait for a slow follower only within these limits
+        if not self.retains_log:
+            for server in self.active:
                 server.disk.restore_s = 0.0
         if self._faults:
             await asyncio.wait(self._faults, timeout=OPERATORS_TIMEOUT_S)
