@@ -1,9 +1,9 @@
 """Measure which statements of `raftimpl.node` the runs of `raftproof torture --simulated` execute.
 
-    python benchmarks/simulation_coverage.py [--seed 1] [--runs 60]
+    python benchmarks/simulation_coverage.py [--seed 1] [--runs 40]
 
 It prints the lines that never ran, and exits with 1 if the driver and the storage together stay below 95%, or if a run
-finds a problem.
+finds a problem. Tracing makes the runs several times slower: the default takes about 20 minutes.
 """
 
 import argparse
@@ -19,7 +19,7 @@ TARGET_PACKAGES = ("driver", "storage")
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seed", type=int, default=1, help="the seed of the first run")
-    parser.add_argument("--runs", type=int, default=60)
+    parser.add_argument("--runs", type=int, default=40)
     options = parser.parse_args()
 
     # Simulated threads are greenlets.
