@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from raftimpl.core.types import ElectionTimeout
 from raftimpl.net.sockets import connect_to_any
 from raftimpl.node import Limits
 from raftproof.torture.simulated.network import NetworkedProcess
@@ -92,3 +93,14 @@ async def test_a_tiny_inbox_keeps_up_with_the_messages(hosts: Hosts) -> None:
     _, follower, _ = await hosts.begin(limits=Limits(inputs=1))
     async with asyncio.timeout(1):
         await follower.write(*range(20))
+
+
+@on_hosts
+async def test_a_deposed_leader_that_fills_an_inbox_does_not_delay_the_election(hosts: Hosts) -> None:
+    leader, first, second = await hosts.begin(limits=Limits(inputs=1))
+    hosts.network.cut = {(first.name, leader.name), (second.name, leader.name)}
+    await until(lambda: not leader.node.driver.is_leader)
+    for _ in range(50):  # its requests for pre-votes still arrive
+        leader.node.driver.enqueue(ElectionTimeout())
+        await asyncio.sleep(0.2)
+    assert first.node.driver.is_leader or second.node.driver.is_leader

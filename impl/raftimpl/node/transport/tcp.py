@@ -470,8 +470,11 @@ class TcpTransport:
         delay_s = MIN_CAPACITY_WAIT_S
         while not self.driver.has_capacity:
             await asyncio.sleep(delay_s)
+            # A long silence is this server's own doing. A short wait must not count as a sign of life, or any message
+            # of a deposed leader, even a request for a pre-vote, would restart the election timer.
+            if delay_s == MIN_RETRY_DELAY_S:
+                self.driver.heard_from(sender)
             delay_s = min(2 * delay_s, MIN_RETRY_DELAY_S)
-            self.driver.heard_from(sender)  # the silence is this server's own doing
 
     async def _receive_snapshot(
         self, sender: int, name: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
