@@ -426,7 +426,7 @@ class Node(Generic[Machine]):
         """If this node leads, try to let the voter with the longest log lead."""
         self.driver.require_own_loop()
         state = self.driver.state
-        voters = self.driver.raft.configuration(state).voters - {state.id} - self.driver.comparison.diverged_peers
+        voters = self.driver.raft.configuration(state).voters - {state.id} - self.driver.comparison.unfit_peers
         others = list(filter(self.driver.has_answered, voters))
         if self.driver.is_leader and others and not self.driver.is_stopping:
             try:

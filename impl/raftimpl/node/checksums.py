@@ -6,8 +6,9 @@ canonical encoding is therefore left out.
 
 import dataclasses
 import hashlib
+import math
 import zlib
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Generator
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from enum import Enum
@@ -20,17 +21,23 @@ import msgspec
 SORTING_ENCODER = msgspec.msgpack.Encoder(order="deterministic")
 """Sorts the keys of dicts. That alone is not canonical: it tells 1 from 1.0, and cannot order sets of sets."""
 
-SCALARS = frozenset({type(None), bool, int, str, bytes})
-"""The types whose values are immutable, and already canonical."""
+SCALARS = frozenset({type(None), int})
+"""The types whose values are always canonical. A bool is not, because a snapshot may turn True into 1."""
 
 MAX_COMPARED_VALUES = 10_000
 """A result with more values is not compared. A machine may return its whole state from each command."""
 
 MAX_COMPARED_DEPTH = 32
 
+SHORT_TEXT = 100
+"""A longer string or bytes object is replaced by its CRC, and counts as one value for each part of this length."""
+
+SMALL_RESULT_VALUES = 32
+"""A larger result is replaced by its CRC, so that the results of a batch need little memory."""
+
 NOT_COMPARED = None
 
-MAX_EXACT_FLOAT = 2.0**53
+MAX_DECIMAL_EXPONENT = 1_000
 
 
 class ResultTooLargeError(Exception):
@@ -49,17 +56,22 @@ class ResultChecksum:
         self._is_complete = True
         self._remaining_values = 0  # of MAX_COMPARED_VALUES, for the current result
 
-    def add(self, result: object) -> None:
+    def add(self, result: Any) -> None:
         """Add a result now, because it may be a part of the state, which the next command changes."""
         try:
             value = self._select(result) if self._select else result
-            if type(value) in SCALARS:
+            kind = type(value)
+            if kind in SCALARS or (kind is str and len(value) <= SHORT_TEXT):
                 self.batch.append(value)
-            elif type(value) is dict and is_flat_record(value):  # common enough for a shortcut
-                self.batch.append(value.copy())
+            elif kind is bool:
+                self.batch.append(int(value))
+            elif kind is dict and (record := flat_record(value)):
+                self.batch.append(record)
             else:
                 self._remaining_values = MAX_COMPARED_VALUES
-                self.batch.append(self._canonical(value, 0))
+                canonical = self._canonical(value, 0)
+                is_small = MAX_COMPARED_VALUES - self._remaining_values <= SMALL_RESULT_VALUES
+                self.batch.append(canonical if is_small else zlib.crc32(encode_canonical(canonical)))
         except ResultTooLargeError:
             self.batch.append(NOT_COMPARED)
         except Exception:  # a result may be any object, and the comparison must never stop a node
@@ -70,9 +82,12 @@ class ResultChecksum:
         self._is_complete = False
 
     def end_batch(self) -> None:
-        if self.batch:
-            self._checksum = zlib.crc32(encode_canonical(self.batch), self._checksum or 0)
-            self.batch.clear()
+        try:
+            if self.batch:
+                self._checksum = zlib.crc32(encode_canonical(self.batch), self._checksum or 0)
+        except Exception:  # as in `add`
+            self.skip()
+        self.batch.clear()
 
     def take(self) -> int | None:
         """Return the checksum, and begin the next one. Return None if there were no results, or unknown ones."""
@@ -83,40 +98,59 @@ class ResultChecksum:
 
     def _canonical(self, value: Any, depth: int) -> Any:
         """Return a value as scalars, lists, and dicts with string keys. The order in sets and dicts does not count."""
+        if isinstance(value, (str, bytes, bytearray, memoryview)):
+            return self._canonical_text(value, depth)
         if isinstance(value, dict):
             return self._canonical_dict(value, depth)
         if isinstance(value, (list, tuple)):
             return self._canonical_items(value, depth)
         if isinstance(value, (set, frozenset)):
             return sorted(map(encode_canonical, self._canonical_items(value, depth)))
+        if isinstance(value, Enum):
+            return self._canonical(value.value if isinstance(value.value, (int, str)) else value.name, depth)
         kind: Any = type(value)
         fields = compared_fields(kind)
         if fields is None:
             return canonical_scalar(value)
         return [kind.__name__, self._canonical_items([getattr(value, name) for name in fields], depth)]
 
+    def _canonical_text(self, text: Any, depth: int) -> Any:
+        if len(text) <= SHORT_TEXT:
+            return str.__str__(text) if isinstance(text, str) else bytes(text)  # `str` could return a subclass
+        self._count(len(text) // SHORT_TEXT, depth)
+        return zlib.crc32(text.encode(errors="surrogatepass") if isinstance(text, str) else text)
+
+    def _count(self, values: int, depth: int) -> None:
+        self._remaining_values -= values
+        if self._remaining_values < 0 or depth >= MAX_COMPARED_DEPTH:
+            raise ResultTooLargeError
+
     def _canonical_dict(self, mapping: dict[Any, Any], depth: int) -> Any:
         items = self._canonical_items(mapping.values(), depth)
-        if all(isinstance(key, str) for key in mapping):
+        if all(isinstance(key, str) and len(key) <= SHORT_TEXT for key in mapping):
             return dict(zip(map(str.__str__, mapping), items, strict=True))  # also a plain string for a subclass
         keys = self._canonical_items(mapping, depth)
         return sorted(encode_canonical([key, item]) for key, item in zip(keys, items, strict=True))
 
     def _canonical_items(self, items: Any, depth: int) -> list[Any]:
-        self._remaining_values -= len(items)
-        if self._remaining_values < 0 or depth >= MAX_COMPARED_DEPTH:
-            raise ResultTooLargeError
+        self._count(len(items), depth)
         return [item if type(item) in SCALARS else self._canonical(item, depth + 1) for item in items]
 
 
-def is_flat_record(mapping: dict[Any, Any]) -> bool:
-    """Return whether a dict is already canonical."""
-    if len(mapping) > MAX_COMPARED_VALUES:
-        return False
-    for key, item in mapping.items():  # noqa: SIM110 - faster than a generator
-        if type(key) is not str or type(item) not in SCALARS:
-            return False
-    return True
+def flat_record(mapping: dict[Any, Any]) -> dict[str, Any] | None:
+    """Return the canonical form of a small dict of scalars, quickly; None for any other dict."""
+    if len(mapping) > SMALL_RESULT_VALUES:
+        return None
+    record = mapping.copy()
+    for key, item in mapping.items():
+        kind = type(item)
+        if type(key) is not str or len(key) > SHORT_TEXT:
+            return None
+        if kind is bool:
+            record[key] = int(item)
+        elif not (kind in SCALARS or (kind is str and len(item) <= SHORT_TEXT)):
+            return None
+    return record
 
 
 @cache
@@ -132,19 +166,19 @@ def compared_fields(kind: type) -> tuple[str, ...] | None:
 def canonical_scalar(value: object) -> object:
     """Return one spelling for values that a snapshot may turn into each other, such as 1 and 1.0."""
     match value:
-        case Enum():
-            return value.value if type(value.value) in SCALARS else value.name
-        case float() | Decimal():
-            number = float(value)
-            return int(number) if number.is_integer() and abs(number) <= MAX_EXACT_FLOAT else number.hex()
         case int():
             return int(value)
+        case Decimal() if value and abs(value.adjusted()) > MAX_DECIMAL_EXPONENT:  # its ratio could be enormous
+            return NOT_COMPARED
+        case float() | Decimal() if not math.isfinite(value):
+            return str(float(value))
+        case float() | Decimal():
+            numerator, denominator = value.as_integer_ratio()
+            return numerator if denominator == 1 else [numerator, "/", denominator]
         case datetime() if value.utcoffset() is not None:
             return value.astimezone(UTC).isoformat()
-        case str() | date() | UUID():
+        case date() | UUID():
             return str(value)
-        case bytes() | bytearray() | memoryview():
-            return bytes(value)
     return NOT_COMPARED
 
 
@@ -169,7 +203,7 @@ class StateHash:
         seconds: The time spent so far, by the given clock.
     """
 
-    def __init__(self, state_hash: Callable[[], bytes | Iterable[bytes]], now: Callable[[], float]) -> None:
+    def __init__(self, state_hash: Callable[[], Any], now: Callable[[], float]) -> None:
         self.steps = self._hash(state_hash)
         self.checksum: int | None = None
         self.error: Exception | None = None
@@ -188,13 +222,13 @@ class StateHash:
             self.error = error
         self.seconds += self._now() - began
 
-    def _hash(self, state_hash: Callable[[], bytes | Iterable[bytes]]) -> Generator[bytes, None, None]:
+    def _hash(self, state_hash: Callable[[], Any]) -> Generator[bytes, None, None]:
         digest = hashlib.sha256()
         pieces = state_hash()
         try:
-            for piece in [pieces] if isinstance(pieces, bytes) else pieces:
-                digest.update(piece)
-                yield piece
+            for piece in [pieces] if isinstance(pieces, bytes | bytearray | str | int) else pieces:
+                digest.update(str(piece).encode() if isinstance(piece, str | int) else piece)
+                yield b""
         finally:
             if isinstance(pieces, Generator):
                 pieces.close()

@@ -35,7 +35,7 @@ class StateMachine(Protocol):
 
     The nodes compare their results at run time. Any kind of machine can refine that with three optional members:
 
-    - `state_hash()` returns bytes that are equal for equal states, so that the states are compared too. For a large
+    - `state_hash()` returns bytes, a string or an int that is equal for equal states, in any process. For a large
       state it can yield pieces instead. Commands are then applied between the pieces, but must not show in them.
     - `compared_result(result)` returns the part of a result that must be equal on all nodes.
     - `comparison_version` is a string or a number. Nodes with different values do not compare themselves, so change it
@@ -281,15 +281,20 @@ def schema_of(annotation: Any) -> schema.Type:
         return schema.AnyType()
 
 
+def encodes_as(value: object, encoded: bytes) -> bool:
+    with suppress(TypeError, ValueError, OverflowError, RecursionError):
+        return ENCODER.encode(value) == encoded
+    return False
+
+
 def dropped_field(encoded: bytes, decoded: object, kind: schema.Type) -> str | None:
     """Return the path of a field that the type of a value does not declare, if any. msgspec ignores such fields.
 
     A different encoding of the `decoded` value proves nothing: decoding can turn an int into a float, reorder a set, or
     produce a default that is then omitted. Only the type tells whether a field is unknown.
     """
-    with suppress(TypeError, ValueError, OverflowError, RecursionError):
-        if ENCODER.encode(decoded) == encoded:
-            return None
+    if encodes_as(decoded, encoded):
+        return None
     try:
         parts = [EncodedPart("", msgspec.msgpack.decode(encoded), kind)]
     except (msgspec.DecodeError, TypeError):  # a dict has records as keys

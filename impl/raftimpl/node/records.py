@@ -127,6 +127,8 @@ class ReplicaReport(msgspec.Struct, frozen=True, tag=True):
         version: The `comparison_version` of the sender's machine.
         checksums: The sender's checksums that the receiver does not have yet.
         is_diverged: Whether a majority has outvoted the sender.
+        is_disputed: Whether the sender has a mismatch that no majority has decided.
+        is_overloaded: Whether the sender accepts no new entries, so that it should not lead.
         is_copy: Whether the sender's state comes from a peer's snapshot that no majority has confirmed yet.
         term: The sender's current term.
         acknowledged_index: If the sender leads, the last entry that the receiver has acknowledged in this term.
@@ -136,6 +138,8 @@ class ReplicaReport(msgspec.Struct, frozen=True, tag=True):
     version: str
     checksums: list[Checksum]
     is_diverged: bool
+    is_disputed: bool
+    is_overloaded: bool
     is_copy: bool
     term: int
     acknowledged_index: int
@@ -149,8 +153,18 @@ class ReplicaDivergence(msgspec.Struct, frozen=True):
     description: str
 
 
+class ReplicaDispute(msgspec.Struct, frozen=True):
+    """The content of the file `disputed`: this server's checksum in a mismatch that no majority has decided."""
+
+    checksum: Checksum
+    version: str
+    opponents: frozenset[int]
+    description: str
+
+
 decode_comparison_point = decoder(ComparisonPoint, "invalid comparison point")
 decode_envelope = decoder(Batch[msgspec.Raw], "invalid batch")
+decode_envelope_with_ids = decoder(BatchWithIds[msgspec.Raw], "invalid batch")
 decode_cluster_id = decoder(ClusterId, "invalid cluster id")
 decode_member_change = decoder(MemberChange, "invalid membership change")
 decode_voters_change = decoder(VotersChange, "invalid change of the voters")

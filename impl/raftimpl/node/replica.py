@@ -27,6 +27,7 @@ from raftimpl.node.machine import (
     SteppedMachine,
     copied,
     dropped_field,
+    encodes_as,
     failure,
     name_of,
     result_type_of,
@@ -41,6 +42,7 @@ from raftimpl.node.records import (
     decode_cluster_id,
     decode_comparison_point,
     decode_envelope,
+    decode_envelope_with_ids,
     decode_member_change,
     decode_sessions,
 )
@@ -58,6 +60,8 @@ BatchNumber = tuple[int, int]
 makes one."""
 
 NO_BATCH: BatchNumber = (0, 0)
+
+ENVELOPE_SCHEMA = schema_of(BatchWithIds[msgspec.Raw])
 
 NewMachine = Callable[[], Any]
 """Returns a `StateMachine` or a `SteppedMachine` in its initial state."""
@@ -150,12 +154,11 @@ class Replica:
         self.results = ResultChecksum(getattr(self.machine, "compared_result", None))
         self._copies_results = self.stepped is not self.machine  # a user's own `SteppedMachine` does that itself
         self._compares_results = self._copies_results or hasattr(self.machine, "compared_result")
-        self._batch_type: Any = BatchWithIds[self.stepped.command_type]  # type: ignore[name-defined]
-        self.decode_batch: Callable[[bytes], BatchWithIds[Any]] = decoder(self._batch_type, "invalid batch")
+        self.decode_batch = decoder(BatchWithIds[self.stepped.command_type], "invalid batch")  # type: ignore[name-defined]
 
     @cached_property
-    def _batch_schema(self) -> schema.Type:
-        return schema_of(self._batch_type)
+    def _command_schema(self) -> schema.Type:
+        return schema_of(self.stepped.command_type)
 
     @property
     def awaits_cluster_id(self) -> bool:
@@ -234,9 +237,19 @@ class Replica:
             raise self._unknown_command(str(error)) from error
         if self.stepped.skips_invalid_commands:
             return batch
-        if field := dropped_field(content or b"", batch.as_sent(), self._batch_schema):
+        if field := self._unknown_field(content or b"", batch):
             raise self._unknown_command(f"unknown field {field}")
         return batch
+
+    def _unknown_field(self, content: bytes, batch: BatchWithIds[Any]) -> str | None:
+        """Check each command exactly as `propose` did, so that its neighbours in the batch cannot matter."""
+        if encodes_as(batch.as_sent(), content):
+            return None
+        envelope = decode_envelope_with_ids(content)
+        for encoded, command in zip(envelope.commands, batch.commands, strict=True):
+            if field := dropped_field(bytes(encoded), command, self._command_schema):
+                return field
+        return dropped_field(content, envelope.as_sent(), ENVELOPE_SCHEMA)
 
     def _unknown_command(self, detail: str) -> StateMachineError:
         return StateMachineError(

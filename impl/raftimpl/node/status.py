@@ -49,6 +49,8 @@ class NodeStatus(NamedTuple):
         peers: The other members, ordered by id.
         error: The error that has stopped the node; or why its copy of the state is wrong or in doubt; otherwise None.
         is_diverged: Whether a majority has another copy of the state. The node then refuses requests.
+        warning: What else needs attention, if anything: failing snapshots or state hashes, or a backlog that holds up
+            new entries.
     """
 
     role: str
@@ -62,6 +64,7 @@ class NodeStatus(NamedTuple):
     peers: tuple[PeerStatus, ...]
     error: str | None
     is_diverged: bool = False
+    warning: str | None = None
 
     @property
     def is_stopped(self) -> bool:
@@ -127,6 +130,7 @@ def status_of(driver: Driver, readiness: Readiness) -> NodeStatus:
         tuple(peers_of(driver)),
         driver.reason_to_stop or driver.comparison.problem or None,
         driver.comparison.diverged.is_set(),
+        driver.applier.warning or None,
     )
 
 

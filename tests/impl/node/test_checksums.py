@@ -28,6 +28,11 @@ class Cached:
     hits: int = field(compare=False)
 
 
+class Markup(str):
+    def __str__(self) -> str:
+        return self
+
+
 def checksum_of(result: object) -> int:
     checksum = ResultChecksum(None)
     checksum.add(result)
@@ -45,6 +50,11 @@ def checksum_of(result: object) -> int:
         ({frozenset({1}): 1, frozenset({2}): 2}, {frozenset({2}): 2, frozenset({1}): 1}),
         ((1, 0.0, math.nan, Decimal("1.5")), [1.0, -0.0, -math.nan, Decimal("1.50")]),
         (HTTPStatus.OK, 200),
+        (True, 1),
+        ({"ok": True, "text": "x" * 100}, {"ok": 1.0, "text": Markup("x" * 100)}),
+        ([10**16, 10**17, False], [1e16, Decimal(10**17), 0]),
+        (Markup("x" * 500), "x" * 500),
+        (bytes(2 << 20), Decimal("1e999999999")),
         ({"a": 1, "GET": 2}, {HTTPMethod.GET: 2.0, "a": 1}),
         ({"\ud800": 1, "a": 2**70}, {"a": 2**70, "\ud800": 1.0}),
         (NOON, NOON.astimezone(timezone(timedelta(hours=2)))),
@@ -60,6 +70,7 @@ def test_equal_results(one: object, other: object) -> None:
 
 def test_different_results() -> None:
     scalars = [None, 0, 1, 0.5, "", b"", "\ud800", "\ud801", 10**5000, 10**5000 + 1, NOON, UUID(int=1), UUID(int=2)]
+    scalars += ["x" * 5_000, "x" * 4_999 + "y", Decimal("0.1"), Decimal("0.1000000000000000000001")]
     containers = [[1, 2], [2, 1], {1: 2}, {2: 1}, {1}, {2**70}, [object(), 1], [object(), 2], Job(), Job("high")]
     assert len(set(map(checksum_of, scalars + containers))) == len(scalars + containers)
 

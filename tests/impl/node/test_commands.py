@@ -43,13 +43,13 @@ class Named(TypedDict):
 Plain = make_dataclass("Plain", [("name", str)])
 
 
-def apply(command_type: Any, command: Any) -> Any:
+def apply(command_type: Any, *commands: Any) -> Any:
     class Typed(Items):
         def apply(self, item: command_type) -> None:
             super().apply(item)
 
     replica = Replica(Typed)
-    replica.apply(1, ENCODER.encode(Batch(0, 1, 1, (command,))))
+    replica.apply(1, ENCODER.encode(Batch(0, 1, 1, commands)))
     return replica.machine.items[0]
 
 
@@ -86,3 +86,15 @@ def test_a_command_that_decoding_normalizes_is_applied(command_type: Any, comman
 def test_a_field_of_a_newer_version_stops_the_node(command_type: Any, newer: Any, field: str) -> None:
     with pytest.raises(StateMachineError, match=f"unknown field {field}"):
         apply(command_type, newer)
+
+
+class Stamped(msgspec.Struct):
+    named: Named
+
+    def __post_init__(self) -> None:
+        self.named["undeclared"] = 1
+
+
+def test_a_command_does_not_depend_on_its_neighbours_in_the_batch() -> None:
+    commands = [Stamped({"name": ""}), 1]
+    assert apply(Stamped | float, *map(CommandEncoder(Stamped | float).encode, commands)) == commands[0]

@@ -31,8 +31,8 @@ class Outdated(Echo):
 
 
 class Hashed(Items):
-    def state_hash(self) -> bytes:
-        return self.snapshot()
+    def state_hash(self) -> str:
+        return self.snapshot().hex()
 
 
 class HashedOnDisk(StoredItems):
@@ -113,6 +113,8 @@ async def test_a_damaged_leader_keeps_its_log_so_that_a_third_node_decides(hosts
     await asyncio.sleep(2.5)
     assert (diverged(hosts), with_error(hosts)) == ("", "ab")
     await a.write(*range(60))
+    await a.restart()  # must not compact the long log
+    await hosts.lead(a)
     await c.restart(partial(HashedOnDisk, []))
     await asyncio.sleep(5)
     assert diverged(hosts) == with_error(hosts) == "a"
@@ -137,6 +139,42 @@ async def test_a_copy_of_a_damaged_snapshot_does_not_outvote_the_healthy_node(ho
     await asyncio.sleep(5)
     assert (diverged(hosts), with_error(hosts)) == ("", "abc")
     assert (await b.items())[0] == 1000
+
+
+class Labelled(StoredItems):
+    def __init__(self, label: str, items: list[Any], directory: Any) -> None:
+        super().__init__(items, directory)
+        self.label = label
+
+    def apply(self, item: Any, index: int) -> Any:
+        super().apply(item, index)
+        return self.label if item == "label" else None
+
+
+@on_hosts
+async def test_a_mismatch_of_results_outlasts_restarts(hosts: Hosts) -> None:
+    a, b, c = await hosts.begin(partial(Labelled, "right", []), partial(Labelled, "wrong", []), None)
+    await a.write("label")
+    await asyncio.sleep(3)
+    await asyncio.gather(a.restart(), b.restart())
+    await asyncio.sleep(5)
+    assert (diverged(hosts), with_error(hosts)) == ("", "ab")
+    await c.restart(partial(Labelled, "right", []))
+    await asyncio.sleep(5)
+    assert diverged(hosts) == with_error(hosts) == "b"
+
+
+@on_hosts
+async def test_unrelated_results_do_not_confirm_a_copy_during_a_dispute(hosts: Hosts) -> None:
+    a, _, c = await hosts.begin(partial(Labelled, "wrong", []), partial(Labelled, "right", []), None)
+    await asyncio.sleep(3)
+    await a.write(*range(30), "label")
+    await asyncio.sleep(3)
+    await c.restart(partial(Labelled, "wrong", []))
+    for item in (1, 2, "label"):
+        await c.write(item)
+        await asyncio.sleep(3)
+    assert (diverged(hosts), with_error(hosts)) == ("", "abc")
 
 
 @on_hosts

@@ -86,7 +86,8 @@ async def test_a_failed_snapshot_is_repeated_until_the_log_is_full(hosts: Hosts,
     )
     with capture_logs() as logs:
         await a.write(*range(30))
-    assert [log["event"] for log in logs] == ["failed to take a snapshot"]
+    assert [log["event"] for log in logs].count("failed to take a snapshot") == 1
+    assert "locked by a reader" in a.status.warning
     Locked.is_locked = False
     await asyncio.wait_for(until(lambda: log_length(a) == 0), 5)
     Locked.is_locked = True
@@ -95,18 +96,37 @@ async def test_a_failed_snapshot_is_repeated_until_the_log_is_full(hosts: Hosts,
     assert "locked by a reader" in str(a.error)
 
 
-@pytest.mark.parametrize("limits", [SMALL, Limits(snapshot_bytes=400, catch_up_bytes=100)])
-@on_hosts
-async def test_runs_that_are_shorter_than_a_snapshot_keep_the_log_bounded(
-    hosts: Hosts, monkeypatch: pytest.MonkeyPatch, limits: Limits
-) -> None:
+@pytest.fixture
+def slow_snapshots(monkeypatch: pytest.MonkeyPatch) -> None:
     save = DataDir.save_snapshot
 
     async def save_slowly(*arguments: Any) -> bytes:
-        await asyncio.sleep(4)
+        await asyncio.sleep(10)
         return await save(*arguments)
 
     monkeypatch.setattr(DataDir, "save_snapshot", save_slowly)
+
+
+@on_hosts
+async def test_full_logs_hold_writes_but_not_elections_or_reads(hosts: Hosts, slow_snapshots: None) -> None:
+    a, b, c = await hosts.begin(limits=SMALL._replace(retained_entries=1))
+    while not a.status.warning:
+        await a.write("x")
+    await asyncio.sleep(0.5)
+    assert b.status.warning == c.status.warning == "new entries wait for a snapshot"
+    a.kill()
+    await asyncio.wait_for(b.items(), 5)
+    assert b.status.warning
+    await b.write("y")
+
+
+@pytest.mark.parametrize(
+    "limits", [Limits(snapshot_entries=5, catch_up_entries=1), Limits(snapshot_bytes=100, catch_up_bytes=25)]
+)
+@on_hosts
+async def test_runs_that_are_shorter_than_a_snapshot_keep_the_log_bounded(
+    hosts: Hosts, slow_snapshots: None, limits: Limits
+) -> None:
     (a,) = await hosts.begin(Items, limits=limits)
     for _ in range(25):
         await a.write("x" * 20, "y" * 20)

@@ -74,16 +74,27 @@ class Applier:
         self._now = running_clock(asyncio.get_running_loop())
         self._hashed_at = self._now()
         self._hash_seconds = deque([0.0], maxlen=2)  # the smaller one counts, because a pause can inflate the other
-        self._hash_error = ""
+        self.hash_error = ""
+        self._logged_warning = ""
 
     @property
     def is_overloaded(self) -> bool:
         """Whether the machine or its snapshots are so far behind that the log must stop growing."""
-        return (
-            len(self._applying) >= self._limits.unapplied_rounds
-            or self._queued_bytes >= self._limits.unapplied_bytes
-            or self.is_log_full
-        )
+        return self.is_behind or self.is_log_full
+
+    @property
+    def is_behind(self) -> bool:
+        limits = self._limits
+        return len(self._applying) >= limits.unapplied_rounds or self._queued_bytes >= limits.unapplied_bytes
+
+    @property
+    def warning(self) -> str:
+        """What needs an operator's attention, although the node still runs; empty if nothing does."""
+        if self._snapshotter.error:
+            return f"snapshots fail, and the node will stop when its log is full: {self._snapshotter.error}"
+        if self.is_overloaded:
+            return f"new entries wait for {'a snapshot' if self.is_log_full else 'the state machine'}"
+        return self.hash_error and f"state_hash fails, so this node's state is not compared: {self.hash_error}"
 
     @property
     def is_log_full(self) -> bool:
@@ -97,6 +108,9 @@ class Applier:
         self._applying.run(job)
 
     def tick(self) -> None:
+        if (warning := self.warning) and warning != self._logged_warning:
+            logger.warning(warning)
+        self._logged_warning = warning
         if not self._applying:  # otherwise the machine may be in the middle of an entry
             self._snapshotter.start_if_due(self.replica)
 
@@ -189,6 +203,4 @@ class Applier:
         self._hash_seconds.append(state_hash.seconds)
         if state_hash.checksum is not None:
             replica.checksums.append(Checksum(index, ChecksumKind.STATE, state_hash.checksum))
-        elif state_hash.error and repr(state_hash.error) != self._hash_error:
-            self._hash_error = repr(state_hash.error)
-            logger.error("state_hash has failed, so this node's state is not compared", error=self._hash_error)
+        self.hash_error = repr(state_hash.error) if state_hash.error else ""

@@ -22,7 +22,14 @@ from raftimpl.node.driver.tally import Servers, Tally
 from raftimpl.node.errors import Reason
 from raftimpl.node.limits import Timing
 from raftimpl.node.membership import MembershipView
-from raftimpl.node.records import Checksum, ChecksumKind, ComparisonPoint, ReplicaDivergence, ReplicaReport
+from raftimpl.node.records import (
+    Checksum,
+    ChecksumKind,
+    ComparisonPoint,
+    ReplicaDispute,
+    ReplicaDivergence,
+    ReplicaReport,
+)
 from raftspec.quorum import majority
 
 IDLE_ELECTION_TIMEOUTS = 10
@@ -63,7 +70,19 @@ class ReplicaComparison:
         self._has_new_replica = True  # anywhere in the cluster, since this server last proposed a comparison point
         self._proposed_at = -math.inf
         self._reported_at = -math.inf
-        self._publish(disk.divergence.description if disk.divergence else "")
+        if disk.dispute:
+            self._resume(disk.dispute)
+        self._publish()
+
+    def _resume(self, dispute: ReplicaDispute) -> None:
+        """Continue a dispute after a restart. Without a state hash, the old checksum may be the only evidence."""
+        replica = self._replica
+        index = dispute.checksum.log_index
+        is_recomputed = index > replica.applied_index or any(new.log_index == index for new in replica.checksums)
+        if dispute.version != replica.comparison_version:
+            self._disk.record_dispute(None)
+        elif not (is_recomputed or replica.offers_hash):
+            replica.checksums.append(dispute.checksum)
 
     def next_point(self) -> bytes | None:
         """Return the entry that the leader should append now, if any. A server that is alone appends none."""
@@ -100,6 +119,7 @@ class ReplicaComparison:
             self._restores += 1
             self._tally.forget(self._me)
             self._informed.clear()
+            self._disk.record_dispute(None)
         checksums = self._replica.take_checksums()
         for checksum in checksums:
             self._tally.add(self._me, checksum)
@@ -124,6 +144,8 @@ class ReplicaComparison:
             version=self._replica.comparison_version,
             checksums=new_checksums if peer in self._informed else self._tally.checksums_of(self._me),
             is_diverged=self.diverged.is_set(),
+            is_disputed=self._disk.dispute is not None,
+            is_overloaded=self._applier.is_overloaded,
             is_copy=self._disk.is_copy,
             term=state.current_term,
             acknowledged_index=state.match_index[peer] if is_follower else 0,
@@ -153,18 +175,30 @@ class ReplicaComparison:
         elif self._disk.divergence and not outvoted and self._may_serve_again(self._disk.divergence):
             self._disk.record_divergence(None)
             logger.warning("no majority disagrees with this node any more, so it serves again")
-        undecided = [peer for peer in differing - self.diverged_peers if not self._outvoted_at(peer)]
-        if self._disk.divergence:
-            self._publish(self._disk.divergence.description)
-        elif undecided:
-            self._publish(
-                f"this node's copy differs from {names_of(undecided, view)}, and no majority decides; {GUIDE}"
-            )
-        else:
-            self._publish("")
+        self._renew_dispute(
+            frozenset(peer for peer in differing - self.diverged_peers if not self._outvoted_at(peer)), view
+        )
+        self._publish()
 
-    def _publish(self, problem: str) -> None:
-        self.problem = problem
+    def _renew_dispute(self, undecided: Servers, view: MembershipView) -> None:
+        """Record an undecided mismatch. It must outlast restarts, which forget checksums but mend nothing."""
+        dispute = self._disk.dispute
+        if self._disk.divergence or (dispute and not undecided and self._is_settled(dispute)):
+            self._disk.record_dispute(None)
+        elif undecided and not dispute and (checksum := self._tally.first_mismatch(self._me, undecided)):
+            description = f"this node's copy differs from {names_of(undecided, view)}, and no majority decides; {GUIDE}"
+            self._disk.record_dispute(
+                ReplicaDispute(checksum, self._replica.comparison_version, undecided, description)
+            )
+
+    def _is_settled(self, dispute: ReplicaDispute) -> bool:
+        opponents = dispute.opponents - self._configuration.removed
+        is_upheld = any(peer not in self._reports or self._reports[peer].is_disputed for peer in opponents)
+        return not is_upheld or self._agrees_with_majority(dispute.checksum.log_index, dispute.checksum.kind)
+
+    def _publish(self) -> None:
+        finding = self._disk.divergence or self._disk.dispute
+        self.problem = problem = finding.description if finding else ""
         self._applier.keep_log(bool(problem))
         if not self._disk.divergence:
             self.diverged.clear()
@@ -176,6 +210,11 @@ class ReplicaComparison:
     @property
     def diverged_peers(self) -> Servers:
         return frozenset(peer for peer, report in self._reports.items() if report.is_diverged)
+
+    @property
+    def unfit_peers(self) -> Servers:
+        """The peers that should not lead."""
+        return self.diverged_peers | {peer for peer, report in self._reports.items() if report.is_overloaded}
 
     @property
     def _witnesses(self) -> Servers:
@@ -192,21 +231,28 @@ class ReplicaComparison:
 
     def _is_copy_confirmed(self) -> bool:
         """Return whether the state from a peer's snapshot agrees with a majority of witnesses, or with all voters."""
-        kind = ChecksumKind.STATE if self._replica.offers_hash else ChecksumKind.RESULTS
+        has_hash = self._replica.offers_hash and not self._applier.hash_error
+        disputed = {peer for peer, report in self._reports.items() if report.is_disputed}
+        kind = ChecksumKind.STATE if has_hash else ChecksumKind.RESULTS
         return any(
             self._is_majority(group & self._witnesses) or group >= self._configuration.all_voters
             for group in self._tally.agreeing_since(self._me, 0, kind)
+            if self._tally.are_united(group) and not group & disputed  # unrelated results can agree by chance
         )
 
     def _may_serve_again(self, divergence: ReplicaDivergence) -> bool:
         """Return whether this server was rebuilt and agrees with a majority, or whether no voter would serve at all."""
+        is_rebuilt = self._agrees_with_majority(divergence.index, divergence.kind)
+        return is_rebuilt or self._configuration.all_voters <= self.diverged_peers | {self._me}
+
+    def _agrees_with_majority(self, index: int, kind: ChecksumKind) -> bool:
+        """Return whether a majority shares this server's checksum that was in question, or a later state hash."""
         groups = [
-            self._tally.agreeing_at(self._me, divergence.index, divergence.kind),
-            *self._tally.agreeing_since(self._me, divergence.index, ChecksumKind.STATE),
+            self._tally.agreeing_at(self._me, index, kind),
+            *self._tally.agreeing_since(self._me, index, ChecksumKind.STATE),
         ]
         supporters = (self._witnesses - self.differing) | {self._me}
-        is_rebuilt = any(self._is_majority(group & supporters) for group in groups)
-        return is_rebuilt or self._configuration.all_voters <= self.diverged_peers | {self._me}
+        return any(self._is_majority(group & supporters) for group in groups)
 
 
 def names_of(servers: Collection[int], view: MembershipView) -> str:

@@ -31,7 +31,7 @@ from raftimpl.node.driver.applier import Applier, ClientRequests, MachineOutput
 from raftimpl.node.driver.comparison import ReplicaComparison
 from raftimpl.node.driver.inbox import Inbox
 from raftimpl.node.driver.interfaces import Disk, Transport
-from raftimpl.node.driver.message_checks import is_stale_transfer, is_useful, require_acknowledged_entries
+from raftimpl.node.driver.message_checks import adds_writes, is_stale_transfer, is_useful, require_acknowledged_entries
 from raftimpl.node.driver.pacing import BatchRetry, BatchTimer, CatchUpThrottle
 from raftimpl.node.driver.pending_changes import PendingChanges, change_in
 from raftimpl.node.driver.pending_requests import PendingReads, PendingWrites, first_read_id
@@ -264,7 +264,7 @@ class Driver:
     def has_capacity(self) -> bool:
         """Whether to receive more messages now. Otherwise they wait in the connections."""
         # An overloaded leader holds new writes instead, because it must still hear its followers.
-        return self._inbox.has_capacity and (self.is_leader or not self.applier.is_overloaded)
+        return self._inbox.has_capacity and (self.is_leader or not self.applier.is_behind)
 
     @property
     def is_restoring(self) -> bool:
@@ -429,6 +429,10 @@ class Driver:
             is_write = isinstance(input, core.Receive) and isinstance(input.message, core.ForwardedRequest)
             if is_write and self._holds_writes:
                 self._inbox.postpone(input, clock)
+            elif (
+                isinstance(input, core.Receive) and adds_writes(self.state, input.message) and self.applier.is_log_full
+            ):
+                self.heard_from(input.sender)  # the leader sends the entries again; votes and reads continue
             elif isinstance(input, core.Compact) and input.last_included_index == self.state.log.first_index - 1:
                 self._replace_snapshot_file(input.content)
             else:

@@ -6,7 +6,7 @@ from typing import Protocol
 from raftimpl.core.types import DurableState, Message, Persist
 from raftimpl.node.limits import Timing
 from raftimpl.node.membership import MembershipView
-from raftimpl.node.records import ReplicaDivergence, ReplicaReport
+from raftimpl.node.records import ReplicaDispute, ReplicaDivergence, ReplicaReport
 from raftimpl.node.replica import NewMachine, Replica
 
 
@@ -27,6 +27,9 @@ class Disk(Protocol):
 
     divergence: ReplicaDivergence | None
     """Why a majority has outvoted this server's replica; None if it has not."""
+
+    dispute: ReplicaDispute | None
+    """A mismatch with another replica that no majority has decided, if any."""
 
     is_copy: bool
     """Whether the replica comes from a peer's snapshot that no majority has confirmed yet."""
@@ -59,6 +62,9 @@ class Disk(Protocol):
 
     def record_divergence(self, divergence: ReplicaDivergence | None) -> None:
         """Set `divergence`. It becomes durable in the background, before the records of the next `sync`."""
+
+    def record_dispute(self, dispute: ReplicaDispute | None) -> None:
+        """Set `dispute`. It becomes durable in the background, before the records of the next `sync`."""
 
     def record_copy(self, is_copy: bool) -> None:
         """Set `is_copy`. It becomes durable in the background, before the records of the next `sync`."""

@@ -79,6 +79,15 @@ def is_useful(state: core.ServerState, input: core.Receive, clock: int, reads: P
             return True
 
 
+def adds_writes(state: core.ServerState, message: core.Message) -> bool:
+    """Return whether a message extends the log beyond the leader's first entry, which reads need to be committed."""
+    return (
+        isinstance(message, core.AppendEntries)
+        and message.prev_log_index <= state.log.last_index < message.prev_log_index + len(message.entries)
+        and message.term == state.log.last_term
+    )
+
+
 def is_stale_transfer(input: core.Input, log: core.Log, first: core.Configuration) -> bool:
     """Return whether a transfer's target no longer votes. The proof assumes that the core gets no such input."""
     return isinstance(input, core.TransferLeadership) and (

@@ -22,6 +22,12 @@ from raftimpl.steps import Steps
 COPIED_BYTES_PER_ENTRY = 16 << 10
 """A large machine on disk gets fewer snapshots. The log that waits meanwhile takes about 2% of its size in memory."""
 
+OVERDUE_USAGE = 2
+"""A log that has this many times its usual size at the start is compacted as soon as there is a snapshot."""
+
+FULL_USAGE = 8
+"""At this size, restarts are evidently faster than snapshots, so new entries wait for that compaction."""
+
 MAX_RETRY_ELECTION_TIMEOUTS = 32
 """The longest wait after a failed snapshot. The wait begins at one election timeout, and doubles with each failure."""
 
@@ -59,17 +65,23 @@ class Snapshotter:
         self._retry_at = -math.inf
         self._retry_timeouts = 1
         # A start discards snapshots that the log does not use yet, so short runs might never compact it.
-        self._is_overdue = self._log_usage(replica, limits.catch_up_entries, limits.catch_up_bytes) >= 2
-        self._is_overdue &= disk.divergence is None
+        usage = self._log_usage(replica, limits.catch_up_entries, limits.catch_up_bytes)
+        self._usage_at_start = 0.0 if disk.divergence or disk.dispute else usage  # 0 again after a compaction
+        self.error = ""
+        """Why the last snapshot has failed; empty if it has not."""
+
+    @property
+    def _is_overdue(self) -> bool:
+        return self._usage_at_start >= OVERDUE_USAGE
 
     def is_log_full(self, replica: Replica) -> bool:
         """Return whether new entries must wait for a compaction.
 
-        That is the case if the log had twice its usual size at the start, or has twice the size that a leader retains.
+        That is the case if the log was far too long at the start, or has twice the size that a leader retains.
         """
         if replica.on_disk and replica.on_disk.is_ahead:  # it needs further commits before it can take a snapshot
             return False
-        return self._is_overdue or self._retained_usage(replica) >= 2
+        return self._usage_at_start >= FULL_USAGE or self._retained_usage(replica) >= 2
 
     def on_applied(self, entry: Entry, replica: Replica) -> None:
         self._bytes += len(entry.command or b"")
@@ -118,7 +130,8 @@ class Snapshotter:
         """Try again later, because a snapshot changes no state. Raise the error once the log cannot grow any more."""
         self._bytes += self._earlier_bytes
         self._earlier_bytes = 0
-        self._is_overdue = False
+        self._usage_at_start = 0.0
+        self.error = str(error)
         if self.is_log_full(replica):
             raise error
         wait_s = self._retry_timeouts * self._timing.election_timeout
@@ -150,7 +163,7 @@ class Snapshotter:
         self._ready = None
         self._earlier_bytes = 0
         self._is_damaged = False
-        self._is_overdue = False
+        self._usage_at_start = 0.0
         return ready
 
     def _on_finished(self, task: asyncio.Task[bytes], replica: Replica) -> None:
@@ -160,6 +173,7 @@ class Snapshotter:
         except StateMachineError as error:
             self._on_failure(error, replica)
             return
+        self.error = ""
         self._retry_timeouts = 1
         if self._task_index >= self._saved_index:  # otherwise, a later snapshot was received meanwhile
             self._saved_index = self._task_index

@@ -69,6 +69,17 @@ class Tally:
         reported = (grouping for grouping in self._mismatches if grouping.group_of(server))
         return Servers().union(*(group for grouping in reported for group in grouping.groups if server not in group))
 
+    def are_united(self, servers: Servers) -> bool:
+        return not any(self.differing_from(server) & servers for server in servers)
+
+    def first_mismatch(self, server: int, others: Servers) -> Checksum | None:
+        """Return a server's earliest remaining checksum that differs from the checksum of one of the others."""
+        for checksum in sorted(self.checksums_of(server), key=lambda checksum: checksum.log_index):
+            values = self._values[checksum.log_index, checksum.kind]
+            if any(values[other] != checksum.value for other in others & values.keys()):
+                return checksum
+        return None
+
     def outvoted_at(
         self, server: int, witnesses: Servers, is_majority: Callable[[Collection[int]], bool]
     ) -> tuple[int, ChecksumKind] | None:
@@ -80,8 +91,7 @@ class Tally:
         for grouping, index in self._mismatches.items():
             for group in grouping.groups if grouping.group_of(server) else ():
                 opponents = group & witnesses
-                is_united = not any(self.differing_from(opponent) & opponents for opponent in opponents)
-                if server not in group and is_majority(opponents) and is_united:
+                if server not in group and is_majority(opponents) and self.are_united(opponents):
                     return index, grouping.kind
         return None
 

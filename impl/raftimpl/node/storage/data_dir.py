@@ -13,6 +13,7 @@
     unfinished     only while a restore or a salvage creates the directory
     forcing        only while `force_new_cluster` changes the directory
     diverged       only while a majority has outvoted the replica
+    disputed       only while the replica differs from another one, and no majority has decided
     copied         only while the replica is an unconfirmed copy of a peer's
 
 `identity` is written last; a directory without it was never fully created.
@@ -35,7 +36,7 @@ from msgspec.structs import replace
 
 from raftimpl.core.types import InvariantViolationError, MalformedInputError, Persist, Value
 from raftimpl.node.errors import DamageError, DiskError, StateMachineError
-from raftimpl.node.records import Member, ReplicaDivergence
+from raftimpl.node.records import Member, ReplicaDispute, ReplicaDivergence
 from raftimpl.node.storage import wal
 from raftimpl.node.storage.commit_file import CommitFile, encode_index
 from raftimpl.node.storage.files import (
@@ -65,8 +66,9 @@ SALVAGED = "salvaged"
 UNFINISHED = "unfinished"
 FORCING = "forcing"
 DIVERGED = "diverged"
+DISPUTED = "disputed"
 COPIED = "copied"
-MARKERS = (SALVAGED, UNFINISHED, FORCING, DIVERGED, COPIED)
+MARKERS = (SALVAGED, UNFINISHED, FORCING, DIVERGED, DISPUTED, COPIED)
 NAMES = (LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS, MACHINE, *MARKERS)
 
 LOST_AND_FOUND = "lost+found"
@@ -165,6 +167,7 @@ class DataDir:
         names = files.names(path)
         self.is_salvaged = SALVAGED in names
         self.is_copy = COPIED in names
+        self.dispute = files.read_json(path / DISPUTED, ReplicaDispute) if DISPUTED in names else None
         self.divergence = files.read_json(path / DIVERGED, ReplicaDivergence) if DIVERGED in names else None
         self.forced_from = files.read_json(path / FORCING, int) if FORCING in names else None
         """The generation before an unfinished `force_new_cluster`; None if there is no such attempt."""
@@ -306,6 +309,11 @@ class DataDir:
     def record_divergence(self, divergence: ReplicaDivergence | None) -> None:
         self.divergence = divergence
         self._syncing.submit(self._run_guarded, self._set_marker, DIVERGED, divergence)
+
+    def record_dispute(self, dispute: ReplicaDispute | None) -> None:
+        if dispute != self.dispute:
+            self.dispute = dispute
+            self._syncing.submit(self._run_guarded, self._set_marker, DISPUTED, dispute)
 
     def record_copy(self, is_copy: bool) -> None:
         if is_copy != self.is_copy:
