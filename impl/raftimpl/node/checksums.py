@@ -9,6 +9,7 @@ import hashlib
 import math
 import zlib
 from collections.abc import Callable, Generator
+from contextlib import closing
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from enum import Enum
@@ -224,12 +225,18 @@ class StateHash:
 
     def _hash(self, state_hash: Callable[[], Any]) -> Generator[bytes, None, None]:
         digest = hashlib.sha256()
-        pieces = state_hash()
-        try:
-            for piece in [pieces] if isinstance(pieces, bytes | bytearray | str | int) else pieces:
-                digest.update(str(piece).encode() if isinstance(piece, str | int) else piece)
-                yield b""
-        finally:
-            if isinstance(pieces, Generator):
-                pieces.close()
+        with closing(pieces_of_hash(state_hash())) as pieces:
+            for piece in pieces:
+                digest.update(piece)
+                yield piece
         self.checksum = int.from_bytes(digest.digest()[:8])
+
+
+def pieces_of_hash(result: Any) -> Generator[bytes, None, None]:
+    """Yield the result of a machine's `state_hash` as bytes. Raises TypeError for a result of another type."""
+    try:
+        for piece in [result] if isinstance(result, bytes | bytearray | str | int) else result:
+            yield str(piece).encode() if isinstance(piece, str | int) else bytes(memoryview(piece))
+    finally:
+        if isinstance(result, Generator):
+            result.close()

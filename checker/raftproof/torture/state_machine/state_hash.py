@@ -9,6 +9,7 @@ from collections.abc import Generator, Iterable
 from contextlib import closing
 from typing import Any
 
+from raftimpl.node.checksums import pieces_of_hash
 from raftimpl.node.machine import failure
 from raftimpl.node.replica import Replica
 from raftimpl.steps import result_of
@@ -44,9 +45,7 @@ def new_copy(checker: ReplicaChecker) -> closing[DiskCopy | MemoryCopy]:
 def hashed_pieces(machine: Any) -> Generator[bytes, None, None]:
     """Yield the pieces of `state_hash`. Raises StateMachineError."""
     try:
-        pieces = machine.state_hash()
-        for piece in [pieces] if isinstance(pieces, bytes) else pieces:
-            yield bytes(memoryview(piece))
+        yield from pieces_of_hash(machine.state_hash())
     except Exception as error:
         raise failure(machine, "hash its state", error) from error
 

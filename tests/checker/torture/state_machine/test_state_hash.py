@@ -43,9 +43,9 @@ class SortsInPlace(JobQueue):
         return self.snapshot()
 
 
-class ReturnsText(JobQueue):
-    def state_hash(self) -> str:
-        return str(self.jobs)
+class ReturnsNothing(JobQueue):
+    def state_hash(self) -> None:
+        """Forget to return the hash."""
 
 
 @pytest.mark.parametrize(
@@ -57,7 +57,7 @@ class ReturnsText(JobQueue):
         thorough(UsesBuiltinHash, "state_hash differs in another process"),
         (ReadsLate, "state_hash differs in a copy that applies a command between the pieces"),
         (SortsInPlace, "state hash changes the state"),
-        (ReturnsText, "failed to hash its state: TypeError"),
+        (ReturnsNothing, "failed to hash its state: TypeError"),
     ],
 )
 def test_the_hash_is_checked(machine: Any, text: str) -> None:
