@@ -82,6 +82,9 @@ class Database:
                     self.db.execute("begin")
                     self.db.execute("update applied set last_index = ?", (index,))
                     return self.guard.run(command, budget, is_replicated=True)
+            except sqlite3.IntegrityError as error:  # a deferred foreign key fails only at the commit
+                message = f"error: {error}"
+                break
             except StatementError as error:  # any other error must stop this node, or it alone would skip the command
                 message = f"error: {error}"
                 if self.guard.steps_left >= 0:
@@ -183,7 +186,15 @@ ROWID_NAMES = {"_rowid_", "rowid", "oid"}
 MAX_ROWID = 2**63 - 2**40
 """After rowid 2**63 - 1, SQLite picks rowids at random, or reports a full disk. Tables stay well below it."""
 
-STATEMENT_ERRORS = ("SQLITE_ERROR", "SQLITE_CONSTRAINT", "SQLITE_MISMATCH", "SQLITE_TOOBIG", "SQLITE_AUTH")
+STATEMENT_ERRORS = (
+    "SQLITE_ERROR",
+    "SQLITE_CONSTRAINT",
+    "SQLITE_MISMATCH",
+    "SQLITE_TOOBIG",
+    "SQLITE_AUTH",
+    # An index on a JSON function can cause this at every node. If only one file is damaged, its node is outvoted.
+    "SQLITE_CORRUPT_INDEX",
+)
 
 REFUSED_ACTIONS = (
     *(sqlite3.SQLITE_PRAGMA, sqlite3.SQLITE_ATTACH, sqlite3.SQLITE_TRANSACTION, sqlite3.SQLITE_SAVEPOINT),
@@ -324,8 +335,11 @@ def reads_clock(function: str, arguments: Sequence[object]) -> bool:
 
 
 def check_columns(db: sqlite3.Connection) -> None:
-    """Refuse a table whose rowid could not be limited or hashed."""
+    """Refuse a table whose rowid could not be limited or hashed, or that could keep `applied` from changing."""
     for name, _ in stored_tables(db):
+        foreign_keys = db.execute(f"pragma foreign_key_list({quote(name)})").fetchall()
+        if any(parent.lower() == "applied" for _, _, parent, *_ in foreign_keys):
+            raise ValueError(f"{name} must not refer to the table applied")
         columns = columns_of(db, quote(name))
         if columns >= ROWID_NAMES or len(columns) >= db.getlimit(sqlite3.SQLITE_LIMIT_COLUMN):
             raise ValueError(f"the columns of {name} leave no name or no room for the rowid")

@@ -272,3 +272,20 @@ def test_random_commands_have_the_same_effect_after_restores(database: Database,
         assert database.guard.steps_left == other.guard.steps_left, command
         if random.random() < 0.1:
             other.restore(database.snapshot())
+
+
+@pytest.mark.parametrize(
+    "statements",
+    [
+        ["create table c (a references t (a) deferrable initially deferred)", "insert into c values (1)"],
+        ["create table c (a references Applied (last_index))"],
+        ["create index i on t (json_quote(a))", "insert into t values (json('[1]'))", "update t set a = 1"],
+    ],
+)
+def test_errors_that_show_late_do_not_stop_the_machine(tmp_path: Path, statements: list[str]) -> None:
+    with closing(Database(tmp_path)) as database:
+        database.db.execute("pragma foreign_keys = on")
+        for index, statement in enumerate(["create table t (a unique)", *statements, "select 1"], 1):
+            database.apply(statement, index)
+            assert database.applied_index() == index
+        assert database.db.execute("pragma foreign_key_check").fetchall() == []
