@@ -247,16 +247,18 @@ class Node(Generic[Machine]):
     async def wait_joined(self) -> None:
         """Wait until a new node has caught up, and votes; or, if it was added as a `learner`, can be promoted.
 
-        It has no timeout. Raises RequestRefusedError if the node stops.
+        It has no timeout. Raises RequestRefusedError if the node stops or diverges.
         """
         self.driver.require_own_loop()
         me = self.configuration.me
         while self.is_learner:
-            self.driver.require_running()
+            self.driver.require_serving()
             published = self.driver.replica.members.get(me.number)
             if published and published.name and published.is_learner:
                 return
-            await self.driver.wait_for_change()
+            with suppress(TimeoutError):  # a verdict of divergence wakes nobody
+                async with asyncio.timeout(self.driver.timing.election_timeout):
+                    await self.driver.wait_for_change()
 
     async def stop(self, transfer: bool = True) -> None:
         """Stop, and release the port and the data directory. Raises like `wait_stopped`.

@@ -52,7 +52,7 @@ async def back_up(driver: Driver, path: Path, system: SystemCalls) -> None:
         snapshot.cancel()
     try:
         await to_thread(write_backup, Files(system), path, snapshot.result())
-    except DiskError:
+    except (DiskError, StateMachineError):
         driver.require_running()  # a disk machine ends its snapshot when the node stops
         raise
 
