@@ -41,6 +41,7 @@ def test_connections() -> None:
 
     async def serve(data: bytes) -> None:
         failures: list[object] = []
+        server._backend.diverged = asyncio.Event()  # an event belongs to one loop, and each input gets a new loop
         asyncio.get_running_loop().set_exception_handler(lambda _, context: failures.append(context))
         connection = Http2Connection(server._accept, server._connections.http2, shared)
         connection.connection_made(Transport())
