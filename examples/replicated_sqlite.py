@@ -224,6 +224,7 @@ class Guard:
         self.steps_left = 0
         self.query_deadline = 0.0
         self.actions: set[int] = set()  # of the current statement
+        self.writes_sequences = False  # whether the current statement writes to sqlite_sequence
         self.refusal = ""  # SQLite does not pass on why a callback has failed
         # The authorizer sees neither arguments nor the defaults of columns, so these functions are replaced.
         self.builtins = sqlite3.connect(":memory:")
@@ -260,6 +261,8 @@ class Guard:
                 if self.actions & {sqlite3.SQLITE_CREATE_TABLE, *SCHEMA_EDITS}:
                     check_columns(self.db)
                     limit_rowids(self.db)
+                elif self.writes_sequences:
+                    check_sequences(self.db)
         except (sqlite3.Error, ValueError, OverflowError) as error:
             if error_name(error) == "SQLITE_TOOBIG":
                 self.refusal = f"{error}: a command with this many steps may use rows of {budget.row_bytes:,} bytes"
@@ -277,6 +280,7 @@ class Guard:
             if not isinstance(value, int | float | str | bytes | None):  # each process has its own adapters for these
                 raise ValueError(f"invalid parameter: {type(value).__name__}, expected None, int, float, str or bytes")
         self.actions.clear()
+        self.writes_sequences = False
         self.db.set_authorizer(self.authorize)
         self.db.set_progress_handler(self.count_steps, STEPS_PER_CHECK)
         usual_length = self.db.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, budget.row_bytes)
@@ -302,7 +306,9 @@ class Guard:
         """Decide on one part of a statement. For a read or a write, `first` is the table and `second` the column."""
         self.actions.add(action)
         table = (first or "").lower()
-        is_refused = action in REFUSED_ACTIONS
+        checks_new_column = action == sqlite3.SQLITE_PRAGMA and sqlite3.SQLITE_ALTER_TABLE in self.actions
+        is_refused = action in REFUSED_ACTIONS and not checks_new_column
+        self.writes_sequences |= action in WRITES and table == "sqlite_sequence"
         if self.is_replicated:
             is_refused |= "applied" in (table, second)
             is_refused |= action == sqlite3.SQLITE_FUNCTION and second in LOCAL_FUNCTIONS
@@ -343,6 +349,12 @@ def check_columns(db: sqlite3.Connection) -> None:
         columns = columns_of(db, quote(name))
         if columns >= ROWID_NAMES or len(columns) >= db.getlimit(sqlite3.SQLITE_LIMIT_COLUMN):
             raise ValueError(f"the columns of {name} leave no name or no room for the rowid")
+
+
+def check_sequences(db: sqlite3.Connection) -> None:
+    """Enforce MAX_ROWID in sqlite_sequence, on which SQLite allows no triggers."""
+    if db.execute("select 1 from sqlite_sequence where rowid > ?", (MAX_ROWID,)).fetchall():
+        raise ValueError(f"the rowid is too large: expected at most {MAX_ROWID}")
 
 
 def limit_rowids(db: sqlite3.Connection) -> None:

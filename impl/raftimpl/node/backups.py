@@ -49,9 +49,12 @@ async def back_up(driver: Driver, path: Path, system: SystemCalls) -> None:
             driver.applier.run_between_entries(attempt())
             await asyncio.wait([snapshot], timeout=driver.timing.heartbeat_interval)
     finally:
-        snapshot.cancel()
+        # A disk machine takes no other snapshot until this one has been read, so a cancellation must not abandon it.
+        if not snapshot.cancel():
+            writing = asyncio.ensure_future(to_thread(lambda: write_backup(Files(system), path, snapshot.result())))
+            writing.add_done_callback(lambda done: done.cancelled() or done.exception())
     try:
-        await to_thread(write_backup, Files(system), path, snapshot.result())
+        await asyncio.shield(writing)
     except (DiskError, StateMachineError):
         driver.require_running()  # a disk machine ends its snapshot when the node stops
         raise

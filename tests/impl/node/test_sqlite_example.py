@@ -1,5 +1,6 @@
 """The SQLite example: statements and values neither stop a node nor make the copies differ."""
 
+import asyncio
 import resource
 import sqlite3
 from collections.abc import Iterator
@@ -93,6 +94,7 @@ REFUSED: list[Any] = [
     [f"update sqlite_sequence set seq = '{LAST}x'", "insert into auto (n) values (2)"],
     trigger(f"update t set id = {LAST}; replace into t (n) values ('in t')"),
     trigger("delete from sqlite_sequence"),
+    f"insert into sqlite_sequence (rowid, name, seq) values ({LAST}, 'q', 1)",
     ["alter table t rename to u", "alter table u add _rowid_", f"insert into u (id) values ({LAST})"],
     'drop trigger "after insert ""t"" _rowid_"',
     "create table hidden (id integer primary key, rowid, oid, _rowid_)",
@@ -126,6 +128,25 @@ async def test_column_defaults_do_not_make_a_late_node_differ(cluster: Cluster) 
         assert await node.read(lambda copy: copy.query("select * from t")) == [(2, b"id", "today")]
 
 
+@with_cluster()
+async def test_a_cancelled_backup_does_not_block_later_snapshots(cluster: Cluster) -> None:
+    node, _ = [await cluster.start(name, Database) for name in "ab"]
+    await node.propose("create table t (n)")
+    take_snapshot = node.driver.replica.to_snapshot
+    snapshots = []  # so that no garbage collection ends an abandoned snapshot
+
+    def cancel_at_snapshot() -> Any:
+        backup.cancel()
+        snapshots.append(take_snapshot())
+        return snapshots[-1]
+
+    node.driver.replica.to_snapshot = cancel_at_snapshot
+    backup = asyncio.create_task(node.backup(cluster.directory / "cancelled"))
+    await asyncio.wait([backup])
+    assert backup.cancelled()
+    await node.backup(cluster.directory / "next")
+
+
 def test_ordinary_sql_works(database: Database) -> None:
     values = (None, LAST, 0.5, "now\0é", b"\xff")
     transaction: Command = [
@@ -133,6 +154,7 @@ def test_ordinary_sql_works(database: Database) -> None:
         Statement("select date(:day, '+1 day'), printf('%s', '') from json_each('[1]')", {"day": "2000-02-28"}),
         *("create index i on t (date(n))", "alter table t rename id to number", "alter table auto rename to 'a''\"'"),
         *("alter table t add m", "alter table t drop m", "drop index i", "drop table t"),
+        "alter table keyed add cents default 0 check (cents >= 0)",
         "select rootpage from sqlite_master limit 1",
     ]
     assert apply(database, transaction) == [values, ("2000-02-29", ""), (None,)]
