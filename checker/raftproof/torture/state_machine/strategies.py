@@ -10,6 +10,7 @@ from hypothesis import HealthCheck, Phase, Verbosity, find, settings, strategies
 from hypothesis.errors import NoSuchExample, Unsatisfiable
 from hypothesis.strategies import SearchStrategy
 
+from raftimpl.codec import ENCODER
 from raftproof.errors import UsageError
 
 SETTINGS = settings(
@@ -31,12 +32,22 @@ def find_simplest(strategy: SearchStrategy[Any], seed: int, condition: Callable[
     return find(salted, lambda pair: condition(pair[1]), settings=SETTINGS, random=Random(seed))[1]
 
 
+def fits_in_a_command(value: object) -> bool:
+    """Return False for a value with an integer beyond 64 bits, which `integers()` generates and `propose` refuses."""
+    try:
+        ENCODER.encode(value)
+    except Exception as error:  # other errors are mistakes in the strategy, and `propose` explains them
+        return not isinstance(error, OverflowError)
+    return True
+
+
 def draw_commands(strategy: SearchStrategy[Any], seed: int) -> list[Any]:
     """Return the commands that the clients of one run choose from. Raises UsageError if there are none."""
     commands = []
 
     def collect(command: object) -> bool:
-        commands.append(command)
+        if fits_in_a_command(command):
+            commands.append(command)
         return False
 
     with suppress(NoSuchExample, Unsatisfiable):

@@ -58,3 +58,5 @@ def test_shrinking_does_not_slip_to_another_exception() -> None:
 def test_an_empty_strategy_is_no_pass() -> None:
     with pytest.raises(UsageError, match="generates no commands"):
         torture_machine(JobQueue, st.nothing())
+    with pytest.raises(UsageError, match="generates no commands"):  # such integers are skipped, not proposed
+        torture_machine(JobQueue, st.integers(min_value=2**64))
