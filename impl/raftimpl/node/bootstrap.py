@@ -209,6 +209,11 @@ def require_survivor(directory: DataDir, own: Members) -> None:
             f"`force_new_cluster=True`: the state in {directory.path} has diverged from the majority: use another"
             " server or a backup. To keep this state anyway, delete the file `diverged` first"
         )
+    if directory.dispute:
+        raise ConfigurationError(
+            f"`force_new_cluster=True`: the state in {directory.path} differs from another server's, and no majority"
+            " has decided which is right. If you trust this state, delete the file `disputed` first"
+        )
     log = directory.durable.log
     last = last_configuration(log, own)
     was_member = own.number in last.members | last.removed or directory.is_salvaged  # it may have lost its own addition

@@ -154,12 +154,16 @@ class ReplicaDivergence(msgspec.Struct, frozen=True):
 
 
 class ReplicaDispute(msgspec.Struct, frozen=True):
-    """The content of the file `disputed`: this server's checksum in a mismatch that no majority has decided."""
+    """The content of the file `disputed`: this server's checksum in a mismatch that no majority has decided.
+
+    A dispute `is_final` once an opponent's snapshot has replaced the copy, because no comparison can decide it then.
+    """
 
     checksum: Checksum
     version: str
     opponents: frozenset[int]
     description: str
+    is_final: bool = False
 
 
 decode_comparison_point = decoder(ComparisonPoint, "invalid comparison point")

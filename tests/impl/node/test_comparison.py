@@ -14,7 +14,7 @@ from structlog.testing import capture_logs
 
 from raftimpl.node import DiskError, Limits, Reason, RequestRefusedError
 from raftimpl.node.metrics import NodeCollector
-from tests.impl.node.simulated import Hosts, Items, StoredItems, on_hosts
+from tests.impl.node.simulated import SMALL, Host, Hosts, Items, StoredItems, on_hosts
 from tests.impl.node.test_api import Cluster, with_cluster
 from tests.impl.server.machines import until
 
@@ -126,8 +126,8 @@ async def test_a_damaged_leader_keeps_its_log_so_that_a_third_node_decides(hosts
 
 
 @on_hosts
-async def test_a_copy_of_a_damaged_snapshot_does_not_outvote_the_healthy_node(hosts: Hosts) -> None:
-    a, b, c = await hosts.begin(Hashed, Hashed, None)
+async def test_a_damaged_snapshot_neither_outvotes_the_healthy_node_nor_ends_its_alarm(hosts: Hosts) -> None:
+    a, b, c = await hosts.begin(Hashed, Hashed, None, limits=SMALL._replace(retained_entries=50))
     await asyncio.sleep(3)
     await a.write(1000)
     await until(lambda: not a.node.driver.replica.has_unchecked_commands)  # the snapshot precedes the next comparison
@@ -139,6 +139,29 @@ async def test_a_copy_of_a_damaged_snapshot_does_not_outvote_the_healthy_node(ho
     await asyncio.sleep(5)
     assert (diverged(hosts), with_error(hosts)) == ("", "abc")
     assert (await b.items())[0] == 1000
+    await b.restart(force_new_cluster=True)
+    assert "delete the file `disputed`" in str(b.error)
+    await asyncio.sleep(3)
+    await a.write(*range(150))
+    for _ in range(2):
+        await b.restart(force_new_cluster=False)
+        await asyncio.sleep(5)
+        assert (await b.items())[0] == 9000
+        assert "all copies may be wrong" in str(b.status.error)
+
+
+@on_hosts
+async def test_a_new_member_that_diverges_does_not_wait_for_its_promotion(hosts: Hosts) -> None:
+    a, _, _ = await hosts.begin(Echo, Echo, Echo, limits=Limits())
+    await a.write("new")
+    await asyncio.sleep(3)
+    await a.process.call(a.node.add_member("http://d:1"))
+    hosts.append(d := Host("d", {"a": "http://a:1", "d": "http://d:1"}, hosts.network))
+    await d.restart(Outdated, joins=True)
+    await until(lambda: diverged(hosts) == "d")
+    with pytest.raises(RequestRefusedError) as refusal:
+        await d.process.call(d.node.wait_joined())
+    assert refusal.value.reason is Reason.DIVERGED
 
 
 class Labelled(StoredItems):

@@ -54,7 +54,7 @@ def test_one_snapshot_is_enough(obstacle: str) -> None:
         follower = cluster[2]
         follower.disk.restore_s = 0 if obstacle == "narrow link" else 12
         if obstacle == "narrow link":
-            cluster.network.bytes_per_s[follower.host_name] = 8_000
+            cluster.network.bytes_per_s[follower.host_name] = 12_000  # heartbeats and probes alone take half of this
         async with steady_writes(cluster) as lengths:
             follower.start()
             await until(lambda: follower.is_serving)

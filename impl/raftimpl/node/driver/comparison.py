@@ -13,6 +13,8 @@ import asyncio
 import math
 from collections.abc import Collection
 
+from msgspec.structs import replace
+
 from raftimpl.codec import ENCODER
 from raftimpl.core.types import Configuration, Role, ServerState
 from raftimpl.logs import logger
@@ -39,6 +41,11 @@ HASH_SHARE = 0.01
 """The share of its time that a leader plans for hashing its state. So a large state is compared less often."""
 
 GUIDE = 'see "Rebuild a node that has diverged" in the library guide'
+
+OVERWRITTEN = (
+    "the leader's snapshot has replaced this node's copy while the two differed and no majority had decided, so all"
+    f" copies may be wrong; {GUIDE}"
+)
 
 
 class ReplicaComparison:
@@ -70,7 +77,7 @@ class ReplicaComparison:
         self._has_new_replica = True  # anywhere in the cluster, since this server last proposed a comparison point
         self._proposed_at = -math.inf
         self._reported_at = -math.inf
-        if disk.dispute:
+        if disk.dispute and not disk.dispute.is_final:
             self._resume(disk.dispute)
         self._publish()
 
@@ -112,6 +119,14 @@ class ReplicaComparison:
                 self._tally.add(peer, checksum)
         self._has_news = True
 
+    def on_snapshot_from(self, leader: int | None) -> None:
+        """Record that a leader's snapshot replaces this server's copy, which may have been the last correct one."""
+        self._disk.record_copy(True)
+        dispute = self._disk.dispute
+        if dispute and leader not in self._witnesses - dispute.opponents - self.differing:
+            logger.error("a snapshot replaces a disputed copy of the state", error=OVERWRITTEN)
+            self._disk.record_dispute(replace(dispute, description=OVERWRITTEN, is_final=True))
+
     def tick(self, state: ServerState, view: MembershipView) -> None:
         """Collect this server's new checksums, renew the verdict, and report to the peers."""
         if self._applier.replica is not self._replica:
@@ -119,7 +134,8 @@ class ReplicaComparison:
             self._restores += 1
             self._tally.forget(self._me)
             self._informed.clear()
-            self._disk.record_dispute(None)
+            if self._disk.dispute and not self._disk.dispute.is_final:
+                self._disk.record_dispute(None)
         checksums = self._replica.take_checksums()
         for checksum in checksums:
             self._tally.add(self._me, checksum)
@@ -192,6 +208,8 @@ class ReplicaComparison:
             )
 
     def _is_settled(self, dispute: ReplicaDispute) -> bool:
+        if dispute.is_final:
+            return False
         opponents = dispute.opponents - self._configuration.removed
         is_upheld = any(peer not in self._reports or self._reports[peer].is_disputed for peer in opponents)
         return not is_upheld or self._agrees_with_majority(dispute.checksum.log_index, dispute.checksum.kind)

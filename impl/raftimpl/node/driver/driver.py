@@ -484,7 +484,7 @@ class Driver:
 
     def _queue_output(self, output: core.Output) -> None:
         if isinstance(output, core.Restore):
-            self.disk.record_copy(True)  # now, so that it is durable before the snapshot is
+            self.comparison.on_snapshot_from(self.state.leader_id)  # now, so that it is durable before the snapshot is
         if isinstance(output, core.Persist):
             self.disk.append(output)
         else:

@@ -8,6 +8,7 @@ from raftimpl.core.types import Snapshot
 from raftimpl.node.errors import DiskError
 from raftimpl.node.storage import wal
 from raftimpl.node.storage.data_dir import (
+    DISPUTED,
     DIVERGED,
     IDENTITY,
     RESTORED_INDEX,
@@ -53,7 +54,7 @@ def clear_unfinished(files: Files, path: Path) -> None:
     """Remove the data that an interrupted restore or salvage has written."""
     for directory in (path / WAL, path / SNAPSHOTS, path):
         for name in files.names(directory):
-            if directory != path or name in (IDENTITY, SALVAGED, DIVERGED):
+            if directory != path or name in (IDENTITY, SALVAGED, DIVERGED, DISPUTED):
                 files.remove(directory / name)
         files.sync_directory(directory)
 
