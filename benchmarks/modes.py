@@ -16,7 +16,7 @@ from raftproof.engine import MODES
 
 RUNS = 5
 
-CHOICES = {"default": [], **{mode: ["--mode", mode] for mode in MODES}}
+CHOICES = {"default": [], **{mode: ["--mode", mode] for mode in MODES if mode != "variables"}}
 
 
 def command(example: Path, choice: str) -> list[str]:

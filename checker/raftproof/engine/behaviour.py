@@ -31,11 +31,11 @@ class TakenEvent(NamedTuple):
 
 
 class Execution:
-    """The state at the end of a behaviour."""
+    """The state at the end of a behaviour. If the system has several initial states, `start` chooses one."""
 
-    def __init__(self, semantics: Semantics) -> None:
+    def __init__(self, semantics: Semantics, start: GlobalState | None = None) -> None:
         self.semantics = semantics
-        self.processes, contents, self.ghost = semantics.initial()
+        self.processes, contents, self.ghost = start or semantics.initial()
         self.network = NETWORKS[semantics.system.network](contents)
         self._may_lose = may_lose(semantics.system)
 

@@ -25,14 +25,13 @@ from raftproof.engine.audit.determinism import verify_deterministic
 from raftproof.engine.audit.unused import Usage
 from raftproof.engine.audit.variables import Variables
 from raftproof.engine.counterexamples import counterexample, explained
-from raftproof.engine.liveness import Behaviours
+from raftproof.engine.liveness import Behaviours, EventGraph
 from raftproof.engine.modes import ENGINES, MAX_REFERENCE_EVENTS, MODES, Mode, deciding_mode, first_mode
 from raftproof.engine.monitor import require_distinct_names
 from raftproof.engine.protocol import Engine, SearchAborted, SearchOptions
 from raftproof.engine.result import Counterexample, Covered, PropertyResult, Result, Unused
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.tour import Tour, TourSearch
-from raftproof.engine.variables import VariablesSearch
 from raftproof.errors import UsageError, unknown_name
 from raftproof.model import Network, Property, PropertyKind, System, Value
 from raftproof.model.actions import fairness_text, variables_of
@@ -68,12 +67,13 @@ def check(
         system: The model.
         properties: The properties to check. Their names must differ.
         mode: The engine. By default, `raftproof.engine.modes` chooses; the result names the mode that decided.
-            A model of `shared_variables` has a search of its own; a named mode needs one initial state.
+            "variables" is the default for a model of `shared_variables`, and accepts no other model.
             "reference" visits every state in plain Python, without symmetry, and finds shortest counterexamples.
             "bfs" does the same in compiled code, on all cores. Both decide all kinds of properties.
             "subsumption" keeps only maximal networks, which is exact for safety on a DUPLICATING network.
             "abstraction" explores states with equal `System.abstraction_key` as one, and reaches furthest.
             If an abstract state violates a property, "subsumption" decides.
+            Only "variables" and "reference" accept several initial states.
         symmetry: Explore states that differ only in process names once, if the system has a `permute`.
         max_states: The limit of distinct states.
         max_depth: The limit of steps from the initial state.
@@ -109,10 +109,6 @@ def check(
     if mode is not None and mode not in MODES:
         raise unknown_name("mode", mode, MODES)
     options = SearchOptions(SearchLimits(max_states, max_depth, max_seconds, max_memory), progress, symmetry, workers)
-    variables = variables_of(system)
-    if variables and system.fair_inputs and not (mode or tour or system.constraint or system.permute):
-        with without_garbage_collection():
-            return _check_variables(VariablesSearch(system, variables, properties, options), bounds, measure_coverage)
     max_events = None if mode else MAX_REFERENCE_EVENTS
     mode = mode or first_mode(system, properties)
     engine: Engine
@@ -139,46 +135,6 @@ def check(
     if fingerprints and result.complete:
         result = replace(result, fingerprints=engine.fingerprints())
     return result
-
-
-def _check_variables(
-    search: VariablesSearch,
-    bounds: dict[str, Any] | None,
-    measure_coverage: Callable[[list[tuple[int, Value, Value]]], Covered] | None,
-) -> Result:
-    search.limit = _limit_of(search.run)
-    found = search.counterexample and explained(search.counterexample, search.monitor.properties)
-    complete = search.visited_all and search.limit is None
-    results = search.monitor.results(found.violated if found else None, complete)
-    properties = tuple(replace(each, goal_scope=None) for each in results)  # there is only one process
-    is_inert = complete and not (found or search.transitions)
-    states = len(search.states)
-    return Result(
-        verdict="vacuous" if is_inert else verdict_of(found, complete, properties),
-        mode="variables",
-        complete=complete,
-        limit=search.limit,
-        states=states,
-        all_states=states,
-        transitions=search.transitions,
-        depth=found.length if found and not search.visited_all else search.depth,
-        local_states=states,
-        local_transitions=search.transitions,
-        local_vectors=states,
-        seconds=search.budget.seconds,
-        peak_memory=peak_memory(),
-        symmetry=False,
-        loses_messages=False,
-        properties=properties,
-        counterexample=found,
-        bounds=bounds or {},
-        stuck=search.stuck if complete else None,
-        warning=NO_ACTION if is_inert else None,
-        is_inert=is_inert,
-        fairness=fairness_text(search.system),
-        unused=search.unused if complete and search.system.audit else None,
-        covered=measure_coverage(search.explored_steps()) if measure_coverage and complete else frozenset(),
-    )
 
 
 def _with_reachability(given: Property | Sequence[Property]) -> tuple[Property, ...]:
@@ -223,7 +179,7 @@ def _limit_of(search: Callable[[], None]) -> Limit | None:
 
 def _search_and_audit(engine: Engine, first_variables: Callable[[], Variables]) -> None:
     semantics = engine.semantics
-    semantics.initial()  # comes first, because `initial` may set attributes of a process
+    next(semantics.initial_states())  # comes first, because `initial` may set attributes of a process
     variables = first_variables() if semantics.system.repeats_calls else None
 
     def verify_calls() -> None:
@@ -266,7 +222,7 @@ def _check_liveness(engine: Engine) -> None:
         return
     engine.budget.round += 1
     try:
-        behaviours = Behaviours(engine.semantics, engine.budget)
+        behaviours = engine if isinstance(engine, Behaviours) else EventGraph(engine.semantics, engine.budget)
     except LimitError as error:
         text = f"{error}, in the graph for liveness and deadlock, which has no symmetry"
         raise LimitError(replace(error.limit, text=text)) from error
@@ -281,12 +237,15 @@ def _result(engine: Engine, mode: str, bounds: dict[str, Any]) -> Result:
     found = engine.counterexample and explained(engine.counterexample, engine.monitor.properties, engine.semantics)
     complete = engine.visited_all and engine.limit is None
     properties = engine.monitor.results(found.violated if found else None, complete)
+    has_processes = variables_of(system) is None
+    if not has_processes:
+        properties = tuple(replace(checked, goal_scope=None) for checked in properties)
     verdict = verdict_of(found, complete, properties)
     warning = engine.warning
     is_inert = complete and not found and not _has_transition(Semantics(system))
     if is_inert:
         verdict = "vacuous"
-        warning = NO_TRANSITION
+        warning = NO_TRANSITION if has_processes else NO_ACTION
     return Result(
         verdict=verdict,
         mode=mode,
@@ -302,7 +261,7 @@ def _result(engine: Engine, mode: str, bounds: dict[str, Any]) -> Result:
         seconds=engine.budget.seconds,
         peak_memory=peak_memory(),
         symmetry=engine.uses_symmetry,
-        loses_messages=system.loses_messages,
+        loses_messages=has_processes and system.loses_messages,
         properties=properties,
         counterexample=found,
         bounds=bounds,
@@ -326,16 +285,22 @@ def verdict_of(found: Counterexample | None, complete: bool, properties: tuple[P
 
 
 def _has_transition(semantics: Semantics) -> bool:
-    initial = semantics.initial()
-    return any(successor.state != initial for successor in semantics.successors(initial))
+    return any(
+        successor.state != initial
+        for initial in semantics.initial_states()
+        for successor in semantics.successors(initial)
+    )
 
 
 def _unused(engine: Engine, mode: str) -> tuple[Unused, ...]:
-    usage = Usage(engine.semantics, engine.answers().inputs, engine.evaluated_steps)
+    usage = Usage(engine.semantics, engine.answers(), engine.evaluated_steps)
     return usage.unused(skips_deliveries=mode == "subsumption")
 
 
 def _explored_steps(engine: Engine) -> list[tuple[int, Value, Value]]:
     """Return the steps that the constraint has allowed, without the permutations that only verify the symmetry."""
     evaluated = {(before, input) for _, before, input in engine.evaluated_steps}
-    return [(pid, before, input) for pid, before, input in engine.answers().steps if (before, input) in evaluated]
+    answers = engine.answers()
+    steps = [(pid, before, input) for pid, before, input in answers.steps if (before, input) in evaluated]
+    steps += ((0, state, name) for state in answers.actions.states for name in answers.actions.names)
+    return steps

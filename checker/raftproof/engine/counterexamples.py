@@ -24,9 +24,12 @@ class FirstViolation(NamedTuple):
     name: str
 
 
-def execute(semantics: Semantics, events: Sequence[Event]) -> list[Successor] | None:
-    """Execute events from the initial state; return None if one of them is not possible. Only the last may raise."""
-    execution = Execution(semantics)
+def execute(semantics: Semantics, events: Sequence[Event], start: GlobalState | None = None) -> list[Successor] | None:
+    """Execute events from `start` or the only initial state; return None if one of them is not possible.
+
+    Only the last event may raise.
+    """
+    execution = Execution(semantics, start)
     executed: list[Successor] = []
     for event in events:
         taken = execution.take(event)
@@ -82,14 +85,16 @@ def only_sends(before: GlobalState, successor: Successor) -> bool:
     return after is not None and after != before and after.vector == before.vector
 
 
-def counterexample(semantics: Semantics, name: str, events: Sequence[Event]) -> Counterexample:
-    """Execute events and return them as a counterexample to the named property."""
-    executed = execute(semantics, events) or []
+def counterexample(
+    semantics: Semantics, name: str, events: Sequence[Event], start: GlobalState | None = None
+) -> Counterexample:
+    """Execute events from `start` or the only initial state; return them as a counterexample to the named property."""
+    executed = execute(semantics, events, start) or []
     later_states = [successor.state for successor in executed if successor.state is not None]
     error = executed[-1].error if executed else None
     return Counterexample(
         violated=name,
-        states=(semantics.initial(), *later_states),
+        states=(start or semantics.initial(), *later_states),
         events=tuple(events),
         steps=tuple(successor.step for successor in executed),
         error=describe(error) if error else None,

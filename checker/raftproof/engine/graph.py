@@ -1,7 +1,8 @@
 """All states and transitions of a small system as a graph.
 
 The system is explored twice. The BFS comes first: it is fast, so a system with too many states is refused
-early. Then a search in plain Python builds the graph, and the two must agree on its size.
+early. Then a search in plain Python builds the graph, and the two must agree on its size. The BFS needs a single
+initial state, so a system with several is explored only in plain Python.
 """
 
 from collections.abc import Callable, Sequence
@@ -17,6 +18,7 @@ from raftproof.engine.semantics import Semantics
 from raftproof.engine.symmetry import Symmetry
 from raftproof.errors import UsageError
 from raftproof.model import DEFER, Deferral, Process, Property, PropertyKind, Step, System
+from raftproof.model.actions import has_several_starts
 from raftproof.model.properties import RAISED
 
 if TYPE_CHECKING:
@@ -45,11 +47,11 @@ def state_graph(
 ) -> "nx.MultiDiGraph[int]":
     """Return all reachable states of a system and all transitions between them.
 
-    A node is a state, numbered from 0, the initial one, in breadth-first order. Its attributes:
+    A node is a state, numbered from 0 in breadth-first order, so the initial states come first. Its attributes:
 
     - `state`: a GlobalState.
-    - `depth`: steps from the initial state.
-    - `initial`: whether it is the initial state.
+    - `depth`: steps from the nearest initial state.
+    - `initial`: whether it is an initial state.
     - `violates`: names of the violated `properties`, and "No Exception" if a possible step raises. Only `always`
       properties of states are checked, and a violation ends nothing.
 
@@ -91,13 +93,16 @@ def state_graph(
         raise UsageError(f"symmetry must be True or False, not {symmetry!r}")
     import networkx as nx  # slow to import
 
-    search = _explored(system, symmetry, max_states, progress)
     invariants = [
         StateEvaluator(each) for each in properties if each.kind is PropertyKind.ALWAYS and each.over != "step"
     ]
-    graph: nx.MultiDiGraph[int] = nx.MultiDiGraph(
-        symmetry=search.symmetry.is_used, all_states=search.all_states, network=system.network.value
-    )
+    graph: nx.MultiDiGraph[int] = nx.MultiDiGraph(symmetry=False, all_states=0, network=system.network.value)
+    if has_several_starts(system):
+        _fill(graph, Semantics(system), Symmetry(system, False), invariants, max_states)
+        graph.graph["all_states"] = len(graph)
+        return graph
+    search = _explored(system, symmetry, max_states, progress)
+    graph.graph.update(symmetry=search.symmetry.is_used, all_states=search.all_states)
     _fill(graph, Semantics(system), search.symmetry, invariants)
     if (graph.number_of_nodes(), graph.number_of_edges()) != (search.states, search.transitions):
         search.symmetry.refuse("a state has more transitions than its permutations")
@@ -141,7 +146,11 @@ class NonRaisingProcess:
 
 
 def _fill(
-    graph: "nx.MultiDiGraph[int]", semantics: Semantics, symmetry: Symmetry, invariants: Sequence[StateEvaluator]
+    graph: "nx.MultiDiGraph[int]",
+    semantics: Semantics,
+    symmetry: Symmetry,
+    invariants: Sequence[StateEvaluator],
+    max_states: int | None = None,
 ) -> None:
     states: list[GlobalState] = []
     numbers: dict[GlobalState, int] = {}
@@ -153,12 +162,15 @@ def _fill(
             alike = (symmetry.state(state, names) for names in symmetry.permutations)
             numbers[state] = next((numbers[other] for other in alike if other in numbers), len(states))
             if numbers[state] == len(states):
+                if max_states is not None and len(states) >= max_states:
+                    raise TooManyStatesError(len(states) + 1, max_states)
                 violates = _violated(invariants, symmetry, state)
-                graph.add_node(len(states), state=state, depth=depth, initial=not states, violates=violates)
+                graph.add_node(len(states), state=state, depth=depth, initial=depth == 0, violates=violates)
                 states.append(state)
         return numbers[state]
 
-    number(semantics.initial(), 0)
+    for state in semantics.initial_states():
+        number(state, 0)
     for source, state in enumerate(states):  # the list grows during the loop
         node = graph.nodes[source]
         for successor in semantics.successors(state):

@@ -9,10 +9,11 @@ graph also records the messages that are *pending*: sent, and not delivered sinc
 `fairness` searches this graph. Fairness tells processes apart, so the graph does not use symmetry.
 """
 
+from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from functools import cache
-from typing import NamedTuple
+from typing import Generic, NamedTuple
 
 from raftproof.budget import Budget
 from raftproof.engine.counterexamples import NEVER_TRUE, counterexample
@@ -40,14 +41,67 @@ class Vertex(NamedTuple):
     pending: frozenset[Envelope]
 
 
-class Behaviours:
-    """The graph of a system: all vertices, numbered from the initial one, and their edges.
+class Behaviours(ABC, Generic[Label]):
+    """A graph of all states, on which liveness and deadlock are decided. Vertices are numbers, and edges have labels.
 
-    The constructor builds it, and `violation` checks a property on it. Both raise LimitError.
+    `check` builds an `EventGraph` after the search, unless the engine has kept its graph and implements this class.
     """
 
+    semantics: Semantics
+    starts: range
+    """The initial vertices."""
+
+    @abstractmethod
+    def edges(self, state: int) -> list[tuple[Label, int]]:
+        """Return the label and the target of each edge from a vertex. Raises LimitError."""
+
+    @abstractmethod
+    def _global_states(self) -> Sequence[GlobalState]:
+        """Return the state of each vertex."""
+
+    @abstractmethod
+    def _is_stuck(self, start: int) -> bool:
+        """Return whether the system can make no progress from a vertex."""
+
+    @abstractmethod
+    def _fair_search(self, checked: Property) -> FairSearch[Label]:
+        """Return a search for the behaviours that are fair under the property's assumptions."""
+
+    @abstractmethod
+    def _replay(self, name: str, start: int, path: Sequence[Label]) -> Counterexample:
+        """Execute a path again, and return it as a counterexample to the named property."""
+
+    def violation(self, checked: Property) -> Counterexample | None:
+        """Return a behaviour that violates a liveness property or `no_deadlock`. Raises LimitError."""
+        if checked.kind is PropertyKind.NO_DEADLOCK:
+            return self._deadlock(checked)
+        found = fair_lasso(self._fair_search(checked), checked, self._global_states())
+        if found is None:
+            return None
+        lasso, explanation = found
+        stem = self._replay(checked.name, lasso.start, lasso.stem)
+        behaviour = self._replay(checked.name, lasso.start, [*lasso.stem, *lasso.loop])
+        return replace(behaviour, loop_start=stem.length, explanation=explanation)
+
+    def _deadlock(self, checked: Property) -> Counterexample | None:
+        states = self._global_states()
+        is_done = StateEvaluator(checked).is_true_everywhere
+        path = shortest_path(
+            self.starts, self.edges, lambda state: self._is_stuck(state) and not is_done(states[state])
+        )
+        if path is None:
+            return None
+        text = "no action changes the state" if variables_of(self.semantics.system) else "no process can do anything"
+        if any(states[target] != states[path.end] for _, target in self.edges(path.end)):
+            text += ", unless a message is duplicated"
+        return replace(self._replay(checked.name, path.start, path.labels), explanation=text)
+
+
+class EventGraph(Behaviours[Event]):
+    """The graph of any system, with events as labels. The constructor builds the graph, and raises LimitError."""
+
     def __init__(self, semantics: Semantics, budget: Budget) -> None:
-        self._semantics = semantics
+        self.semantics = semantics
         self._budget = budget
         self._visits = 0
         self._has_duplicates = semantics.system.network is Network.DUPLICATING
@@ -58,14 +112,14 @@ class Behaviours:
         self._build()
 
     def _build(self) -> None:
-        first, _ = self._start()
-        vertices = [first]
-        numbers = {first: 0}
-        self._states.append(first.state)
+        self._states += self.semantics.initial_states()
+        self.starts = range(len(self._states))
+        vertices = [self._start(start)[0] for start in self.starts]
+        numbers = {vertex: number for number, vertex in enumerate(vertices)}
         for source, vertex in enumerate(vertices):  # it grows during the loop
             self._edges.append([])
             edges = self.edges(source)
-            for successor in self._semantics.successors(vertex.state):
+            for successor in self.semantics.successors(vertex.state):
                 after, _ = self._after(vertex, successor)
                 if after == vertex:
                     continue
@@ -77,9 +131,9 @@ class Behaviours:
                     self._states.append(after.state)
                 edges.append((successor.event, target))
 
-    def _start(self) -> tuple[Vertex, list[Event]]:
-        pending = self._semantics.initial_messages if self._has_duplicates else ()
-        return self._without_ignored(self._semantics.initial(), frozenset(pending))
+    def _start(self, start: int) -> tuple[Vertex, list[Event]]:
+        pending = self.semantics.initial_messages if self._has_duplicates else ()
+        return self._without_ignored(self._states[start], frozenset(pending))
 
     def _after(self, vertex: Vertex, successor: Successor) -> tuple[Vertex, list[Event]]:
         """Return the vertex after an event, and the deliveries that are ignored there."""
@@ -89,7 +143,7 @@ class Behaviours:
             return vertex, []
         if not self._has_duplicates or step is None:
             return Vertex(state, vertex.pending), []
-        sent = self._semantics.envelopes(event.pid, step.sends)
+        sent = self.semantics.envelopes(event.pid, step.sends)
         return self._without_ignored(state, (vertex.pending - {event.envelope}).union(sent))
 
     def _without_ignored(self, state: GlobalState, pending: frozenset[Envelope]) -> tuple[Vertex, list[Event]]:
@@ -100,7 +154,7 @@ class Behaviours:
         ignored = []
         for to, sender, message in pending:
             before = state.processes[to]
-            move = self._semantics.move(to, before, Deliver(sender, message), state.ghost)
+            move = self.semantics.move(to, before, Deliver(sender, message), state.ghost)
             if move and move.step and move.step.state == before and move.ghost == state.ghost and not move.envelopes:
                 ignored.append(move.event)
         if ignored:
@@ -114,15 +168,15 @@ class Behaviours:
             return self._has_duplicates and envelope not in vertex.pending
         return successor.state == vertex.state
 
-    def _counterexample(self, name: str, events: Sequence[Event]) -> Counterexample:
+    def _replay(self, name: str, start: int, path: Sequence[Event]) -> Counterexample:
         """Return a path as a counterexample, with the ignored deliveries that the graph leaves out."""
-        vertex, ignored = self._start()
+        vertex, ignored = self._start(start)
         shown = sorted(ignored, key=repr)
-        for event in events:
-            successor = next(each for each in self._semantics.successors(vertex.state) if each.event == event)
+        for event in path:
+            successor = next(each for each in self.semantics.successors(vertex.state) if each.event == event)
             vertex, ignored = self._after(vertex, successor)
             shown += [event, *sorted(ignored, key=repr)]
-        return counterexample(self._semantics, name, shown)
+        return counterexample(self.semantics, name, shown, self._states[start])
 
     def edges(self, state: int) -> list[Edge]:
         """Return the edges from a state. Every search of the graph comes here, so this also checks the limits."""
@@ -131,26 +185,8 @@ class Behaviours:
             self._budget.require_within_limits(len(self._states), self._visits, 0, len(self._states) - len(self._edges))
         return self._edges[state]
 
-    def violation(self, checked: Property) -> Counterexample | None:
-        """Return a behaviour that violates a property of liveness, or `no_deadlock`."""
-        if checked.kind is PropertyKind.NO_DEADLOCK:
-            return self._deadlock(checked)
-        found = fair_lasso(self._fair_search(checked), checked, self._states)
-        if found is None:
-            return None
-        lasso, explanation = found
-        behaviour = self._counterexample(checked.name, [*lasso.stem, *lasso.loop])
-        return with_loop(behaviour, self._counterexample(checked.name, lasso.stem).length, explanation)
-
-    def _deadlock(self, checked: Property) -> Counterexample | None:
-        is_done = StateEvaluator(checked).is_true_everywhere
-        path = shortest_path([0], self.edges, lambda state: self._is_stuck(state) and not is_done(self._states[state]))
-        if path is None:
-            return None
-        _, events, last = path
-        has_duplicate = any(self._states[to] != self._states[last] for _, to in self._edges[last])
-        text = "no process can do anything" + (", unless a message is duplicated" if has_duplicate else "")
-        return replace(self._counterexample(checked.name, events), explanation=text)
+    def _global_states(self) -> Sequence[GlobalState]:
+        return self._states
 
     def _is_stuck(self, start: int) -> bool:
         """Return whether the state cannot change without a duplicate. A message that is sent again is none."""
@@ -163,7 +199,7 @@ class Behaviours:
         return shortest_path([start], edges, lambda state: self._states[state] != self._states[start]) is None
 
     def _fair_search(self, checked: Property) -> FairSearch[Event]:
-        system = self._semantics.system
+        system = self.semantics.system
         variables = variables_of(system)
         fair = variables.fair if variables else ()
 
@@ -181,7 +217,7 @@ class Behaviours:
                 return (event.pid,)
             return [each for each in fair if as_named(event.input) in each.names] if variables else (event,)
 
-        return FairSearch([0], self.edges, actions_of, [each for each in fair if each.is_strong])
+        return FairSearch(self.starts, self.edges, actions_of, [each for each in fair if each.is_strong])
 
 
 def fair_lasso(
@@ -202,7 +238,3 @@ def fair_lasso(
         if lasso := search.never_reaching(triggers.__getitem__, column):
             return lasso, NEVER_REACHED if any(column) else NEVER_TRUE
     return None
-
-
-def with_loop(found: Counterexample, loop_start: int, explanation: str) -> Counterexample:
-    return replace(found, loop_start=loop_start, explanation=explanation)

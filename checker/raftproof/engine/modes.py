@@ -5,12 +5,13 @@ compiler. It may give up, and then the *deciding mode* explores again from the s
 
 | The system and its properties                     | First mode  | Deciding mode |
 |---------------------------------------------------|-------------|---------------|
+| a model of `shared_variables`                     | variables   | variables     |
 | `only_needs_maximal_networks`, an abstraction key | abstraction | subsumption   |
 | `only_needs_maximal_networks`                     | reference   | subsumption   |
 | all others                                        | reference   | bfs           |
 
-For a single process without an abstraction key, the deciding mode is always bfs. A model of `shared_variables` needs
-neither mode: see `variables`.
+For any other single process without an abstraction key, the deciding mode is bfs. The compiled modes need a single
+initial state, so reference mode decides if there are several and variables mode does not apply.
 
 The rule reads neither a clock nor the cache of machine code, so a check has the same result on every machine.
 """
@@ -20,9 +21,11 @@ from typing import Literal, get_args
 
 from raftproof.engine.protocol import Engine, SearchOptions
 from raftproof.engine.reference import ReferenceSearch
+from raftproof.engine.variables import VariablesSearch, is_plain_variables
 from raftproof.model import Network, Property, System
+from raftproof.model.actions import has_several_starts
 
-Mode = Literal["abstraction", "bfs", "reference", "subsumption"]
+Mode = Literal["abstraction", "bfs", "reference", "subsumption", "variables"]
 MODES: tuple[Mode, ...] = get_args(Mode)
 
 MAX_REFERENCE_EVENTS = 50_000
@@ -34,12 +37,18 @@ States would be the wrong measure: on a duplicating network, a single one may ha
 
 def first_mode(system: System, properties: Sequence[Property]) -> Mode:
     """Return the mode that needs no compiler, but may give up."""
+    if is_plain_variables(system) or has_several_starts(system):
+        return deciding_mode(system, properties)
     can_abstract = system.abstraction_key is not None and only_needs_maximal_networks(system, properties)
     return "abstraction" if can_abstract else "reference"
 
 
 def deciding_mode(system: System, properties: Sequence[Property]) -> Mode:
     """Return the fastest mode that only a limit can keep from a verdict."""
+    if is_plain_variables(system):
+        return "variables"
+    if has_several_starts(system):
+        return "reference"
     # A single process rarely has messages. Subsumption would only cost time.
     expects_messages = len(system.processes) > 1 or system.abstraction_key is not None
     return "subsumption" if expects_messages and only_needs_maximal_networks(system, properties) else "bfs"
@@ -76,4 +85,5 @@ ENGINES: dict[Mode, Callable[[System, Sequence[Property], SearchOptions], Engine
     "bfs": _bfs,
     "reference": ReferenceSearch,
     "subsumption": _subsumption,
+    "variables": VariablesSearch,
 }

@@ -92,13 +92,17 @@ class ReferenceSearch:
     def answers(self) -> Answers:
         return remembered(self.semantics)
 
+    def _add_initial_states(self) -> None:
+        for state in self.semantics.initial_states():
+            self._add(state, None, 0)
+            if self.states % STATES_PER_BUDGET_CHECK == 0 and not self._has_ended():
+                self.limit = self.budget.limit_reached(self.states, 0, 0, self.states)
+            if self._has_ended():
+                return
+
     def _search(self) -> None:
-        initial = self.semantics.initial()
-        self.parents[initial] = None
-        broken = self.monitor.broken_by_state(initial, 0)
-        if broken is not None:
-            self.counterexample = self._path_to(initial, broken)
-        frontier = [initial]
+        self._add_initial_states()
+        frontier = list(self.parents)
         depth = 0
         while frontier and not self._has_ended():
             if depth == self.limits.max_depth:
@@ -134,15 +138,20 @@ class ReferenceSearch:
             self.transitions += 1
             if after in self.parents:
                 continue
-            if len(self.parents) == self.limits.max_states:
-                self.limit = Limit.at(LimitKind.STATES, self.limits.max_states)
+            self._add(after, state, depth)
+            if self._has_ended():
                 return
-            self.parents[after] = state
             reached.append(after)
-            broken = self.monitor.broken_by_state(after, depth)
-            if broken is not None:
-                self.counterexample = self._path_to(after, broken)
-                return
+
+    def _add(self, state: GlobalState, parent: GlobalState | None, depth: int) -> None:
+        """Store a new state and check its invariants, unless the state limit is reached."""
+        if len(self.parents) == self.limits.max_states:
+            self.limit = Limit.at(LimitKind.STATES, self.limits.max_states)
+            return
+        self.parents[state] = parent
+        broken = self.monitor.broken_by_state(state, depth)
+        if broken is not None:
+            self.counterexample = self._path_to(state, broken)
 
     def _successors(self, state: GlobalState) -> Iterator[Successor]:
         for successor in self.semantics.successors(state):
@@ -227,7 +236,7 @@ class ReferenceSearch:
             states.append(state)
             state = self.parents[state]
         events = [self._event_between(before, after) for before, after in pairwise(reversed(states))]
-        return counterexample(self.semantics, name, [*events, *final])
+        return counterexample(self.semantics, name, [*events, *final], start=states[-1])
 
     def _event_between(self, before: GlobalState, after: GlobalState) -> Event:
         """Find the event again: that is needed only for one path, and saves storing an event with every state."""

@@ -118,7 +118,7 @@ class Result:
 
     verdict: Verdict
     mode: str
-    """The engine that decided: a `Mode`, "tour", or "variables" for a model of `shared_variables`."""
+    """The engine that decided: a `Mode`, or "tour"."""
 
     complete: bool
     """Whether every reachable state was visited."""

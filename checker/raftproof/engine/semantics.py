@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 from raftproof.engine.result import Event, GlobalState
 from raftproof.errors import ModelError
 from raftproof.model import DEFER, FORBID, START, Deliver, Envelope, Network, Process, Send, Step, System, Value
+from raftproof.model.actions import variables_of
 from raftproof.model.equality import KnownValues, is_standard_module
 from raftproof.model.networks import NETWORKS, Contents, after_consuming, after_send, deliverable
 from raftproof.model.system import UNHASHABLE, is_hashable, labelled, require_hashable
@@ -104,6 +105,8 @@ class Semantics:
     @property
     def first_steps(self) -> list[tuple[int, Step]]:
         """The starts that count as steps, with the input START: those with messages or outputs. Each has its pid."""
+        if variables_of(self.system):  # its initial states are plain values, and there may be several
+            return []
         return [(pid, start) for pid, start in enumerate(self.starts) if start.sends or start.outputs]
 
     def add_state(self, pid: int, state: Value) -> None:
@@ -118,11 +121,23 @@ class Semantics:
     @property
     def initial_messages(self) -> list[Envelope]:
         messages: list[Envelope] = []
-        for pid, start in enumerate(self.starts):
+        for pid, start in self.first_steps:
             messages += self.envelopes(pid, start.sends)
         return messages
 
+    def initial_states(self) -> Iterator[GlobalState]:
+        """Yield each initial state once. Only a model of `shared_variables` can have several."""
+        variables = variables_of(self.system)
+        if variables is None:
+            yield self.initial()
+            return
+        ghost = self._initial_ghost()
+        for start in variables.starts:
+            self.add_state(0, start)
+            yield GlobalState((start,), frozenset(), ghost)
+
     def initial(self) -> GlobalState:
+        """Return the only initial state. Raises UsageError if there are several, so that no search skips the others."""
         if self._initial is None:
             for envelope in self.initial_messages:
                 self._number(envelope)

@@ -53,8 +53,8 @@ class SharedVariables:
     def initial(self, pid: int) -> Value:
         if len(self.starts) > 1:
             raise UsageError(
-                f"the model has {len(self.starts):,} initial states, but a named mode and a state graph take only one: "
-                "leave out the mode, or give one state"
+                f"the model has {len(self.starts):,} initial states, but only the modes variables and reference accept "
+                "several: leave out the mode, or give one state"
             )
         return Step(self.starts[0])
 
@@ -189,6 +189,12 @@ def variables_of(system: System) -> SharedVariables | None:
     """Return the process of a system of `shared_variables`; None for any other system."""
     process = system.processes[0]
     return process if isinstance(process, SharedVariables) and len(system.processes) == 1 else None
+
+
+def has_several_starts(system: System) -> bool:
+    """Return whether a system has more than one initial state, which only `shared_variables` can declare."""
+    process = variables_of(system)
+    return process is not None and len(process.starts) > 1
 
 
 def fairness_text(system: System) -> str:

@@ -67,8 +67,7 @@ MODES = pytest.mark.parametrize("mode", [None, "reference"])
 
 def fair_behaviour(model: Model, checked: Property, mode: Any) -> tuple[list[int], list[int]] | None:
     """Return the states of the counterexample and of its loop, after verifying that it is a fair behaviour."""
-    parts = [model._replace(starts=frozenset({each})) for each in model.starts] if mode else [model]  # it takes one
-    found = next(filter(None, (check(part.system(), [checked], mode=mode).counterexample for part in parts)), None)
+    found = check(model.system(), [checked], mode=mode).counterexample
     if found is None:
         return None
     path: list[Any] = [state.processes[0] for state in found.states]

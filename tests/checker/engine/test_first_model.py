@@ -23,7 +23,7 @@ from raftproof import (
     simulate,
 )
 from raftproof.budget import SEARCH_CLOCK, Budget, Limit, LimitKind, SearchLimits
-from raftproof.engine import MODES, Mode
+from raftproof.engine import Mode
 from raftproof.engine.jit.kernel import interpreting
 from raftproof.engine.modes import deciding_mode
 from raftproof.engine.subsumption import search
@@ -31,6 +31,7 @@ from raftproof.errors import ModelError
 from raftproof.report import PlainLabels
 from tests.conftest import cases
 from tests.support.models import tables
+from tests.support.models.small import PROCESS_MODES
 
 
 class Mine:
@@ -44,7 +45,7 @@ def alone(process: Mine, **options: Any) -> System:
     return System([process], abstraction_key=lambda before, state: state, **options)
 
 
-@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("mode", PROCESS_MODES)
 @pytest.mark.parametrize(
     ("process", "message"),
     [
@@ -65,14 +66,14 @@ def test_errors_name_the_model(process: Mine, message: str, mode: Mode) -> None:
     assert message in str(raised.value)
 
 
-@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("mode", PROCESS_MODES)
 def test_a_step_without_return_is_vacuous(mode: Mode) -> None:
     result = check(alone(Mine(lambda *_: None)), [always("Small", lambda state: state < 5)], mode=mode)
     assert result.verdict == "vacuous"
     assert "does `step` return its Step?" in " ".join(describe(result).split())
 
 
-@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("mode", PROCESS_MODES)
 def test_an_exception_in_a_step_has_its_file_and_line(mode: Mode) -> None:
     def step(state: int, input: str) -> Step:
         return Step(replace(state))  # it raises in the standard library
@@ -166,7 +167,7 @@ def test_a_property_may_name_some_of_many_symmetric_processes(bad: tuple[int, ..
 def test_messages_of_the_start_arrive_in_every_engine() -> None:
     system = alone(Mine(initial=Step(0, [Send(0, "hi")]), inputs=()))
     properties = [always("Zero", (0).__eq__)]
-    results = [simulate(system, properties, seed=1), *(check(system, properties, mode=mode) for mode in MODES)]
+    results = [simulate(system, properties, seed=1), *(check(system, properties, mode=mode) for mode in PROCESS_MODES)]
     assert {result.counterexample.length for result in results} == {1}
 
 

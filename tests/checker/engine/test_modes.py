@@ -27,14 +27,14 @@ from raftproof import (
     recoverable,
     shared_variables,
 )
-from raftproof.engine import MODES, Mode, checking
+from raftproof.engine import Mode, checking
 from raftproof.engine.jit.cache import cache_directory, claim_first_use
 from raftproof.engine.protocol import SearchAborted
 from raftproof.engine.reference import STATES_PER_BUDGET_CHECK
 from raftproof.engine.tables.search import ANNOUNCEMENT
 from tests.conftest import ROOT, cases
 from tests.support.models import tables
-from tests.support.models.small import FunctionConstraint, Rules, run
+from tests.support.models.small import PROCESS_MODES, FunctionConstraint, Rules, run
 
 CLOCK = shared_variables(0, {"tick": lambda hour: (hour + 1) % 12})
 RING = Rules("0", {str(hour): {"tick": Step(str((hour + 1) % 12))} for hour in range(12)})
@@ -113,7 +113,7 @@ def test_variables_that_the_first_search_changes_are_audited() -> None:
         check(System([Remembers()]), [])
 
 
-@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("mode", PROCESS_MODES)
 @pytest.mark.parametrize("place", ["step", "constraint", "property"])
 def test_an_aborted_search_is_inconclusive(place: str, mode: Mode) -> None:
     def answer(asked: str, value: Any) -> Any:

@@ -17,6 +17,7 @@ from raftproof import (
     Send,
     Step,
     System,
+    UsageError,
     always,
     always_step,
     check,
@@ -26,7 +27,9 @@ from raftproof import (
     recoverable,
     shared_variables,
     sometimes,
+    state_graph,
 )
+from raftproof.engine import TooManyStatesError, checking
 
 STATES = st.integers(0, 6)
 ANYTHING = [always("Anything", lambda state: True)]
@@ -40,15 +43,16 @@ def follow(edges: dict[int, int], state: int) -> int | None:
 
 @given(
     graph=st.dictionaries(st.sampled_from("abc"), st.dictionaries(STATES, STATES)),
+    starts=st.sets(STATES, min_size=1, max_size=3),
     bad=STATES,
     kinds=st.sets(st.integers(0, 5)),
     limits=st.fixed_dictionaries({}, optional={"max_states": st.integers(1, 5), "max_depth": st.integers(1, 4)}),
 )
-@example(graph={"a": {0: 1}}, bad=2, kinds={3, 4, 5}, limits={})
+@example(graph={"a": {0: 1}}, starts={0}, bad=2, kinds={3, 4, 5}, limits={})
 def test_each_mode_has_the_result_of_the_reference(
-    graph: dict[str, dict[int, int]], bad: int, kinds: set[int], limits: dict[str, Any]
+    graph: dict[str, dict[int, int]], starts: set[int], bad: int, kinds: set[int], limits: dict[str, Any]
 ) -> None:
-    system = shared_variables(0, {name: partial(follow, edges) for name, edges in graph.items()})
+    system = shared_variables(starts, {name: partial(follow, edges) for name, edges in graph.items()})
     choices = [
         always("State", lambda state: state != bad),
         always_step("Step", lambda before, input, step: (input, step.state) != ("a", bad)),
@@ -58,7 +62,7 @@ def test_each_mode_has_the_result_of_the_reference(
         recoverable("Back", lambda state: state == 0),
     ]
     properties = [choices[kind] for kind in sorted(kinds)]
-    bfs = check(system, properties, mode="bfs", **limits)
+    bfs = check(system, properties, mode="bfs" if len(starts) == 1 else "reference", **limits)
     reference = check(system, properties, mode="reference")
     default = check(system, properties, **limits)
     assert {bfs.verdict, default.verdict} <= ({reference.verdict, "inconclusive"} if limits else {reference.verdict})
@@ -67,13 +71,7 @@ def test_each_mode_has_the_result_of_the_reference(
     if default.complete and reference.complete:
         assert default.verdict == reference.verdict
         assert (default.states, default.depth, default.unused) == (reference.states, reference.depth, reference.unused)
-        expected = tuple(replace(each, goal_scope=None) for each in reference.properties)
-        if default.counterexample:
-            # A search ends at its first violation. Of several, the two may find different ones first.
-            violated = [each for each in properties if each.name == default.counterexample.violated]
-            assert check(system, violated, mode="reference").verdict == "violated"
-        for found, wanted in zip(default.properties, expected, strict=True):
-            assert found == wanted or {found.verdict, wanted.verdict} == {"violated", "inconclusive"}
+        assert default.properties == reference.properties
 
 
 class Echo:
@@ -155,6 +153,44 @@ def test_fairness_does_not_choose_among_the_successors_of_an_action() -> None:
 )
 def test_several_initial_states(initial: Any, states: int) -> None:
     assert check(shared_variables(initial, {}), ANYTHING).states == states
+
+
+TWO_STARTS = shared_variables([0, 10], {"up": lambda count: count + 1 if 10 <= count < 12 else None})
+
+
+@pytest.mark.parametrize("mode", ["variables", "reference"])
+@pytest.mark.parametrize(
+    "checked", [always("Small", lambda count: count < 12), no_deadlock("Done", lambda count: count == 0)]
+)
+def test_a_counterexample_may_begin_in_any_initial_state(checked: Any, mode: Any) -> None:
+    assert check(TWO_STARTS, ANYTHING, mode=mode).verdict == "holds"  # although the first state has no transition
+    found = check(TWO_STARTS, [checked], mode=mode).counterexample
+    assert found is not None
+    assert [state.processes[0] for state in found.states] == [10, 11, 12]
+
+
+def test_the_state_graph_contains_all_initial_states() -> None:
+    graph = state_graph(TWO_STARTS, max_states=4)
+    assert [is_initial for _, is_initial in graph.nodes(data="initial")] == [True, True, False, False]
+    assert list(graph.edges()) == [(1, 2), (2, 3)]
+    with pytest.raises(TooManyStatesError):
+        state_graph(TWO_STARTS, max_states=3)
+
+
+@pytest.mark.parametrize("mode", ["bfs", "subsumption", "abstraction"])
+def test_no_mode_explores_only_the_first_initial_state(mode: Any) -> None:
+    with pytest.raises(UsageError, match="has 2 initial states"):
+        check(replace(TWO_STARTS, abstraction_key=lambda _, count: count), ANYTHING, mode=mode)
+
+
+def test_reference_mode_decides_where_variables_mode_does_not_apply(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(checking, "MAX_REFERENCE_EVENTS", 1)
+    modified = replace(TWO_STARTS, fair_inputs=False)
+    result = check(modified, ANYTHING)
+    assert (result.mode, result.verdict, result.states) == ("reference", "holds", 4)
+    for system in (modified, System([Echo()])):
+        with pytest.raises(UsageError, match="variables mode needs"):
+            check(system, ANYTHING, mode="variables")
 
 
 @pytest.mark.parametrize(

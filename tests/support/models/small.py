@@ -9,8 +9,11 @@ import pytest
 from raftproof import Property, Result, Simulation, System, check, simulate
 from raftproof.engine import MODES
 
-every_mode = pytest.mark.parametrize("mode", MODES)
-every_engine = pytest.mark.parametrize("engine", [*MODES, "simulate"])
+PROCESS_MODES = [mode for mode in MODES if mode != "variables"]
+"""The modes that accept a system of processes."""
+
+every_mode = pytest.mark.parametrize("mode", PROCESS_MODES)
+every_engine = pytest.mark.parametrize("engine", [*PROCESS_MODES, "simulate"])
 
 
 class Rules:

@@ -55,6 +55,7 @@ MODE = SEARCH.option(
     "abstraction: explore similar states as one, and use subsumption if a property may be violated. "
     "subsumption: skip states that allow no more than another state. Both need a duplicating network. "
     "bfs: visit every state and find shortest counterexamples. reference: the same in plain Python. "
+    "variables: the same, only for a model of shared_variables. "
     "[default: the fastest that applies]",
 )
 SYMMETRY = SEARCH.flag("Explore states that differ only in the servers' names once.")

@@ -17,6 +17,7 @@ from raftproof.engine.semantics import Semantics, describe, execute_inputs, exec
 from raftproof.engine.symmetry import comparable
 from raftproof.errors import ModelError
 from raftproof.model import Step, Value
+from raftproof.model.actions import variables_of
 
 MIN_CALLS = 1_000
 """Repeat calls of small models up to this total, so that random results rarely agree."""
@@ -47,8 +48,19 @@ class Observation(NamedTuple):
     after: Value | None
 
 
+class ActionCalls(NamedTuple):
+    """Direct calls of the actions of a `shared_variables` model, which bypass the caches of `Semantics`."""
+
+    names: Sequence[str] = ()
+    states: Sequence[Value] = ()
+    """Every action was called in each of these states."""
+
+    transitions: Callable[[Value], set[tuple[str, Value]]] = lambda _: set()
+    """Returns the recorded results in a state as (action, successor), without those that change nothing."""
+
+
 class Answers(NamedTuple):
-    """The calls that a search has made to a model. Their results are cached in its `Semantics`."""
+    """The calls that a search has made to a model. `Semantics` caches the results of inputs and steps."""
 
     inputs: Sequence[tuple[int, Value]]
     """Calls of `Process.inputs`, as (pid, state)."""
@@ -59,9 +71,12 @@ class Answers(NamedTuple):
     observations: Sequence[Observation]
     """Calls of the constraint."""
 
+    actions: ActionCalls = ActionCalls()
+
     def first(self, count: int | None) -> "Answers":
         """Return at most `count` calls of each function."""
-        return Answers(self.inputs[:count], self.steps[:count], self.observations[:count])
+        actions = self.actions._replace(states=self.actions.states[:count])
+        return Answers(self.inputs[:count], self.steps[:count], self.observations[:count], actions)
 
 
 def remembered(semantics: Semantics) -> Answers:
@@ -79,6 +94,7 @@ def verify_deterministic(semantics: Semantics, answers: Answers, variables: Vari
     """Repeat all calls. Raises ModelError if a result differs."""
     repetition = Repetition(semantics)
     calls = 1 + len(answers.inputs) + len(answers.steps) + len(answers.observations)
+    calls += len(answers.actions.states) * len(answers.actions.names)
     for _ in range(max(1, MIN_CALLS // calls)):
         repetition.verify_starts()
         repetition.verify(answers)
@@ -114,6 +130,8 @@ class Repetition:
         self._reversed: dict[Value, Value] = {}
 
     def verify_starts(self) -> None:
+        if variables_of(self._system):  # its initial states are given as values, so there is no call to repeat
+            return
         # Last process first: a process object that several pids share must not remember the last pid.
         for pid, process in reversed([*enumerate(self._system.processes)]):
             first = self._semantics.starts[pid]
@@ -141,6 +159,31 @@ class Repetition:
         for observation in reversed(answers.observations):
             prepare()
             self._verify_observation(observation)
+        for state in reversed(answers.actions.states):
+            self._verify_actions(state, answers.actions.transitions(state), prepare)
+
+    def _verify_actions(self, state: Value, first: set[tuple[str, Value]], prepare: Callable[[], None]) -> None:
+        process = variables_of(self._system)
+        assert process is not None
+        given = in_reverse(state)
+        again: set[tuple[str, Value]] = set()
+        for name in process.names:
+            prepare()
+            try:
+                successors = process.successors(name, given)
+            except (MemoryError, ModelError):
+                raise
+            except Exception as error:  # the first call did not raise, so this counts as a different result
+                successors = [describe(error)]
+            for after in successors:
+                if after != state:
+                    again.add((name, after))
+        if again != first:
+            name = min(name for name, _ in again ^ first)
+            raise ModelError(
+                f"the action {name} is not deterministic: in the state {state!r}, a second call has another result. "
+                f"For a choice, yield each alternative. Hint: {REMEDY}"
+            )
 
     def verify_result(self, pid: int, before: Value, input: Value, first: Answer) -> None:
         """Execute a step again. Raises ModelError if the result differs from the first one."""

@@ -14,6 +14,7 @@ from typing import Any, Literal, NamedTuple
 from msgspec import Struct
 from msgspec.structs import astuple
 
+from raftproof.engine.audit.determinism import ActionCalls, Answers
 from raftproof.engine.result import Unused
 from raftproof.engine.semantics import Semantics, execute_step
 from raftproof.model import START, Deliver, Envelope, Step, Value
@@ -31,15 +32,13 @@ class ValueGroup(NamedTuple):
 class Usage:
     """The inputs and messages of a complete search.
 
-    `states` has each (pid, state) that was reached, `steps` each (pid, state, input) that the constraint has allowed.
+    `steps` contains each (pid, state, input) that the constraint has allowed.
     """
 
-    def __init__(
-        self, semantics: Semantics, states: Sequence[tuple[int, Value]], steps: Iterable[tuple[Any, ...]]
-    ) -> None:
+    def __init__(self, semantics: Semantics, answers: Answers, steps: Iterable[tuple[Any, ...]]) -> None:
         self._processes = semantics.system.processes
         self._sent = set(semantics.initial_messages)
-        self._states = states
+        self._states = answers.inputs
         self._delivered: dict[tuple[int, Value], set[Value]] = defaultdict(set)
         """By (pid, state): its successors by explored deliveries."""
         effective = set()
@@ -51,11 +50,12 @@ class Usage:
                     self._sent.update(semantics.envelopes(pid, step.sends))
                 if isinstance(input, Deliver):
                     self._delivered[pid, before].add(step.state)
-        offers = {(pid, semantics.inputs(pid, state)) for pid, state in states}
+        offers = {(pid, semantics.inputs(pid, state)) for pid, state in self._states}
         self._offered = {self._group_of(pid, input) for pid, inputs in offers for input in inputs}
         """The groups of inputs that some state offers."""
         self._effective = {self._group_of(pid, input) for pid, input in effective}
         """The groups of inputs and messages that had an effect."""
+        self._offered |= {self._group_of(0, name) for name in unused_actions(answers.actions)}
 
     def unused(self, skips_deliveries: bool) -> tuple[Unused, ...]:
         """Return the groups without any effect.
@@ -88,6 +88,16 @@ class Usage:
         if isinstance(input, Deliver):
             return ValueGroup(process, "message", group_name(input.message))
         return ValueGroup(process, "input", group_name(as_named(input)))
+
+
+def unused_actions(calls: ActionCalls) -> set[str]:
+    """Return the names of the actions that changed no state."""
+    unused = set(calls.names)
+    for state in calls.states:
+        unused -= {name for name, _ in calls.transitions(state)}
+        if not unused:
+            break
+    return unused
 
 
 def has_effect(before: Value, step: Step) -> bool:

@@ -103,7 +103,7 @@ class Explorer:
 
 
 def first_steps_of(system: System) -> Sequence[tuple[int, Step]]:
-    return () if variables_of(system) else Semantics(system).first_steps
+    return Semantics(system).first_steps
 
 
 def order_of_option(step: NarratedStep) -> tuple[int, bool, int]:
