@@ -107,10 +107,10 @@ def parse_network(name: str) -> Network:
     return Network(one_of("network", name, names))
 
 
-def has_bounds(context: typer.Context) -> bool:
-    """Return whether the command line names a bound, even with its default value."""
-    sources = (context.get_parameter_source(field.name) for field in fields(Bounds))
-    return any(source and source.name == "COMMANDLINE" for source in sources)
+def named_bounds(context: typer.Context) -> set[str]:
+    """Return the bounds that the command line names, even with their default values."""
+    sources = {field.name: context.get_parameter_source(field.name) for field in fields(Bounds)}
+    return {name for name, source in sources.items() if source and source.name == "COMMANDLINE"}
 
 
 def refuse_for_model(context: typer.Context, allowed: Collection[str]) -> None:

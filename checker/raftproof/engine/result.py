@@ -196,6 +196,9 @@ class Result:
     unused: tuple[Unused, ...] | None = None
     """The inputs and messages without any effect. None if not `complete`, or without `System.audit`."""
 
+    rounds: int | None = None
+    """The number of rounds, if a search round by round has decided."""
+
     @property
     def arcs(self) -> frozenset[Arc]:
         """The code of the model that a complete exploration has executed, if that was measured."""

@@ -104,6 +104,11 @@ class RaftCheck:
     tour: str | None = None
     """The name of a tour to follow, instead of all behaviours."""
 
+    @property
+    def goes_by_terms(self) -> bool:
+        """Whether the check explores term by term, which covers any number of crashes at no extra cost."""
+        return False
+
     def parts(self, case: Case) -> list[Case]:
         """Divide a case by the terms of its next events of one kind; return [] if it cannot be divided."""
         rest = [event.kind for event in events_of(self.bounds)[len(case) :]]

@@ -24,6 +24,9 @@ HOLDS_WITH_TOURS = "all properties are true in all explorations; a tour has only
 
 MAX_UNUSED_LINES = 10
 
+MAX_UNDECIDED_LINES = 3
+"""If a stopped search leaves more properties undecided, the report only counts them."""
+
 MARKS = {
     # of explorations
     "holds": "✓",
@@ -72,6 +75,8 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str]) -> Iter
     yield from row("warning", result.warning)
     yield from _bounds_row(bounds)
     yield from rows
+    if not result.mode:  # it was stopped before any search had reported its statistics
+        return
     if result.cases > 1:
         yield from row("split", f"into {result.cases:,} cases; states and steps are sums, memory is the maximum")
     yield from row("explored", _explored_text(result))
@@ -91,6 +96,8 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str]) -> Iter
     undecided = sum(each.verdict == "inconclusive" for each in result.properties)
     if result.counterexample and (not result.complete or undecided > 1):
         yield from _violated_lines(result.properties, titles)
+    elif undecided > MAX_UNDECIDED_LINES:
+        yield from row("undecided", f"{undecided} properties, none of which was found to be violated")
     else:
         yield from _property_lines(result.properties, titles, _status_text)
 

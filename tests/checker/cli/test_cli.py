@@ -83,7 +83,7 @@ def test_spec_reports_an_unwritable_output(tmp_path: Path, capsys: pytest.Captur
 def test_holds(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(SMALL, capsys)
     assert code == 0
-    assert out.startswith("HOLDS: every behaviour within the bounds was explored")
+    assert "\n\nHOLDS: every behaviour within the bounds was explored" in out
     assert "2 servers, 1 term, 1 write, 0 crashes, 0 reads, 0 heartbeats" in out
     assert "✓ Leader Completeness" in out
 
@@ -91,7 +91,7 @@ def test_holds(capsys: pytest.CaptureFixture[str]) -> None:
 def test_violated(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run([*BROKEN, "--property", "Election Safety"], capsys)
     assert code == 1
-    assert out.startswith("VIOLATED")
+    assert "\n\nVIOLATED" in out
     assert "Election Safety is violated after 2 steps:\n  1. s" in out
     assert "role: follower → leader" in out
 
@@ -99,14 +99,14 @@ def test_violated(capsys: pytest.CaptureFixture[str]) -> None:
 def test_inconclusive(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(["check", "--servers", "3", "--max-states", "50"], capsys)
     assert code == 3
-    assert out.startswith("INCONCLUSIVE")
+    assert "\n\nINCONCLUSIVE" in out
     assert "limit     max_states=50" in out
 
 
 def test_vacuous(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(["check", "--terms", "1", "--writes", "0", "--cut", "0-1,0-2,1-2"], capsys)
     assert code == 4
-    assert out.startswith("VACUOUS")
+    assert "\n\nVACUOUS" in out
     assert "✗ A leader is elected: missing" in out
 
 
@@ -132,7 +132,7 @@ def test_json_in_a_file_leaves_the_text(tmp_path: Path, capsys: pytest.CaptureFi
     file = tmp_path / "deep" / "result.json"
     code, out, _ = run([*BROKEN, "--json", str(file)], capsys)
     assert code == 1
-    assert out.startswith("VIOLATED")
+    assert "\n\nVIOLATED" in out
     document = json.loads(file.read_text())
     assert document["verdict"] == "violated"
     assert document["mutant"] == "half-rounded-down"
@@ -444,7 +444,7 @@ sys.exit(main())
 @pytest.mark.parametrize(
     ("arguments", "statistic"),
     [
-        (["check", "--servers", "5", "--terms", "3", "--writes", "3"], r"explored  ([\d,]+) states"),
+        (["check", "--servers", "5", "--terms", "3", "--writes", "3", "--workers", "1"], r"explored  ([\d,]+) states"),
         thorough(["simulate", "--servers", "7", "--walks", "100000"], r" ([\d,]+) steps in all"),
     ],
     ids=["check", "simulate"],
@@ -474,7 +474,7 @@ def test_ctrl_c_gives_the_partial_statistics_and_exit_code_3(
             process.kill()
     err = progress.read_text()
     assert process.returncode == 3, err
-    assert out.startswith("INCONCLUSIVE")
+    assert "INCONCLUSIVE: " in out
     assert "limit     interrupted" in out
     assert int(re.search(statistic, out)[1].replace(",", "")) > 1  # type: ignore[index]
     assert "Traceback" not in err
@@ -582,7 +582,7 @@ def test_a_terminal_without_the_characters_still_gets_the_verdict() -> None:
     command = [sys.executable, "-m", "raftproof", *SMALL, "--mode", "reference"]
     environment = {**os.environ, "PYTHONIOENCODING": "latin-1"}
     done = subprocess.run(command, capture_output=True, env=environment, check=False)
-    assert (done.returncode, done.stdout[:6]) == (0, b"HOLDS:")
+    assert (done.returncode, b"\nHOLDS:" in done.stdout) == (0, True)
 
 
 def test_a_full_disk_is_one_line() -> None:

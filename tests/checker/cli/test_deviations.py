@@ -103,7 +103,7 @@ def test_a_harmless_deviation_is_no_violation(command: str, capsys: Capture) -> 
 @pytest.mark.usefixtures("few_continuations")
 def test_the_report_of_a_deviation_says_that_the_proof_does_not_apply(tmp_path: Path, capsys: Capture) -> None:
     _, out, _ = run(f"check {SMALL} {DIFFERENT} --save {tmp_path}".split(), capsys)
-    assert out.startswith("DEVIATES")
+    assert "\n\nDEVIATES" in out
     assert "The proof does not cover these rules" in out
     assert run(shlex.split(out.split("To repeat it: raftproof ")[1]), capsys)[0] == 5
 

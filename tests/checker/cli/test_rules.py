@@ -59,7 +59,7 @@ def test_the_rules_decide_the_verdict(command: str, capsys: Capture) -> None:
 @pytest.mark.parametrize("command", [f"check {SMALL}", "simulate --seed 1 --walks 1 --steps 100"])
 def test_a_rule_that_exits_is_not_a_pass(command: str, capsys: Capture) -> None:
     code, out, err = run([*command.split(), "--rules", "mine:Exits"], capsys)
-    assert (code, out) == (2, "")
+    assert (code, "HOLDS" in out, "VIOLATED" in out) == (2, False, False)
     assert "raised SystemExit(0) at" in err
     assert "mine.py:13" in err
 

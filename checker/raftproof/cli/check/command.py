@@ -1,9 +1,9 @@
 """`raftproof check`: explore every behaviour of small clusters."""
 
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import redirect_stdout
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
 from typing import Annotated, Any, NamedTuple
@@ -13,15 +13,19 @@ import typer
 from raftproof import engine
 from raftproof.budget import SearchLimits, default_memory
 from raftproof.cli import options as o
-from raftproof.cli.bounds import has_bounds, parse_bounds, refuse_for_model, with_bounds
+from raftproof.cli.bounds import named_bounds, parse_bounds, refuse_for_model, with_bounds
+from raftproof.cli.check.levels import LevelResult, plan_levels, run_levels
+from raftproof.cli.check.levels_report import level_line, levels_report, levels_title
 from raftproof.cli.check.models import arcs_in, model_report
+from raftproof.cli.check.options import CheckOptions
 from raftproof.cli.check.report import result_report
+from raftproof.cli.check.search import CheckWithProgress, search_level
 from raftproof.cli.check.suite import exploration_documents, exploration_line, suite_as_commands, suite_title
 from raftproof.cli.exits import EXIT_CODES, SUCCESS
 from raftproof.cli.output import STDOUT, print_report, print_text, write_json
 from raftproof.cli.progress import progress_on_stderr
 from raftproof.engine import MODES, Mode, Result, TooManyStatesError, state_graph
-from raftproof.engine.case_split import Case, CaseSplit
+from raftproof.engine.subsumption.search import refuse_unless_valid
 from raftproof.errors import UsageError
 from raftproof.files import require_directory, require_writable, write_file
 from raftproof.model import Property, System
@@ -38,7 +42,7 @@ from raftproof.raft.suite.results import SuiteResults, collect_results
 from raftproof.raft.suite.runs import run_suite
 from raftproof.raft.system import raft_system
 from raftproof.report import dot, graphml
-from raftproof.tasks import Tasks, require_valid_workers, tasks_on
+from raftproof.tasks import Tasks, tasks_on
 from raftproof.wording import counted
 
 MAX_CASES = 1_000
@@ -59,7 +63,9 @@ MODE = SEARCH.option(
     "[default: the fastest that applies]",
 )
 SYMMETRY = SEARCH.flag("Explore states that differ only in the servers' names once.")
-MAX_MEMORY = o.LIMITS.option("SIZE", "Divide the exploration into cases to stay near this size, such as 8G.")
+MAX_MEMORY = o.LIMITS.option(
+    "SIZE", "Divide the exploration into cases to stay near this size, such as 8G. [default: 3/4 of the memory]"
+)
 CASES = o.PARALLEL.option("N", "Divide the exploration into at least N cases, if the bounds allow.")
 CHECKPOINT = o.PARALLEL.option("DIR", "Save finished cases here, and skip those that are saved.")
 EXPLORATION = SEARCH.option("NAME", "Run only this part of the suite; --list has the names. May be repeated.")
@@ -69,26 +75,6 @@ GRAPH = o.OUTPUT.option(
     "Write all states and transitions as a graph: FILE.graphml, or FILE.dot (FILE.gv) for Graphviz. Implies "
     "--mode bfs. The graph is complete even if a violation or a limit ends the exploration.",
 )
-
-
-@dataclass(frozen=True)
-class CheckOptions:
-    """The options that apply to the suite and to a single exploration."""
-
-    variant: str | None
-    only: Sequence[str]
-    mode: Mode | None
-    symmetry: bool
-    limits: SearchLimits
-    workers: int | None
-    ray: str | None
-    json: str | None
-    save: Path | None
-
-    def __post_init__(self) -> None:
-        require_writable(self.json)
-        require_directory(self.save, "--save")
-        require_valid_workers(self.workers)
 
 
 class GraphOptions(NamedTuple):
@@ -131,9 +117,12 @@ def check(
     Without bounds, a suite of explorations runs on all cores. Together they execute every rule of the implementation,
     let each pair of features meet, and give every input to every role.
 
-    Any bound, such as --servers, selects one exploration; the other bounds then have their defaults. Within the bounds,
-    every order of timeouts, requests, deliveries, losses, duplications and crashes is explored. The report names the
-    bounds, and the rules that never ran. Liveness and availability are then checked only with --property.
+    Any bound, such as --servers, selects one exploration. Unless you name them, --terms, --writes and --crashes grow
+    to their defaults in a few levels. After a limit or Ctrl-C, the report names the largest bounds that hold and a
+    command to try next. Limits count for all levels together, and large levels use all cores.
+
+    Within the bounds, every order of timeouts, requests, deliveries, losses, duplications and crashes is explored. The
+    report names the rules that never ran. Liveness and availability are then checked only with --property.
     After a step that the specification forbids, the search continues, also beyond the bounds, for a violated property.
 
     With MODEL, a model of your own is explored instead of Raft. For another library, use `raftproof judge adapter`.
@@ -152,7 +141,7 @@ def check(
       raftproof check examples/peterson.py
       raftproof check examples/textbook/token_ring.py --set N=4
       raftproof check --mutant vote-for-whoever-asks-first --property leader-completeness --save found
-      raftproof check --servers 5 --terms 1 --writes 0 --crashes 0
+      raftproof check --servers 5 --max-seconds 60
       raftproof check --servers 2 --network fifo
       raftproof check --writes 0 --crashes 0 --changes 1 --spares 1
       raftproof check --servers 2 --terms 1 --graph states.dot
@@ -168,6 +157,8 @@ def check(
         symmetry=symmetry,
         limits=SearchLimits(max_states, max_depth, max_seconds, o.parse_memory(max_memory)),
         workers=workers,
+        cases=cases,
+        checkpoint=checkpoint,
         ray=ray,
         json=json,
         save=save,
@@ -176,10 +167,10 @@ def check(
         return check_model(context, model, settings or (), options)
     refuse_given({"--set": settings}, "is for a model of your own: give its file")
     of_one = {"--graph": graph, "--cases": cases, "--checkpoint": checkpoint}
-    if has_bounds(context) and not list_only:
+    if (named := named_bounds(context)) and not list_only:
         refuse_given({"--exploration": exploration}, "cannot be combined with bounds: it has its own")
         graph_options = GraphOptions(graph, graph_max_states) if graph else None
-        return check_bounds(bounds, options, cases, checkpoint, graph_options)
+        return check_bounds(bounds, named, options, graph_options)
     refuse_given(of_one, "is for one exploration, not for the suite: give a bound, such as --servers 3")
     return check_suite(options, exploration or (), list_only)
 
@@ -245,10 +236,10 @@ def watch_suite(
     return results
 
 
-def check_bounds(
-    bounds: Bounds, options: CheckOptions, cases: int | None, checkpoint: Path | None, graph: GraphOptions | None
-) -> int:
-    """Run one exploration, and print its result; return the exit code."""
+def check_bounds(bounds: Bounds, named: Collection[str], options: CheckOptions, graph: GraphOptions | None) -> int:
+    """Explore growing bounds, of which the `named` ones are fixed, and print the result; return the exit code."""
+    o.require_range("--cases", options.cases, 1, MAX_CASES)
+    require_directory(options.checkpoint, "--checkpoint")
     rules = variant_named(options.variant)
     available = list(raft_properties(bounds, rules))
     if options.only:
@@ -262,45 +253,35 @@ def check_bounds(
         mode = mode or "bfs"
         require_graph(graph, mode)
     system = raft_system(bounds, rules)
+    if mode in ("abstraction", "subsumption"):  # the engine would refuse only after the bounds are printed
+        refuse_unless_valid(system, properties, mode)
     # The graph comes first: if it is too large, the user need not wait for the exploration to learn that.
     graph_line = save_graph(graph, system, properties, options.symmetry) if graph else None
 
     problem = CheckWithProgress(bounds, options.variant, tuple(names), mode, options.symmetry, code_of(options.variant))
-    if any(value is not None for value in (options.limits.max_memory, options.ray, cases, checkpoint)):
-        result = explore_in_cases(problem, options, cases, checkpoint)
-    else:
-        with progress_on_stderr("check") as progress:
-            result = problem.check((), workers=options.workers, progress=progress, **asdict(options.limits))
-    report = result_report(result, bounds, options.variant, options.save)
-    print_report(report, options.json)
+    # The report of a graph must be about the same bounds as the graph, which are known to be small.
+    plan = [problem] if graph else plan_levels(problem, named, options.only)
+    levels = watch_levels(plan, options)
+    print_report(levels_report(problem, levels, options), options.json)
     if graph_line:
         print_text(f"\n{graph_line}", options.json)
-    return EXIT_CODES[result.verdict]
+    return EXIT_CODES[levels[-1].result.verdict]
 
 
-class CheckWithProgress(RaftCheck):
-    """A check whose cases report their progress from their own processes."""
+def watch_levels(plan: Sequence[RaftCheck], options: CheckOptions) -> list[LevelResult]:
+    """Print the bounds, then run the levels and print each as it ends."""
+    # The stream is chosen now, because stdout is redirected while Ray runs.
+    echo = partial(print, file=sys.stderr if options.json == STDOUT else sys.stdout, flush=True)
 
-    def check(self, case: Case, **options: Any) -> Result:
-        with progress_on_stderr(f"check ({self.name(case)})", may_redraw=False) as progress:
-            options.setdefault("progress", progress)
-            return super().check(case, **options)
+    def print_level(level: LevelResult) -> None:
+        if len(plan) > 1:
+            echo(level_line(level))
 
-
-def explore_in_cases(problem: RaftCheck, options: CheckOptions, cases: int | None, checkpoint: Path | None) -> Result:
-    o.require_range("--cases", cases, 1, MAX_CASES)
-    require_directory(checkpoint, "--checkpoint")
-    if cases is None:  # a single case would leave nothing to resume or to distribute
-        cases = 2 if checkpoint or options.ray else 1
-    limits = options.limits
     with tasks_on(options.workers, options.ray) as tasks:
-        if limits.max_memory is None and tasks.shares_memory:
-            limits = replace(limits, max_memory=default_memory())
-        return CaseSplit(problem, tasks, limits, checkpoint, print_note).run(cases)
-
-
-def print_note(text: str) -> None:
-    typer.echo(f"check: {text}", err=True)
+        echo(levels_title(plan))
+        levels = run_levels(plan, options.limits, partial(search_level, plan[-1], options, tasks), print_level)
+    echo()
+    return levels
 
 
 def require_graph(graph: GraphOptions, mode: Mode | None) -> None:

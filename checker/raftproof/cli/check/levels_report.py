@@ -1,0 +1,112 @@
+"""The report of `raftproof check` with bounds: a line for each level, and what to try after an early end."""
+
+import shlex
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+from raftproof.budget import LimitKind
+from raftproof.cli.check.levels import LevelResult, plan_levels
+from raftproof.cli.check.options import CheckOptions
+from raftproof.cli.check.report import ResultReport, result_report
+from raftproof.errors import UsageError
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.case_split import RaftCheck
+from raftproof.raft.rules import variant_options, variant_text
+from raftproof.report.wrapping import wrapped, wrapped_list
+from raftproof.wording import counted
+
+MARKS = {"holds": "✓", "vacuous": "-", "deviates": "≠", "violated": "✗", "inconclusive": "?"}
+
+
+def levels_title(plan: Sequence[RaftCheck]) -> str:
+    words = plan[-1].bounds.in_words() + variant_text(plan[-1].variant)
+    lines = wrapped_list(f"{words}.".split(", "), ",", "Checking ")
+    if len(plan) > 1:
+        lines.append(f"The bounds that you did not name grow in {len(plan)} levels:")
+    return "\n".join(lines)
+
+
+def level_words(level: LevelResult) -> str:
+    """Return the size of the cluster, and the bounds that may differ between levels."""
+    bounds = level.bounds
+    is_unlimited = level.result.rounds is not None and bounds.crashes > 0
+    crashes = "any number of crashes" if is_unlimited else counted(bounds.crashes, "crash", "crashes")
+    numbers = [counted(bounds.servers, "server"), counted(bounds.terms, "term"), counted(bounds.writes, "write")]
+    return ", ".join([*numbers, crashes])
+
+
+def level_line(level: LevelResult) -> str:
+    result = level.result
+    outcome = {"vacuous": "no violation, but vacuous", "inconclusive": "stopped"}.get(result.verdict, result.verdict)
+    if result.counterexample and result.bounds != level.bounds.to_dict():
+        outcome = "deviates, violated in other bounds"  # the search leaves the bounds after a deviation
+    states = f"{counted(result.states, 'state')}, " if result.states else ""
+    return f"  {MARKS[result.verdict]} {level_words(level)}: {outcome} ({states}{result.seconds:.0f} s)"
+
+
+def levels_report(problem: RaftCheck, levels: Sequence[LevelResult], options: CheckOptions) -> ResultReport:
+    """Return the report of the last level. If it is inconclusive, add what is known and what to try next."""
+    last = levels[-1]
+    report = result_report(last.result, last.bounds, options.variant, options.save)
+    largest = next((level for level in reversed(levels) if level.result.verdict == "holds"), None)
+    document = report.document | {
+        "requested_bounds": problem.bounds.to_dict(),
+        "largest_bounds_that_hold": largest.bounds.to_dict() if largest else None,
+        "levels": [
+            {
+                "bounds": bounds.to_dict(),
+                "verdict": result.verdict,
+                "states": result.states,
+                "seconds": round(result.seconds, 3),
+            }
+            for bounds, result in levels
+        ],
+    }
+    lines = [report.text]
+    if last.result.verdict == "inconclusive":
+        known = f"The largest bounds that hold: {level_words(largest)}." if largest else "No bounds were shown to hold."
+        lines += ["", *wrapped(known), *advice_lines(problem, levels, options)]
+    return ResultReport(document, "\n".join(lines))
+
+
+def advice_lines(problem: RaftCheck, levels: Sequence[LevelResult], options: CheckOptions) -> list[str]:
+    """Return the commands to try after the last level was stopped. They are not wrapped, because they get copied."""
+    bounds, result = levels[-1]
+    stopped = replace(problem, bounds=bounds)
+    lines = []
+    if len(levels) == 1 and (smaller := smaller_bounds(stopped, options.only)):
+        lines += ["To check smaller bounds:", f"  {check_command(smaller, options)}"]
+    if result.has_reached(LimitKind.MEMORY):
+        if options.limits.max_memory is None and result.cases == 1 and stopped.parts(()):
+            lines += ["To divide the search until it fits in memory:", f"  {check_command(bounds, options)} --cases 2"]
+    elif options.checkpoint:
+        lines.append(f"To continue from {options.checkpoint}, repeat the command with a higher limit or none.")
+    else:
+        lines += ["To check the unfinished bounds without a limit:", f"  {check_command(bounds, options)}"]
+    unrestricted = replace(problem.bounds, candidates={}, cut=())  # `simulate` has neither option
+    simulate = f"raftproof simulate {unrestricted.as_options()} {shlex.join(variant_options(options.variant))}"
+    return [*lines, "To look for violations in random walks:", f"  {simulate.rstrip()}"]
+
+
+def smaller_bounds(problem: RaftCheck, only: Sequence[str]) -> Bounds | None:
+    """Return bounds to suggest if those that the user named are too large; None if there is no obvious choice."""
+    *smaller, _ = plan_levels(problem, named=(), only=only)
+    if smaller:
+        return smaller[-1].bounds
+    with suppress(UsageError):  # another bound may name the last server
+        return replace(problem.bounds, servers=problem.bounds.servers - 1)
+    return None
+
+
+def check_command(bounds: Bounds, options: CheckOptions) -> str:
+    """Return the command that checks the same rules and properties in the same way, within other bounds."""
+    words = variant_options(options.variant)
+    for name in options.only:
+        words += ["--property", name]
+    for option, value in {"--mode": options.mode, "--ray": options.ray, "--cases": options.cases}.items():
+        if value:
+            words += [option, str(value)]
+    if not options.symmetry:
+        words.append("--no-symmetry")
+    return f"raftproof check {bounds.as_options()} {shlex.join(words)}".rstrip()
