@@ -6,9 +6,10 @@ survivors can commit a new write. All messages in flight are lost; the survivors
 If the members change in the run, only failures that leave a live quorum count: then a new write must be possible.
 """
 
-from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from raftimpl.core.raft import Raft
@@ -19,6 +20,7 @@ from raftproof.engine.checking import without_garbage_collection
 from raftproof.engine.protocol import SearchOptions
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.properties.availability import (
+    FAILED,
     Continuations,
     Nodes,
     NonRaisingServer,
@@ -28,7 +30,9 @@ from raftproof.raft.properties.availability import (
     has_live_quorum,
 )
 from raftproof.raft.properties.views import entries_committed
+from raftproof.raft.rules import variant_named
 from raftproof.raft.system import raft_system
+from raftproof.tasks import Tasks
 from raftproof.wording import counted
 
 if TYPE_CHECKING:
@@ -44,6 +48,10 @@ RUNS = {
     5: Bounds(servers=5, terms=1, writes=0),
 }
 """Bounds of the run before the failure, by cluster size."""
+
+
+MIN_PARALLEL_VECTORS = 200
+"""Smaller rows are computed in this process, because workers take time to start."""
 
 
 def runs_with_changes(changes: int) -> dict[int, Bounds]:
@@ -124,25 +132,35 @@ class FailureTable:
 
 
 def explore_failures(
-    max_servers: int,
-    variant: type[Raft] = Raft,
+    sizes: Iterable[int],
+    variant: type[Raft] | str = Raft,
     max_seconds: float | None = None,
     progress: Callable[[SearchProgress], None] | None = None,
     runs: Mapping[int, Bounds] = RUNS,
     pre_vote: bool = False,
+    *,
+    tasks: Tasks | None = None,
+    on_row: Callable[[FailureRow], None] = lambda _: None,
 ) -> FailureTable:
-    """Find out how many failures clusters of 1 to `max_servers` servers survive.
+    """Find out how many failures clusters of some sizes survive. Raises UsageError for an invalid limit.
 
-    `variant` is the protocol, possibly a broken one. With `pre_vote`, servers start an election only if they would win
-    it (PreVote): a wrong rule can make them always refuse each other. Ctrl-C and `max_seconds` end the search.
-    Unfinished rows are left out, so every row in the table is certain. Raises UsageError for an invalid limit.
+    Args:
+        sizes: The cluster sizes, one for each row.
+        variant: The rules, or their name for `variant_named`. Workers need the name if the class cannot be pickled.
+        max_seconds: The time limit. After it or Ctrl-C, unfinished rows are omitted, so every returned row is certain.
+        progress: Called a few times per second while a run is explored.
+        runs: The bounds of the run before the failures, by cluster size.
+        pre_vote: Whether servers use PreVote, with which a wrong rule can make them always refuse each other.
+        tasks: The workers that compute the cells of a row. By default, this process does.
+        on_row: Called with each row as soon as it is finished.
     """
-    builder = RowBuilder(variant, max_seconds, progress)
+    builder = RowBuilder(variant, max_seconds, progress, tasks or Tasks())
     limit = None
     try:
         with without_garbage_collection():
-            for servers in range(1, max_servers + 1):
+            for servers in sizes:
                 builder.add_row(replace(runs[servers], pre_vote=pre_vote))
+                on_row(builder.rows[-1])
     except UnfinishedError as unfinished:
         limit = str(unfinished)
     except KeyboardInterrupt:
@@ -150,12 +168,74 @@ def explore_failures(
     return FailureTable(tuple(builder.rows), limit, builder.budget.seconds)
 
 
+class CellTask(NamedTuple):
+    """The situations in which the same servers have failed. Their searches share no state with those of other tasks."""
+
+    bounds: Bounds
+    variant: type[Raft] | str
+    failed: tuple[int, ...]
+    situations: Counter[Situation]
+    limits: SearchLimits
+
+
+def search_situations(task: CellTask) -> tuple[Cell, int]:
+    """Return a task's part of its cell, and the number of hopeless states visited. Raises UnfinishedError."""
+    tick = partial(require_time, Budget(task.limits, None))
+    # One for all situations: a state that cannot reach a new write need not be searched again.
+    continuations = Continuations(task.bounds, rules_class(task.variant), tick)
+    lengths: dict[Situation, int] = {}
+    examples: dict[bool, CellExample] = {}
+    with without_garbage_collection():
+        for situation in task.situations:
+            tick()
+            found = continuations.search(situation)
+            lengths[situation] = found.length if found else 0
+            examples.setdefault(found is not None, CellExample(situation, found))
+    cell = Cell(
+        failures=len(task.failed),
+        situations=task.situations.total(),
+        possible=sum(task.situations[situation] for situation, length in lengths.items() if length),
+        different=len(task.situations),
+        longest=max(lengths.values(), default=0),
+        possible_example=examples.get(True),
+        impossible_example=examples.get(False),
+    )
+    return cell, len(continuations.hopeless)
+
+
+def merge_cells(parts: Sequence[Cell]) -> Cell:
+    return Cell(
+        failures=parts[0].failures,
+        situations=sum(part.situations for part in parts),
+        possible=sum(part.possible for part in parts),
+        different=sum(part.different for part in parts),
+        longest=max(part.longest for part in parts),
+        possible_example=next((part.possible_example for part in parts if part.possible_example), None),
+        impossible_example=next((part.impossible_example for part in parts if part.impossible_example), None),
+    )
+
+
+def rules_class(variant: type[Raft] | str) -> type[Raft]:
+    return variant_named(variant) if isinstance(variant, str) else variant
+
+
+def require_time(budget: Budget) -> None:
+    limit = budget.limit_reached(0, 0, 0, 0)
+    if limit is not None:
+        raise UnfinishedError(str(limit))
+
+
 class RowBuilder:
     """Computes rows while there is time. All methods raise UnfinishedError when time is up."""
 
     def __init__(
-        self, variant: type[Raft], max_seconds: float | None, progress: Callable[[SearchProgress], None] | None
+        self,
+        variant: type[Raft] | str,
+        max_seconds: float | None,
+        progress: Callable[[SearchProgress], None] | None,
+        tasks: Tasks,
     ) -> None:
+        self._tasks = tasks
         self._variant = variant
         self._max_seconds = max_seconds
         self._progress = progress
@@ -169,57 +249,56 @@ class RowBuilder:
         run = self._run(bounds)
         self._note(f"failures of {size}")
         reached = dict.fromkeys(Reached(nodes, entries_committed(history)) for nodes, history in run.configurations())  # type: ignore[arg-type]
-        # One for all cells: a state that cannot reach a new write need not be searched again from another situation.
-        continuations = Continuations(bounds, self._variant, self._tick)
-        found = (self._cell(failures, reached, continuations, bounds) for failures in range(bounds.all_servers + 1))
-        cells = tuple(cell for cell in found if cell.situations)
-        seconds = self.budget.seconds - begun
-        self.rows.append(FailureRow(bounds, run.states, len(reached), len(continuations.hopeless), seconds, cells))
+        tasks = self._tasks if self._tasks.width > 1 and len(reached) >= MIN_PARALLEL_VECTORS else Tasks()
+        parts: dict[int, list[Cell]] = defaultdict(list)
+        hopeless = 0
+        for part, visited in self._search(tasks, self._cell_tasks(bounds, reached)):
+            parts[part.failures].append(part)
+            hopeless += visited
+        cells = tuple(merge_cells(parts[failures]) for failures in sorted(parts))
+        self.rows.append(FailureRow(bounds, run.states, len(reached), hopeless, self.budget.seconds - begun, cells))
+
+    def _search(self, tasks: Tasks, pending: Iterable[CellTask]) -> list[tuple[Cell, int]]:
+        """Return the results in a fixed order, so that the examples do not depend on which worker is faster."""
+        results = {}
+        try:
+            for task, result in tasks.completed(search_situations, pending, tasks.width, in_new_process=False):
+                if result is None:
+                    raise UnfinishedError("a worker was lost, perhaps for lack of memory")
+                results[task.failed] = result
+        except UnfinishedError:
+            require_time(self.budget)  # names the user's time limit, whereas the task knows only the time that was left
+            raise
+        return [results[failed] for failed in sorted(results)]
 
     def _run(self, bounds: Bounds) -> "SubsumptionSearch":
         from raftproof.engine.subsumption.search import SubsumptionSearch  # importing compiled code is slow
 
-        system = raft_system(bounds, self._variant, NonRaisingServer)
+        system = raft_system(bounds, rules_class(self._variant), NonRaisingServer)
         left = None if self._max_seconds is None else max(0.0, self._max_seconds - self.budget.seconds)
-        run = SubsumptionSearch(system, (), SearchOptions(SearchLimits(max_seconds=left), self._progress))
+        run = SubsumptionSearch(
+            system, (), SearchOptions(SearchLimits(max_seconds=left), self._progress, workers=self._tasks.width)
+        )
         run.run()
         if run.counterexample is not None:
             raise UnfinishedError(f"a server raised {run.counterexample.error}")
-        self._tick()
+        require_time(self.budget)
         if not run.visited_all:
             raise UnfinishedError(str(run.limit))
         return run
 
-    def _cell(self, failures: int, reached: Iterable[Reached], continuations: Continuations, bounds: Bounds) -> Cell:
-        """Return the result for a number of failures; if the members change, only for those that leave a quorum."""
-        times = Counter(
-            situation
-            for nodes, committed in reached
-            for situation in after_failures(nodes, failures)
-            if not bounds.changes or has_live_quorum(situation, committed, bounds)
-        )
-        lengths: dict[Situation, int] = {}
-        examples: dict[bool, CellExample] = {}
-        for situation in times:
-            self._tick()
-            found = continuations.search(situation)
-            lengths[situation] = found.length if found else 0
-            examples.setdefault(found is not None, CellExample(situation, found))
-        return Cell(
-            failures=failures,
-            situations=times.total(),
-            possible=sum(times[situation] for situation, length in lengths.items() if length),
-            different=len(times),
-            longest=max(lengths.values(), default=0),
-            possible_example=examples.get(True),
-            impossible_example=examples.get(False),
-        )
+    def _cell_tasks(self, bounds: Bounds, reached: Iterable[Reached]) -> Iterator[CellTask]:
+        """Yield a task for each set of failed servers; if the members change, only for those that leave a quorum."""
+        for failures in range(bounds.all_servers + 1):
+            by_failed: dict[tuple[int, ...], Counter[Situation]] = defaultdict(Counter)
+            for nodes, committed in reached:
+                for situation in after_failures(nodes, failures):
+                    if not bounds.changes or has_live_quorum(situation, committed, bounds):
+                        failed = tuple(pid for pid, node in enumerate(situation) if node is FAILED)
+                        by_failed[failed][situation] += 1
+            for failed, situations in by_failed.items():
+                yield CellTask(bounds, self._variant, failed, situations, self.budget.remaining_limits())
 
     def _note(self, text: str) -> None:
         if self._progress:
             self._progress(SearchProgress(0, 0, 0, 0, self.budget.seconds, text))
-
-    def _tick(self) -> None:
-        limit = self.budget.limit_reached(0, 0, 0, 0)
-        if limit is not None:
-            raise UnfinishedError(str(limit))

@@ -47,6 +47,7 @@ from raftproof.raft.properties.availability import (
     after_failures,
     reaches_goal,
 )
+from raftproof.tasks import tasks_on
 from tests.conftest import ROOT
 from tests.structure.outputs import is_shown
 from tests.support.marks import thorough
@@ -92,6 +93,27 @@ def test_the_table_for_up_to_five_servers(tmp_path: Path, capsys: pytest.Capture
         assert (cell["impossible_example"] is None) == (cell["answer"] == "yes")
 
 
+def test_each_row_is_printed_before_the_next_one_begins(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("raftproof.cli.fault_tolerance.command.RUNS", {n: Bounds(servers=n, terms=1) for n in (1, 2)})
+    assert main(["fault-tolerance"]) == 0
+    err = capsys.readouterr().err
+    assert err.index("a cluster of 1 survives 0 failures (0 fail: yes, 1 fail: no)") < err.index("the run of 2 servers")
+    assert main(["fault-tolerance", "--servers", "2"]) == 0
+    assert re.findall(r"^ +(\d) +(?:yes|\?)", capsys.readouterr().out, re.MULTILINE) == ["2"]
+
+
+@pytest.mark.thorough
+def test_workers_compute_the_same_row(monkeypatch: pytest.MonkeyPatch) -> None:
+    [alone] = explore_failures([3], HalfRoundedDown, runs=SMALL).rows
+    monkeypatch.setattr("raftproof.raft.fault_tolerance.MIN_PARALLEL_VECTORS", 0)
+    monkeypatch.delattr(Continuations, "search")  # so that only a worker can search
+    with tasks_on(2) as tasks:
+        [parallel] = explore_failures([3], "half-rounded-down", runs=SMALL, tasks=tasks).rows
+    assert (parallel.cells, parallel.hopeless) == (alone.cells, alone.hopeless)
+
+
 # Broken variants
 
 
@@ -129,7 +151,7 @@ class AllElectAndCommit(Raft):
     ids=lambda value: value.__name__ if isinstance(value, type) else "",
 )
 def test_other_rules_give_another_table(variant: type[Raft], differing: dict[int, list[str]]) -> None:
-    table = explore_failures(3, variant, runs=SMALL)
+    table = explore_failures((1, 2, 3), variant, runs=SMALL)
     assert table.limit is None
     assert answers(table) == {servers: RIGHT[servers] for servers in SMALL} | differing
     assert verdict_of(table) == "violated"
@@ -144,7 +166,7 @@ def test_other_rules_give_another_table(variant: type[Raft], differing: dict[int
 @pytest.mark.thorough
 @pytest.mark.parametrize(("variant", "answer"), [(Raft, "yes"), (LearnerRefusesVote, "some")])
 def test_any_majority_continues_after_membership_changes(variant: type[Raft], answer: str) -> None:
-    table = explore_failures(2, variant, runs=runs_with_changes(2))
+    table = explore_failures((1, 2), variant, runs=runs_with_changes(2))
     assert table.limit is None
     assert answers(table) == {1: ["yes", "yes"], 2: ["yes", answer, "yes"]}
     assert verdict_of(table) == ("holds" if answer == "yes" else "violated")
@@ -154,7 +176,7 @@ def test_any_majority_continues_after_membership_changes(variant: type[Raft], an
 
 @pytest.mark.thorough
 def test_a_leader_that_commits_nothing_is_found() -> None:
-    table = explore_failures(2, CommitScanStops, runs={n: Bounds(servers=n, terms=2, writes=0) for n in (1, 2)})
+    table = explore_failures((1, 2), CommitScanStops, runs={n: Bounds(servers=n, terms=2, writes=0) for n in (1, 2)})
     assert answers(table) == {1: ["yes", "no"], 2: ["some", "no", "no"]}
 
 
@@ -163,13 +185,13 @@ def test_a_leader_that_commits_nothing_is_found() -> None:
     ("variant", "answer"), [(Raft, "yes"), (PreVoteKeepsTerm, "some"), (StaysWithDeadLeader, "some")]
 )
 def test_pre_vote_does_not_make_servers_refuse_each_other_for_ever(variant: type[Raft], answer: str) -> None:
-    table = explore_failures(3, variant, runs={**SMALL, 3: Bounds(terms=2, writes=0)}, pre_vote=True)
+    table = explore_failures((1, 2, 3), variant, runs={**SMALL, 3: Bounds(terms=2, writes=0)}, pre_vote=True)
     assert answers(table)[3] == ["yes", answer, "no", "no"]
 
 
 def test_messages_in_flight_are_lost() -> None:
     """Where a leader commits alone, a single survivor goes on only if it leads: the votes of the others are lost."""
-    table = explore_failures(3, OneCommits, runs=SMALL)
+    table = explore_failures((1, 2, 3), OneCommits, runs=SMALL)
     run = SubsumptionSearch(raft_system(SMALL[3], OneCommits), (), SearchOptions())
     run.run()
     reached = {processes for processes, _ in run.configurations()}
@@ -270,13 +292,13 @@ def test_successors_of_a_hopeless_state_are_hopeless() -> None:
 
 
 def test_without_time_nothing_is_known() -> None:
-    table = explore_failures(3, max_seconds=0.0, runs=SMALL)
+    table = explore_failures((1, 2, 3), max_seconds=0.0, runs=SMALL)
     assert (table.rows, table.limit, verdict_of(table)) == ((), "max_seconds=0", "inconclusive")
 
 
 def test_a_run_that_is_cut_short_is_no_answer(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(SubsumptionSearch, "run", lambda run: setattr(run, "limit", "max_seconds=1"))
-    table = explore_failures(3, runs=SMALL)
+    table = explore_failures((1, 2, 3), runs=SMALL)
     assert (table.rows, table.limit, verdict_of(table)) == ((), "max_seconds=1", "inconclusive")
 
 
@@ -285,7 +307,7 @@ def test_the_time_may_be_over_between_two_situations(monkeypatch: pytest.MonkeyP
     looked_at: list[Situation] = []
     monkeypatch.setattr(Continuations, "search", lambda self, situation: looked_at.append(situation))
     monkeypatch.setattr(Budget, "limit_reached", lambda *_: "max_seconds=1" if looked_at else None)
-    table = explore_failures(3, runs=SMALL)
+    table = explore_failures((1, 2, 3), runs=SMALL)
     assert (table.rows, table.limit, len(looked_at)) == ((), "max_seconds=1", 1)
 
 
@@ -296,7 +318,7 @@ def test_an_unforeseen_error_is_no_answer() -> None:
                 raise ValueError("a bug")
             return super().appended_log(state, entry)
 
-    table = explore_failures(2, Breaks, runs=SMALL)
+    table = explore_failures((1, 2), Breaks, runs=SMALL)
     assert answers(table) == {1: RIGHT[1]}
     assert table.limit == "a server raised ValueError: a bug"
     assert verdict_of(table) == "inconclusive"
@@ -312,7 +334,7 @@ def test_an_unforeseen_error_after_the_failure_is_no_answer() -> None:
     situation = tuple(Survivor(Raft(2), SMALL[2]).initial(pid) for pid in range(2))
     continuations = Continuations(SMALL[2], BreaksLater, lambda: None)
     assert continuations.search(situation) is not None
-    table = explore_failures(2, BreaksLater, runs=SMALL)
+    table = explore_failures((1, 2), BreaksLater, runs=SMALL)
     assert answers(table) == {1: RIGHT[1]}
     assert table.limit == "a server raised ValueError: a bug"
 
@@ -327,7 +349,7 @@ def test_ctrl_c_keeps_the_rows_that_are_finished(monkeypatch: pytest.MonkeyPatch
         return search(self, situation)
 
     monkeypatch.setattr(Continuations, "search", interrupted)
-    table = explore_failures(3, runs=SMALL)
+    table = explore_failures((1, 2, 3), runs=SMALL)
     assert answers(table) == {1: RIGHT[1], 2: RIGHT[2]}
     assert (table.limit, verdict_of(table)) == ("interrupted", "inconclusive")
 

@@ -1,6 +1,6 @@
 """The report of `raftproof fault-tolerance`: its table compared with the specification, as text and as JSON."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
 from raftimpl.core.raft import Raft
@@ -79,9 +79,9 @@ def verdict_of(table: FailureTable) -> Verdict:
 # Text
 
 
-def fault_tolerance_text(table: FailureTable, max_servers: int, variant: str | None) -> str:
+def fault_tolerance_text(table: FailureTable, sizes: Sequence[int], variant: str | None) -> str:
     """Return the verdict, both tables, and an example for each cell that differs from the specification."""
-    paragraphs = [headline(table, variant), answers_table(table, max_servers), statistics_table(table), EXPLANATION]
+    paragraphs = [headline(table, variant), answers_table(table, sizes), statistics_table(table), EXPLANATION]
     for row, cell, example in wrong_cells(table):
         paragraphs.append("\n".join(example_lines(row, cell, example)))
     return "\n\n".join(
@@ -89,22 +89,30 @@ def fault_tolerance_text(table: FailureTable, max_servers: int, variant: str | N
     )
 
 
-def answers_table(table: FailureTable, max_servers: int) -> str:
+def answers_table(table: FailureTable, sizes: Sequence[int]) -> str:
     """Return a line for each cluster size, with a column for each number of failures."""
     explored_failures = [cell.failures for row in table.rows for cell in row.cells]
-    columns = range(1 + max([max_servers, *explored_failures]))
+    columns = range(1 + max([*sizes, *explored_failures]))
     titles = [f"{failures} fail" for failures in columns]
     shown = plain_table(number_column("servers"), *titles, number_column("survives"))
-    for servers, row in enumerate(table.rows[:max_servers], 1):
+    for row in table.rows:
         answers = {cell.failures: cell.answer for cell in row.cells}
-        if row.bounds.changes:
-            survives = "any minority" if set(answers.values()) == {"yes"} else "not any minority"
-        else:
-            survives = "nothing" if row.survives is None else counted(row.survives, "failure")
-        shown.add_row(str(servers), *(answers.get(failures, "") for failures in columns), survives)
-    for servers in range(len(table.rows) + 1, max_servers + 1):  # a limit was reached before these sizes
+        shown.add_row(str(row.bounds.servers), *(answers.get(failures, "") for failures in columns), survives_text(row))
+    for servers in sizes[len(table.rows) :]:  # a limit was reached before these sizes
         shown.add_row(str(servers), *("?" if failures <= servers else "" for failures in columns), "unknown")
     return table_text(shown)
+
+
+def survives_text(row: FailureRow) -> str:
+    if row.bounds.changes:
+        return "any minority" if {cell.answer for cell in row.cells} == {"yes"} else "not any minority"
+    return "nothing" if row.survives is None else counted(row.survives, "failure")
+
+
+def row_summary(row: FailureRow) -> str:
+    """Return a row as one line that can be read without the table's header."""
+    answers = ", ".join(f"{cell.failures} fail: {cell.answer}" for cell in row.cells)
+    return f"a cluster of {row.bounds.servers} survives {survives_text(row)} ({answers})"
 
 
 def statistics_table(table: FailureTable) -> str:
