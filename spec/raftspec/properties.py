@@ -151,7 +151,8 @@ NO_DISRUPTIVE_ELECTION = RaftProperty(
 )
 DOES_AS_REQUESTED = RaftProperty(
     "Does as Requested",
-    "A leader appends the requested entry and no other. A compaction and a quorum timeout take effect.",
+    "A leader appends the requested entry and no other. A request that must be refused has no effect. A compaction "
+    "and a quorum timeout take effect.",
 )
 ONLY_CURRENT_ANSWERS_CONFIRM_READS = RaftProperty(
     "Only Current Answers Confirm Reads",

@@ -39,6 +39,7 @@ BOUND_OPTIONS = {
     "promotions_only": FEATURES.flag("The only changes make a spare a learner, and then a voter."),
     "joint": FEATURES.flag("Changes also replace several voters at once, by joint consensus."),
     "replacements_only": FEATURES.flag("The only changes replace one voter by a spare, with --joint."),
+    "redundant_changes": FEATURES.flag("Leaders also replicate changes that were already made."),
     "crash_points": CRASHES.flag("Crashes also happen between two outputs of a step."),
     "saved_commits": CRASHES.flag("Servers may also restart with a commit index that they had before."),
     "lost_entries": CRASHES.flag("A leader may also crash after it has sent entries, and before it has written them."),

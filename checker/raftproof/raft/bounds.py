@@ -47,6 +47,8 @@ class Bounds:
         promotions_only: The only changes are those of an ordinary join: a spare becomes a learner, then a voter.
         joint: Changes also replace any number of voters, by joint consensus. Entering and leaving it is one change.
         replacements_only: The only changes replace one of the first voters by a spare, by joint consensus.
+        redundant_changes: Leaders also replicate changes that were already made. With `forwarding`, followers forward
+            changes too, and each arrival at a leader counts as a write.
         pre_vote: A server starts an election only if it would win (PreVote). Any server may have heard from a leader
             recently, and then ignores candidates (stickiness).
         crash_points: A crash may also happen between two outputs of one step.
@@ -85,6 +87,7 @@ class Bounds:
     promotions_only: bool = False
     joint: bool = False
     replacements_only: bool = False
+    redundant_changes: bool = False
     pre_vote: bool = False
     crash_points: bool = False
     saved_commits: bool = False
@@ -154,6 +157,7 @@ class Bounds:
             "spares only join as learners and are promoted" if self.promotions_only else "",
             "joint consensus" if self.joint else "",
             "changes only replace a voter" if self.replacements_only else "",
+            "redundant changes" if self.redundant_changes else "",
             "PreVote and stickiness" if self.pre_vote else "",
             f"election quorums of {self.election_rule}" if self.election_rule else "",
             f"commit quorums of {self.commit_rule}" if self.commit_rule else "",
@@ -305,6 +309,8 @@ def choice_faults(bounds: Bounds) -> Iterator[str]:
 def change_faults(bounds: Bounds) -> Iterator[str]:
     if (bounds.spares or bounds.learners or bounds.joint) and not bounds.changes:
         yield "invalid changes 0: expected at least 1 with spares, learners or joint consensus"
+    if bounds.redundant_changes and not bounds.changes:
+        yield "invalid changes 0: expected at least 1 with redundant changes"
     if bounds.promotions_only and (bounds.joint or not (bounds.spares and bounds.learners)):
         yield "invalid promotions_only: expected spares and learners, and no joint consensus"
     if bounds.replacements_only and (bounds.learners or not (bounds.spares and bounds.joint)):

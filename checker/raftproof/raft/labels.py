@@ -13,7 +13,7 @@ import msgspec
 
 from raftimpl.core import types as core
 from raftproof.model import Deliver
-from raftproof.raft.process import Crash, CrashWithin, HearsLeader, ModelNode, entries_in, whole
+from raftproof.raft.process import Crash, CrashWithin, ExtraRequest, HearsLeader, ModelNode, entries_in, whole
 from raftproof.wording import counted
 
 INPUT_TEXTS: dict[type, str] = {
@@ -130,6 +130,8 @@ class RaftLabels:
 
     def input(self, input: Any) -> str:
         """Return what happens to a server."""
+        if isinstance(input, ExtraRequest):
+            return self.input(input.request)
         if isinstance(input, Deliver):
             message: core.Message = input.message  # type: ignore[assignment]
             return f"receives {self.value(message)} from {self.process(input.sender)}"

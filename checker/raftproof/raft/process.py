@@ -63,15 +63,34 @@ class Lost(core.Value, frozen=True, tag=True):
     server: core.ServerState
 
 
+Request = core.ClientRequest | core.ReadRequest | core.TransferLeadership
+
+
+class ExtraRequest(core.Value, frozen=True, tag=True):
+    """A request that no bound counts, because the server must refuse it, forward it, or find it redundant.
+
+    The model judges the answer and then discards it, so these requests add no states. The input exists only in states
+    in which the answer is wrong, and its step outputs a `WrongAnswer` for the property Does as Requested.
+    """
+
+    request: Request
+
+
+class WrongAnswer(core.Value, frozen=True, tag=True):
+    """The mistake in the answer to an `ExtraRequest`. The text names no server, so symmetry need not rename it."""
+
+    fault: str
+
+
 NondeterministicChoice = CrashWithin | HearsLeader
 """Inputs that the core does not see: they only prepare the next step.
 
 They are steps of their own because a delivery is only a message: it cannot carry these choices.
 """
 
-ModelInput = core.Input | Crash | NondeterministicChoice
+ModelInput = core.Input | Crash | NondeterministicChoice | ExtraRequest
 
-NOT_OF_THE_CORE = Crash | NondeterministicChoice
+NOT_OF_THE_CORE = Crash | NondeterministicChoice | ExtraRequest
 
 KINDS_OF_CHANGE = (core.Membership.VOTER, core.Membership.REMOVED, core.Membership.LEARNER)
 
@@ -111,6 +130,22 @@ class RaftProcess:
             yield from self._crashes(node)
         if self.bounds.pre_vote and not node.hears_leader:
             yield HearsLeader()
+        if node.crash_after is None and not node.hears_leader:  # the same server was already asked before these choices
+            for request in extra_requests(self.raft, node.server, self.bounds):
+                if self._wrong_answers(node.server, request):
+                    yield ExtraRequest(request)
+
+    def _wrong_answers(self, server: core.ServerState, request: Request) -> tuple[WrongAnswer, ...]:
+        """Execute an extra request, and return the mistakes in its answer."""
+        try:
+            answer = self.raft.step(server, request)
+            return tuple(map(WrongAnswer, answer_faults(server, request, answer, self.bounds)))
+        except MemoryError:
+            raise
+        except Exception as error:
+            if isinstance(error, core.MalformedInputError) and isinstance(request, core.TransferLeadership):
+                return ()  # the core's way to refuse a target
+            return (WrongAnswer(f"it raises {type(error).__name__}"),)
 
     def ignored_inputs(self, node: ModelNode) -> list[core.Input]:
         """Return the inputs that `inputs` has executed and left out."""
@@ -143,8 +178,9 @@ class RaftProcess:
             yield core.HeartbeatTimeout(awaiting)
 
     def _requests_of_operator(self, server: core.ServerState) -> Iterator[tuple[core.Input, bool]]:
-        """Yield changes and transfers. A change that a follower forwards is left to Liveness Under Synchrony."""
-        if self.bounds.changes and not has_other_leader(server):
+        """Yield changes and transfers. A forwarded change may arrive twice, so it needs `redundant_changes`."""
+        may_forward = self.bounds.forwarding and self.bounds.redundant_changes
+        if self.bounds.changes and (may_forward or not has_other_leader(server)):
             yield from ((core.ClientRequest(None, change), False) for change in self._changes(server))
         if self.bounds.transfers:
             for target in sorted(self.raft.configuration(server).voters):
@@ -189,12 +225,13 @@ class RaftProcess:
         return shorter if self.bounds.lost_entries and self.raft.may_write_last(shorter, node.server) else node.disk
 
     def _reacts(self, node: ModelNode, input: core.Input) -> bool:
-        """Return whether an input has an effect. A change that has been made already is like any other entry."""
+        """Return whether an input has an effect. A redundant change counts only with `redundant_changes`."""
         try:
             server, outputs = self.raft.step(node.server, core_input(node, input))
             if isinstance(input, core.ClientRequest) and input.change and server.log != node.server.log:
                 members = members_in(whole(node.server.log), self.bounds)
-                return not (members == changed(members, input.change) == server.log.entries[-1].configuration)
+                is_redundant = members == changed(members, input.change) == server.log.entries[-1].configuration
+                return self.bounds.redundant_changes or not is_redundant
         except Exception:  # the step raises again, and is then reported with its path
             return True
         return server != node.server or outputs not in ((), (core.RefuseNoLeader(),))
@@ -211,6 +248,8 @@ class RaftProcess:
                 return Step(replace(node, crash_after=outputs))
             case HearsLeader():
                 return Step(replace(node, hears_leader=True))
+            case ExtraRequest(request):
+                return Step(node, (), self._wrong_answers(node.server, request))
         server, done = self.raft.step(node.server, core_input(node, input))
         if server is node.server and not (done or node.hears_leader) and node.crash_after is None:
             return Step(node)
@@ -346,6 +385,89 @@ def changed(members: core.Configuration, change: core.Change | core.JointChange)
     voters = with_server(members.voters, core.Membership.VOTER) - removed
     learners = with_server(members.learners, core.Membership.LEARNER) - removed - voters
     return core.Configuration(voters, learners, removed)
+
+
+def extra_requests(raft: Raft, server: core.ServerState, bounds: Bounds) -> Iterator[Request]:
+    """Yield the requests of `ExtraRequest`, for each kind of request that the bounds contain."""
+    leads = server.role is core.Role.LEADER
+    if bounds.writes and not leads:
+        yield core.ClientRequest(command(bounds.writes + 1))
+    if bounds.reads and not leads:
+        yield core.ReadRequest(bounds.reads + 1)
+    if bounds.transfers:
+        successors = raft.configuration(server).voters - {server.id} if leads else ()
+        targets = range(bounds.all_servers + 1)  # the last id belongs to no server
+        yield from (core.TransferLeadership(target) for target in targets if target not in successors)
+    if bounds.changes:
+        # A real driver sends a command with every change, such as the server's address.
+        yield from (core.ClientRequest(b"address", change) for change in extra_changes(server, bounds))
+
+
+def extra_changes(server: core.ServerState, bounds: Bounds) -> list[core.Change | core.JointChange]:
+    """Return the redundant and the impossible changes for a leader. Other servers get one change of each kind."""
+    if server.role is not core.Role.LEADER:
+        return [core.Change(server.id, kind) for kind in KINDS_OF_CHANGE]
+    members = members_in(whole(server.log), bounds)
+    changes: list[core.Change | core.JointChange] = [
+        core.Change(member, kind) for member, kind in product(range(bounds.all_servers + 1), KINDS_OF_CHANGE)
+    ]
+    if bounds.joint:
+        changes.append(core.JointChange(added=frozenset(), removed=members.voters))
+        changes.append(core.JointChange(added=members.removed, removed=frozenset()))
+    return [change for change in changes if why_impossible(members, change) or changed(members, change) == members]
+
+
+def why_impossible(members: core.Configuration, change: core.Change | core.JointChange) -> str | None:
+    """Return why a leader must refuse a change at any time.
+
+    A change that only comes too early is left to the specification, whose deviations are followed to their harm.
+    """
+    if isinstance(change, core.JointChange):
+        revives = bool(change.added & members.removed)
+    elif change.to is core.Membership.REMOVED and change.server not in members.members | members.removed:
+        return "removes a server that never joined"
+    else:
+        revives = change.to is not core.Membership.REMOVED and change.server in members.removed
+    if revives:
+        return "adds a removed server again"
+    return None if changed(members, change).voters else "leaves no voter"
+
+
+def answer_faults(before: core.ServerState, request: Request, answer: core.Step, bounds: Bounds) -> Iterator[str]:
+    """Yield the mistakes in the answer to an extra request. This does not depend on the rules that are checked."""
+    after = answer.state
+    is_change = isinstance(request, core.ClientRequest) and before.role is core.Role.LEADER
+    if is_change and after.log != before.log:
+        yield from accepted_change_faults(before, request, after, bounds)
+        return
+    for field in ("current_term", "voted_for", "log", "role", "commit_index", "match_index"):
+        if getattr(after, field) != getattr(before, field):
+            yield f"it changes its {field} for a request that it must not carry out"
+    for _, message in sends_of(answer.outputs):
+        if isinstance(message, core.TimeoutNow):
+            yield "it starts a leadership transfer that it must refuse"
+        if isinstance(message, core.ClientMessage) and core.RefuseNoLeader() in answer.outputs:
+            yield "it refuses a request that it also forwards"
+        if isinstance(message, core.ForwardedRequest) and request != core.ClientRequest(
+            message.command, message.change
+        ):
+            yield "it forwards a different request"
+    if isinstance(request, core.ReadRequest) and core.ReadReady(request.request_id) in answer.outputs:
+        yield "it answers a read without asking a leader"
+
+
+def accepted_change_faults(
+    before: core.ServerState, request: Any, after: core.ServerState, bounds: Bounds
+) -> Iterator[str]:
+    """A leader may append a redundant change, but only as an entry that repeats the current members."""
+    members = members_in(whole(before.log), bounds)
+    if reason := why_impossible(members, request.change):
+        yield f"it accepts a change that {reason}"
+    elif whole(after.log) != (*whole(before.log), core.Entry(before.current_term, request.command, members)):
+        yield "the change was already made, but it does not append the command with the current members"
+    progress = enumerate(zip(before.match_index, after.match_index, strict=False))
+    if any(old != new for server, (old, new) in progress if server != before.id):
+        yield "it changes a follower's match_index without an acknowledgement"
 
 
 def is_delivery(input: ModelInput | Deliver, message: type | UnionType) -> bool:

@@ -10,7 +10,15 @@ from raftproof.engine import GlobalState
 from raftproof.model import Step, Value
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.process import Crash, CrashWithin, HearsLeader, ModelNode, NondeterministicChoice, core_input
+from raftproof.raft.process import (
+    Crash,
+    CrashWithin,
+    ExtraRequest,
+    HearsLeader,
+    ModelNode,
+    NondeterministicChoice,
+    core_input,
+)
 from raftproof.raft.system import HistoryVariables
 
 RATES: Mapping[Value, float] = {
@@ -84,7 +92,7 @@ class WalkRecorder:
         A step that ends at a crash point is recorded with the messages that it sent, followed by a restart from disk.
         """
         after: ModelNode = step.state  # type: ignore[assignment]
-        if isinstance(input, NondeterministicChoice):
+        if isinstance(input, NondeterministicChoice | ExtraRequest):
             return
         if isinstance(input, Crash):
             yield trace.start_record(self._names, after.server, before.server.log)

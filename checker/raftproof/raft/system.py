@@ -12,6 +12,7 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import (
     Crash,
     CrashWithin,
+    ExtraRequest,
     ModelInput,
     ModelNode,
     RaftProcess,
@@ -104,6 +105,8 @@ def permute_raft(value: Any, permutation: Permutation) -> Any:
     if isinstance(value, AbstractionKey):
         past_terms = tuple(permute_disk(past, permutation) for past in value.past_terms)
         return AbstractionKey(value.term, permute_log(value.log, permutation), past_terms, value.reads)
+    if isinstance(value, ExtraRequest):  # it may name the first unused id, which keeps its name
+        return ExtraRequest(permute_message(value.request, (*permutation, len(permutation))))
     return permute_message(value, permutation)
 
 

@@ -21,6 +21,7 @@ from raftproof.raft.system import LIMITED_BY
 from tests.conftest import ROOT
 
 NOT_FEATURES = {
+    "it multiplies the states, so only tours use it": {"redundant_changes"},
     "the size": {"servers"},
     "they only remove behaviours": {"promotions_only", "replacements_only", "candidates", "cut", "network", "lossy"},
     "settings of the rules": {"batch", "batch_bytes", "election_rule", "commit_rule"},

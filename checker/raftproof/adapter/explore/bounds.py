@@ -25,7 +25,7 @@ SUBJECTS = {
 DETAILS = {"quorum_timeouts": "check_quorum", "crash_points": "crash_after"}
 """The same for bounds without which an exploration still says much."""
 
-OF_OUR_CORE = ("saved_commits", "lost_entries", "batch_bytes", "election_rule", "commit_rule")
+OF_OUR_CORE = ("saved_commits", "lost_entries", "redundant_changes", "batch_bytes", "election_rule", "commit_rule")
 """The bounds that no adapter can follow."""
 
 FAULTS = (Network.FIFO, Network.UNORDERED, Network.DUPLICATING)

@@ -243,6 +243,15 @@ def busy_leader(run: Rounds) -> None:
     run.compact(SPARE)
     run.give(SPARE, Crash())
     run.elect(SPARE, (*VOTERS, SPARE))
+    repeat_changes(run)
+
+
+def repeat_changes(run: Rounds) -> None:
+    """s1 forwards an addition that was already made, and then a removal twice. s0 inherits the redundant entries."""
+    everyone = (*VOTERS, SPARE)
+    for change in (ADD_VOTER, REMOVE_S2, REMOVE_S2):
+        run.change(1, change, everyone)
+    run.elect(0, everyone)
 
 
 # The same roles with a stale log, between rivals
@@ -333,13 +342,13 @@ TOURS = {
     "candidate": RaftTour(FIXED, candidate),
     "without PreVote": RaftTour(replace(FIXED, pre_vote=False), voter),
     "removed leader": RaftTour(FIXED, partial(leaving_leader, REMOVE_S2)),
-    "outgoing leader": RaftTour(REPLACING, partial(leaving_leader, REPLACE_S2)),
+    "outgoing leader": RaftTour(replace(REPLACING, redundant_changes=True), partial(leaving_leader, REPLACE_S2)),
     "replaced follower": RaftTour(REPLACING, leaving_follower),
     "joint consensus": RaftTour(replace(GROWING, joint=True, pre_vote=False), joint),
     "learner": RaftTour(GROWING, learner),
     "joining server": RaftTour(replace(GROWING, batch=1), joining),
     "leading learner": RaftTour(GROWING, leading_learner),
-    "busy leader": RaftTour(replace(GROWING, saved_commits=True), busy_leader),
+    "busy leader": RaftTour(replace(GROWING, saved_commits=True, redundant_changes=True), busy_leader),
     "asked learner": RaftTour(replace(GROWING, pre_vote=False), leading_learner),
     "stale removed": RaftTour(replace(FIXED, pre_vote=False), partial(stale_leaver, REMOVE_S2)),
     "stale outgoing": RaftTour(replace(REPLACING, pre_vote=False), partial(stale_leaver, REPLACE_S2)),

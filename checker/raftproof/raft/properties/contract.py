@@ -17,6 +17,7 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import (
     NOT_OF_THE_CORE,
+    ExtraRequest,
     ModelNode,
     applied_after,
     changed,
@@ -260,6 +261,8 @@ def property_of(entry: properties.RaftProperty, clause: Clause, bounds: Bounds) 
             return None
         if isinstance(input, Deliver):
             return next(clause(CoreCall(bounds, before, input.sender, input.message, step.state, step.outputs)), None)
+        if isinstance(input, ExtraRequest) and clause is does_as_requested:
+            return next((answer.fault for answer in step.outputs), None)
         if isinstance(input, NOT_OF_THE_CORE):
             return None
         return next(clause(CoreCall(bounds, before, None, input, step.state, step.outputs)), None)

@@ -18,7 +18,7 @@ from raftproof.flexible_quorums import flexible_quorums
 from raftproof.model import Property, Step, always_step
 from raftproof.oracle.steps import Message, TraceStep
 from raftproof.raft import Bounds, RaftLabels, raft_properties
-from raftproof.raft.process import Crash, ModelNode, NondeterministicChoice, core_input
+from raftproof.raft.process import Crash, ExtraRequest, ModelNode, NondeterministicChoice, core_input
 from raftproof.raft.properties.refinement import NAME, refinement
 from raftproof.raft.rules import variant_named, variant_text
 from raftproof.raft.system import HistoryVariables
@@ -107,7 +107,7 @@ class RaftNarrator(Narrator):
         elif node.crash_after is not None:
             told.kind = "crash"
             told.text += ", but crashes during the step"
-        elif not isinstance(input, NondeterministicChoice):
+        elif not isinstance(input, NondeterministicChoice | ExtraRequest):
             # The sentences are about traces, so that other implementations get the same words.
             given = core_input(node, input)
             record = trace.step_record(self._names, node.server, given, step.state.server, step.outputs)
