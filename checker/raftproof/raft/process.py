@@ -392,7 +392,8 @@ def extra_requests(raft: Raft, server: core.ServerState, bounds: Bounds) -> Iter
     leads = server.role is core.Role.LEADER
     if bounds.writes and not leads:
         yield core.ClientRequest(command(bounds.writes + 1))
-    if bounds.reads and not leads:
+    # Other servers get ordinary reads. An extra one would end the search before a wrong answer becomes a stale read.
+    if bounds.reads and has_other_leader(server) and not bounds.forwarding:
         yield core.ReadRequest(bounds.reads + 1)
     if bounds.transfers:
         successors = raft.configuration(server).voters - {server.id} if leads else ()

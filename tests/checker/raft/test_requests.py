@@ -13,6 +13,7 @@ from raftproof import check
 from raftproof.cli.main import main
 from raftproof.raft import Bounds, raft_system
 from raftproof.raft.coverage.tours import TOURS
+from raftproof.raft.mutants import MUTANTS
 from raftproof.raft.properties import safety
 from tests.support.marks import thorough
 
@@ -143,6 +144,15 @@ def test_all_properties_judge_redundant_and_forwarded_changes(variant: type[Raft
 def test_a_tour_contains_redundant_and_forwarded_changes(variant: type[Raft]) -> None:
     tour = TOURS["busy leader"]
     assert check(raft_system(tour.bounds, variant), safety(tour.bounds), tour=tour.for_engine()).verdict == "violated"
+
+
+def test_an_extra_request_does_not_hide_a_stale_read() -> None:
+    bounds = replace_bounds(ONE_TERM, servers=3, reads=1)
+    properties = [checked for checked in safety(bounds) if checked.name in ("Linearizable Reads", "Does as Requested")]
+    system = raft_system(bounds, MUTANTS["read-locally-without-leader"].variant)
+    found = check(system, properties, mode="reference").counterexample
+    assert found is not None
+    assert found.violated == "Linearizable Reads"
 
 
 def test_a_wrong_answer_is_narrated_saved_and_replayed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
