@@ -188,7 +188,7 @@ def opened_after_crash(system: MemoryFileSystem) -> str:
     try:
         directory = opened(PATH, system=system)
     except DiskError as error:
-        return "refused" if "a restore was interrupted, remove" in str(error) else str(error)
+        return "refused" if "was interrupted: run it again" in str(error) else str(error)
     snapshot = directory.durable.log.snapshot
     if not snapshot.last_included_index:
         assert directory.durable == DurableState()

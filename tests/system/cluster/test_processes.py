@@ -77,7 +77,7 @@ def test_a_stopping_leader_transfers_leadership_and_exits_with_0(tmp_path: Path)
         cluster.client(leader).put("name", "x")
         assert cluster.terminate(leader) == 0
         said = [record["msg"] for record in cluster.logs(leader) if record["msg"] != "status"]
-        assert said[-2:] == ["stopping", "stopped"]
+        assert said[-3:] == ["stopping", "the node stops, as requested", "stopped"]
         assert cluster.client((leader + 1) % 3).get("name") == "x"
 
 
