@@ -74,8 +74,8 @@ def salvage(found: Inspection, target: Path, name: str | None = None, system: Sy
         write_entries(files, target, members.identity, log, term)
         files.replace_json(target / data_dir.EPOCHS, data_dir.Epochs(max(found.openings, incarnation)))
         files.replace(target / data_dir.SALVAGED, b"This directory can only begin a new cluster.\n")
-        for name in found.comparison_markers:
-            files.replace(target / name, files.read(found.path / name))
+        for marker in found.comparison_markers:
+            files.replace(target / marker, files.read(found.path / marker))
         data_dir.write_identity(files, target, members)
     return members.me
 
