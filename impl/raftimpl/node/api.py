@@ -359,7 +359,7 @@ class Node(Generic[Machine]):
     async def backup(self, file: str | os.PathLike[str]) -> None:
         """Write the state to a file, with all commands that were committed before the call. Commands continue.
 
-        `restore_backup` begins a new cluster with the file.
+        `restore_backup` begins a new cluster with the file. A call that is cancelled may still write the file.
 
         Raises:
             RequestFailedError: No quorum has answered in time, or the node has stopped.

@@ -52,6 +52,7 @@ async def back_up(driver: Driver, path: Path, system: SystemCalls) -> None:
         # A disk machine takes no other snapshot until this one has been read, so a cancellation must not abandon it.
         if not snapshot.cancel():
             writing = asyncio.ensure_future(to_thread(lambda: write_backup(Files(system), path, snapshot.result())))
+            # After a cancellation nobody awaits the task, and asyncio would log its error as never retrieved.
             writing.add_done_callback(lambda done: done.cancelled() or done.exception())
     try:
         await asyncio.shield(writing)
