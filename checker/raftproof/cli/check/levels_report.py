@@ -13,10 +13,11 @@ from raftproof.errors import UsageError
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.rules import variant_options, variant_text
+from raftproof.report.text import MARKS
 from raftproof.report.wrapping import wrapped, wrapped_list
 from raftproof.wording import counted
 
-MARKS = {"holds": "✓", "vacuous": "-", "deviates": "≠", "violated": "✗", "inconclusive": "?"}
+LEVEL_MARKS = MARKS | {"vacuous": "-"}
 
 
 def levels_title(plan: Sequence[RaftCheck]) -> str:
@@ -42,7 +43,7 @@ def level_line(level: LevelResult) -> str:
     if result.counterexample and result.bounds != level.bounds.to_dict():
         outcome = "deviates, violated in other bounds"  # the search leaves the bounds after a deviation
     states = f"{counted(result.states, 'state')}, " if result.states else ""
-    return f"  {MARKS[result.verdict]} {level_words(level)}: {outcome} ({states}{result.seconds:.0f} s)"
+    return f"  {LEVEL_MARKS[result.verdict]} {level_words(level)}: {outcome} ({states}{result.seconds:.0f} s)"
 
 
 def levels_report(problem: RaftCheck, levels: Sequence[LevelResult], options: CheckOptions) -> ResultReport:
