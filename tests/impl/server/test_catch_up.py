@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 import pytest
 from structlog.testing import capture_logs
 
+from raftimpl.node.replica import is_batch
 from raftimpl.store.requests import DeleteRange, Put
 from raftproof.torture.simulated.server import LIMITS
 from tests.impl.server.machines import Machines, on_machines, until
@@ -106,3 +107,13 @@ async def test_a_dead_follower_keeps_no_entries(cluster: Machines) -> None:
         cluster[2].lose_power()
         await asyncio.sleep(3)
         assert lengths[-1] < 2 * LIMITS.snapshot_entries
+
+
+@on_machines
+async def test_the_retries_of_a_lagging_follower_do_not_grow_the_log(cluster: Machines) -> None:
+    await fall_behind(cluster)
+    cluster[2].disk.restore_s = 1_000
+    cluster[2].start()
+    await asyncio.sleep(10)
+    commands = [entry.command for entry in cluster.node(0).state.log.entries if is_batch(entry.command)]
+    assert len(set(commands)) == len(commands)

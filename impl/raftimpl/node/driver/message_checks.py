@@ -47,17 +47,23 @@ def require_plausible(state: core.ServerState, input: core.Receive, clock: int) 
             )
 
 
-def require_valid_request(request: core.ForwardedRequest, sender: int, replica: Replica) -> None:
-    """Raise MalformedInputError unless a request may be appended. A newer sender may know more commands."""
+def is_new_request(request: core.ForwardedRequest, sender: int, replica: Replica) -> bool:
+    """Return whether appending a request can have an effect. Raises MalformedInputError if it is invalid.
+
+    A follower repeats its batches until it sees them committed. If it lags, these copies alone could make the leader
+    compact its log faster than the follower catches up.
+    """
     content = request.command or b""
     if request.change is None:
-        origin = replica.decode_batch(content).origin
-        if origin != sender:
-            raise core.MalformedInputError(f"a forwarded request in the name of server {origin}")
-    elif isinstance(request.change, core.JointChange):
+        batch = replica.decode_batch(content)  # a newer sender may know more commands than this server
+        if batch.origin != sender:
+            raise core.MalformedInputError(f"a forwarded request in the name of server {batch.origin}")
+        return sender not in replica.sessions or (batch.incarnation, batch.sequence) > replica.sessions[sender]
+    if isinstance(request.change, core.JointChange):
         decode_voters_change(content)
     elif (member := decode_member_change(content).member.number) != request.change.server:
         raise core.MalformedInputError(f"a change of server {request.change.server} with the data of {member}")
+    return True
 
 
 def is_useful(state: core.ServerState, input: core.Receive, clock: int, reads: PendingReads, replica: Replica) -> bool:
@@ -68,8 +74,7 @@ def is_useful(state: core.ServerState, input: core.Receive, clock: int, reads: P
     require_plausible(state, input, clock)
     match input.message:
         case core.ForwardedRequest() as request:
-            require_valid_request(request, input.sender, replica)
-            return True
+            return is_new_request(request, input.sender, replica)
         case core.ReadIndexRequest():
             return sum(read.origin == input.sender for read in state.pending_reads) < MAX_PENDING_READS
         case core.ReadIndexResponse(request_id=request_id):
