@@ -7,6 +7,9 @@ from contextlib import asynccontextmanager
 import pytest
 from structlog.testing import capture_logs
 
+from raftimpl.codec import ENCODER
+from raftimpl.core.types import ForwardedRequest
+from raftimpl.node.records import Batch
 from raftimpl.node.replica import is_batch
 from raftimpl.store.requests import DeleteRange, Put
 from raftproof.torture.simulated.server import LIMITS
@@ -117,3 +120,26 @@ async def test_the_retries_of_a_lagging_follower_do_not_grow_the_log(cluster: Ma
     await asyncio.sleep(10)
     commands = [entry.command for entry in cluster.node(0).state.log.entries if is_batch(entry.command)]
     assert len(set(commands)) == len(commands)
+
+
+@on_machines
+async def test_retries_do_not_grow_the_log_while_nothing_commits(cluster: Machines) -> None:
+    await cluster.bootstrap(3)
+    leader = cluster.node(0)
+    last_index = leader.state.log.last_index
+    incarnation, sequence = leader.replica.sessions[1]
+    batches = [ENCODER.encode(Batch(1, incarnation, sequence + ahead, ())) for ahead in (1, 2)]
+    cluster.isolate(0)
+    for batch in 3 * batches:
+        leader.receive(1, ForwardedRequest(leader.state.current_term, batch))
+    await asyncio.sleep(0.1)
+    assert leader.state.log.last_index == last_index + len(batches)
+
+    # Another leader overwrites these entries, so the first leader must accept the batches again in a later term.
+    await cluster.put(2)
+    cluster.network.heal()
+    await cluster.put(0)
+    await cluster.lead(0)
+    assert leader.replica.sessions[1] == (incarnation, sequence)
+    leader.receive(1, ForwardedRequest(leader.state.current_term, batches[0]))
+    await until(lambda: leader.replica.sessions[1] == (incarnation, sequence + 1))

@@ -31,7 +31,7 @@ from raftimpl.node.driver.applier import Applier, ClientRequests, MachineOutput
 from raftimpl.node.driver.comparison import ReplicaComparison
 from raftimpl.node.driver.inbox import Inbox
 from raftimpl.node.driver.interfaces import Disk, Transport
-from raftimpl.node.driver.message_checks import adds_writes, is_stale_transfer, is_useful, require_acknowledged_entries
+from raftimpl.node.driver.message_checks import MessageFilter, adds_writes, is_stale_transfer, require_no_lost_entries
 from raftimpl.node.driver.pacing import BatchRetry, BatchTimer, CatchUpThrottle
 from raftimpl.node.driver.pending_changes import PendingChanges, change_in
 from raftimpl.node.driver.pending_requests import PendingReads, PendingWrites, first_read_id
@@ -108,7 +108,6 @@ class Driver:
         self.timing = timing
         self.limits = limits
         self.random = random or Random()  # the source of timeouts and ids, so that a simulation can repeat them
-
         self.state = state_from_disk(raft, server, disk)  # within a round, it is ahead of the disk
         replica = replica_from_disk(disk, self.state.commit_index, new_machine)  # never ahead of the commit index
         self._recorded_members = tuple(members)  # the replica has only the members that a change has touched
@@ -126,6 +125,7 @@ class Driver:
         self._commands = CommandEncoder(replica.stepped.command_type)  # an invalid command must not reach the log
         self._writes = PendingWrites(loop, server, disk.incarnation, last_batch, limits, timing)
         self._reads = PendingReads(loop, first_read_id(server, disk.incarnation), timing, limits)
+        self._filter = MessageFilter(self._reads)
         self.pending_changes = PendingChanges()
         self._batch_timer = BatchTimer(loop, self._wakeup.set)
         self._retry = BatchRetry(loop, timing)
@@ -298,7 +298,7 @@ class Driver:
         self.comparison.on_connected(peer)
 
     def receive_report(self, sender: int, report: ReplicaReport) -> None:
-        require_acknowledged_entries(self.state, sender, report)
+        require_no_lost_entries(self.state, sender, report)
         self.comparison.on_report(sender, report)
 
     def distrusted(self, by: Mapping[int, str]) -> None:
@@ -458,7 +458,7 @@ class Driver:
         """Pass an input to the core. Refusing a message equals losing it, which Raft allows."""
         before = self.state
         try:
-            if isinstance(input, core.Receive) and not is_useful(before, input, clock, self._reads, self.replica):
+            if isinstance(input, core.Receive) and not self._filter.admit(before, input, clock, self.replica):
                 return
             if self._is_stale_change(input) or is_stale_transfer(input, before.log, self.raft.first_configuration):
                 return

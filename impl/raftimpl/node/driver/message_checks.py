@@ -7,7 +7,7 @@ from raftimpl.core.checks import number_faults
 from raftimpl.node.driver.pending_requests import PendingReads
 from raftimpl.node.errors import DiskError
 from raftimpl.node.records import ReplicaReport, decode_member_change, decode_voters_change
-from raftimpl.node.replica import Replica
+from raftimpl.node.replica import NO_BATCH, BatchNumber, Replica
 
 MAX_PENDING_READS = 100
 """Pending ReadIndex requests of one server at the leader. A server repeats a request only if the response is late."""
@@ -47,41 +47,65 @@ def require_plausible(state: core.ServerState, input: core.Receive, clock: int) 
             )
 
 
-def is_new_request(request: core.ForwardedRequest, sender: int, replica: Replica) -> bool:
-    """Return whether appending a request can have an effect. Raises MalformedInputError if it is invalid.
+class MessageFilter:
+    """Drops superfluous messages before they reach the core. `reads` are this server's own."""
 
-    A follower repeats its batches until it sees them committed. If it lags, these copies alone could make the leader
-    compact its log faster than the follower catches up.
-    """
-    content = request.command or b""
-    if request.change is None:
+    def __init__(self, reads: PendingReads) -> None:
+        self._reads = reads
+        self._term = 0
+        self._appended: dict[int, BatchNumber] = {}  # by sender, the last batch appended as the leader of `_term`
+
+    def admit(self, state: core.ServerState, input: core.Receive, clock: int, replica: Replica) -> bool:
+        """Return whether the caller must pass a message to the core now. Raises MalformedInputError if it is invalid.
+
+        Messages about reads may be superfluous: a server could fill another one's memory by repeating them.
+        """
+        require_plausible(state, input, clock)
+        match input.message:
+            case core.ForwardedRequest(change=None, command=content):
+                return self._admit_batch(state, input.sender, content or b"", replica)
+            case core.ForwardedRequest(change=change, command=content) if change is not None:
+                require_valid_change(change, content or b"")
+                return True
+            case core.ReadIndexRequest():
+                return sum(read.origin == input.sender for read in state.pending_reads) < MAX_PENDING_READS
+            case core.ReadIndexResponse(request_id=request_id):
+                is_known = any(read.request_id == request_id for read in state.confirmed_reads)
+                return self._reads.has_sent(request_id) and not is_known
+            case _:
+                return True
+
+    def _admit_batch(self, state: core.ServerState, sender: int, content: bytes, replica: Replica) -> bool:
+        """Return whether a forwarded batch can have an effect.
+
+        A follower repeats its batches until it sees them committed. If it lags or commits are slow, these copies alone
+        could make the log grow faster than the leader replicates it.
+        """
         batch = replica.decode_batch(content)  # a newer sender may know more commands than this server
         if batch.origin != sender:
             raise core.MalformedInputError(f"a forwarded request in the name of server {batch.origin}")
-        return sender not in replica.sessions or (batch.incarnation, batch.sequence) > replica.sessions[sender]
-    if isinstance(request.change, core.JointChange):
+        number = (batch.incarnation, batch.sequence)
+        if sender in replica.sessions and number <= replica.sessions[sender]:
+            return False
+        if state.role is not core.Role.LEADER:
+            return True  # the core appends nothing, but may learn a newer term
+        if self._term != state.current_term:  # another leader may have overwritten the entries of an earlier term
+            self._term = state.current_term
+            self._appended.clear()
+        last_incarnation, last_sequence = self._appended.get(sender, NO_BATCH)
+        # A greater incarnation must not block a smaller one, because the replica may ignore the greater as invalid.
+        if batch.incarnation == last_incarnation and batch.sequence <= last_sequence:
+            return False
+        self._appended[sender] = number
+        return True
+
+
+def require_valid_change(change: core.Change | core.JointChange, content: bytes) -> None:
+    """Raise MalformedInputError unless a forwarded membership change may be appended with this content."""
+    if isinstance(change, core.JointChange):
         decode_voters_change(content)
-    elif (member := decode_member_change(content).member.number) != request.change.server:
-        raise core.MalformedInputError(f"a change of server {request.change.server} with the data of {member}")
-    return True
-
-
-def is_useful(state: core.ServerState, input: core.Receive, clock: int, reads: PendingReads, replica: Replica) -> bool:
-    """Return whether a message must be processed; `reads` are this server's own. Raises like `require_plausible`.
-
-    Messages about reads may be superfluous: a server could fill another one's memory by repeating them.
-    """
-    require_plausible(state, input, clock)
-    match input.message:
-        case core.ForwardedRequest() as request:
-            return is_new_request(request, input.sender, replica)
-        case core.ReadIndexRequest():
-            return sum(read.origin == input.sender for read in state.pending_reads) < MAX_PENDING_READS
-        case core.ReadIndexResponse(request_id=request_id):
-            is_known = any(read.request_id == request_id for read in state.confirmed_reads)
-            return reads.has_sent(request_id) and not is_known
-        case _:
-            return True
+    elif (member := decode_member_change(content).member.number) != change.server:
+        raise core.MalformedInputError(f"a change of server {change.server} with the data of {member}")
 
 
 def adds_writes(state: core.ServerState, message: core.Message) -> bool:
@@ -100,7 +124,7 @@ def is_stale_transfer(input: core.Input, log: core.Log, first: core.Configuratio
     )
 
 
-def require_acknowledged_entries(state: core.ServerState, sender: int, report: ReplicaReport) -> None:
+def require_no_lost_entries(state: core.ServerState, sender: int, report: ReplicaReport) -> None:
     """Raise DiskError if this server lacks entries that it has acknowledged to its current leader.
 
     Within a term, a follower never deletes such entries, so the age of the report does not matter.

@@ -116,7 +116,7 @@ def test_each_other_write_must_be_atomic_too(machine: Any, doing: str) -> None:
 @pytest.mark.parametrize(
     ("machine", "options"),
     [
-        (Counter, {"commands": [1, 2], "state": Counter.content, "other_process": False, "runs": 1, "seed": 3}),
+        (Counter, {"commands": [1, 2], "state": Counter.content, "other_process": False, "runs": 1, "seed": 2}),
         pytest.param(Database, {"commands": statement, "runs": 2}, marks=pytest.mark.thorough),
     ],
 )

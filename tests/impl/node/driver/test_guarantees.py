@@ -145,8 +145,10 @@ async def test_a_duplicated_forwarded_request_is_applied_once() -> None:
         world.network.send = twice  # type: ignore[method-assign]
         answer = await follower.write(Put(KEY, b"x"))
         await asyncio.sleep(1)
-        first, second = (each for each in commands(leader.state.log.entries) if KEY in each)
-        assert first == second
+        (batch,) = (command for command in commands(leader.state.log.entries) if KEY in command)
+        leader.enqueue(ClientRequest(batch))  # the leader of a later term may append a second copy
+        await asyncio.sleep(1)
+        assert [*commands(leader.state.log.entries)].count(batch) == 2
         assert answer.revision == 2
         assert [node.machine.store.revision for node in world.up.values()] == [2, 2, 2]
 
