@@ -212,17 +212,18 @@ def is_current(change: MemberChange | VotersChange, replica: Replica, log: Log) 
     return is_applied and change.last_change == replica.last_change
 
 
-def has_lagging_learner(view: MembershipView, before: ServerState, now: ServerState) -> bool:
-    """Return whether a future voter receives entries, but is more than an election timeout behind.
+def lagging_learner_progress(view: MembershipView, before: ServerState, now: ServerState) -> list[int]:
+    """Return the number of entries received by each future voter that is more than an election timeout behind.
 
     `before` and `now` are states of the leader, that time apart. A learner that receives nothing does not count:
     fewer writes would not help it.
     """
-    return any(
-        earlier < later < before.commit_index
+    return [
+        later - earlier
         for number, (earlier, later) in enumerate(zip(before.match_index, now.match_index, strict=False))
         if number in view.configuration.learners & view.members.keys() and not view.members[number].is_learner
-    )
+        if earlier < later < before.commit_index
+    ]
 
 
 def needless_guests(

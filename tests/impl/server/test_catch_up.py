@@ -28,15 +28,15 @@ async def fall_behind(cluster: Machines, value: bytes = b"") -> None:
 
 
 @asynccontextmanager
-async def steady_writes(cluster: Machines) -> AsyncIterator[list[int]]:
-    """Write ten times per second; yield the lengths of the leader's log."""
+async def steady_writes(cluster: Machines, pause_s: float = 0.1) -> AsyncIterator[list[int]]:
+    """Write again and again; yield the lengths of the leader's log."""
     lengths = []
 
     async def write() -> None:
         while True:
             await cluster[0].call(lambda api: api.write(DeleteRange(b"x" * 100)))  # the log grows, the store does not
             lengths.append(len(cluster.node(0).state.log.entries))
-            await asyncio.sleep(0.1)
+            await asyncio.sleep(pause_s)
 
     writing = asyncio.create_task(write())
     try:
@@ -143,3 +143,12 @@ async def test_retries_do_not_grow_the_log_while_nothing_commits(cluster: Machin
     assert leader.replica.sessions[1] == (incarnation, sequence)
     leader.receive(1, ForwardedRequest(leader.state.current_term, batches[0]))
     await until(lambda: leader.replica.sessions[1] == (incarnation, sequence + 1))
+
+
+@on_machines
+async def test_a_future_voter_catches_up_with_less_than_one_entry_per_heartbeat(cluster: Machines) -> None:
+    cluster.limits = LIMITS._replace(append_entries=1, catch_up_entries=1_000)
+    await cluster.bootstrap(1)
+    cluster.network.distance_s = 0.06
+    async with steady_writes(cluster, pause_s=0.03), asyncio.timeout(15):
+        await cluster.grow("s1")

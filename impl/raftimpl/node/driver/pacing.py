@@ -5,10 +5,13 @@ from collections.abc import Callable
 
 from raftimpl.core.types import ServerState
 from raftimpl.node.limits import Timing
-from raftimpl.node.membership import MembershipView, has_lagging_learner
+from raftimpl.node.membership import MembershipView, lagging_learner_progress
 
 MIN_WAIT_S = 0.0001
 """A timer without any delay could fire again and again before it is due by the clock."""
+
+WRITE_SHARE = 0.25
+"""The part of a lagging learner's throughput that new entries may use, so catching up takes about a third longer."""
 
 
 class BatchTimer:
@@ -63,6 +66,8 @@ class CatchUpThrottle:
     """Slows a leader's writes while a future voter falls behind: under steady writes, it would never catch up.
 
     The leader then appends new entries in only one round per tick. Batches grow meanwhile, so it needs fewer entries.
+    Even that can be too fast, so the leader skips ticks once it has appended `WRITE_SHARE` of what the learner received
+    in the previous election timeout. At least one round per election timeout remains for the clients.
     """
 
     def __init__(self, loop: AbstractEventLoop, timing: Timing, state: ServerState) -> None:
@@ -71,6 +76,8 @@ class CatchUpThrottle:
         self._sample = state  # at least an election timeout old when the next state is compared with it
         self._sampled_at = loop.time()
         self._is_active = False  # the result of the last comparison
+        self._allowed_entries = 0  # since `_sample`, while the throttle is active
+        self._skips_tick = False
         self.holds_writes = False
 
     def on_round(self) -> None:
@@ -78,11 +85,15 @@ class CatchUpThrottle:
         self.holds_writes = self._is_active
 
     def release(self) -> None:
-        """Let the next round append entries."""
-        self.holds_writes = False
+        """Let the next round append entries, unless the allowed ones are used up."""
+        self.holds_writes = self._skips_tick
 
     def on_tick(self, view: MembershipView, state: ServerState) -> None:
         if self._loop.time() - self._sampled_at >= self._timing.election_timeout:
-            self._is_active = has_lagging_learner(view, self._sample, state)
+            progress = lagging_learner_progress(view, self._sample, state)
+            self._is_active = bool(progress)
+            self._allowed_entries = max(1, int(WRITE_SHARE * min(progress, default=0)))
             self._sample = state
             self._sampled_at = self._loop.time()
+        appended = state.log.last_index - self._sample.log.last_index
+        self._skips_tick = self._is_active and appended >= self._allowed_entries
