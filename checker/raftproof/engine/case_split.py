@@ -316,6 +316,8 @@ def combined(cases: Sequence[Result | None], stop: Limit, seconds: float, noun: 
         warning=warning,
         is_inert=complete and all(result.is_inert for result in results),
         cases=len(cases),
+        by_rounds=all(result.by_rounds for result in results),
+        clock_failure=next((result.clock_failure for result in results if result.clock_failure), None),
         all_states=None,
         stuck=None,
         unused=None,

@@ -26,7 +26,7 @@ from raftproof.engine.audit.unused import Usage
 from raftproof.engine.audit.variables import Variables
 from raftproof.engine.counterexamples import counterexample, explained
 from raftproof.engine.liveness import Behaviours, EventGraph
-from raftproof.engine.modes import ENGINES, MAX_REFERENCE_EVENTS, MODES, Mode, deciding_mode, first_mode
+from raftproof.engine.modes import ENGINES, MODES, Mode, SearchAttempt, attempts_for
 from raftproof.engine.monitor import require_distinct_names
 from raftproof.engine.protocol import Engine, SearchAborted, SearchOptions
 from raftproof.engine.result import Counterexample, Covered, PropertyResult, Result, Unused
@@ -60,6 +60,7 @@ def check(
     fingerprints: bool = False,
     measure_coverage: Callable[[list[tuple[int, Value, Value]]], Covered] | None = None,
     tour: Tour | None = None,
+    relaxed: System | None = None,
 ) -> Result:
     """Explore every behaviour of a system and check the properties.
 
@@ -85,6 +86,8 @@ def check(
         fingerprints: Compute `Result.fingerprints`.
         measure_coverage: Gets the explored steps as (pid, state, input), and returns `Result.covered`.
         tour: Explore only this behaviour, and each single step that leaves it. The result has the mode "tour".
+        relaxed: A system with a clock, which abstraction mode explores first. The caller guarantees that it violates a
+            property whenever `system` does. A counterexample is still a behaviour of `system`.
 
     Returns:
         The verdict and the statistics. After a limit, Ctrl-C or a lack of memory, the verdict is "inconclusive".
@@ -109,32 +112,47 @@ def check(
     if mode is not None and mode not in MODES:
         raise unknown_name("mode", mode, MODES)
     options = SearchOptions(SearchLimits(max_states, max_depth, max_seconds, max_memory), progress, symmetry, workers)
-    max_events = None if mode else MAX_REFERENCE_EVENTS
-    mode = mode or first_mode(system, properties)
-    engine: Engine
-    if tour:
-        engine = TourSearch(system, properties, options, tour)
-    else:
-        engine = ENGINES[mode](system, properties, replace(options, max_events=max_events))
-    # Both searches compare with the variables before the first, which may already change them.
-    first_variables = cache(partial(Variables, system))
+    attempts = (
+        [SearchAttempt("tour", system, options)] if tour else attempts_for(system, properties, mode, options, relaxed)
+    )
     with without_garbage_collection():
-        _run(engine, first_variables)
-        if engine.inconclusive_reason and not engine.limit:
-            mode = deciding_mode(system, properties)
-            spent = engine.budget
-            spent.note(f"{engine.inconclusive_reason}: exploring again in {mode} mode")
-            engine = ENGINES[mode](system, properties, options)
-            engine.budget.continue_from(spent)
-            gc.collect()  # frees the tables of the first search
-            _run(engine, first_variables)
-        result = _result(engine, "tour" if tour else mode, bounds or {})
+        engine, result = _decide(attempts, properties, tour, bounds or {})
 
     if measure_coverage and result.complete:
         result = replace(result, covered=measure_coverage(_explored_steps(engine)))
     if fingerprints and result.complete:
         result = replace(result, fingerprints=engine.fingerprints())
     return result
+
+
+def _decide(
+    attempts: Sequence[SearchAttempt], properties: Sequence[Property], tour: Tour | None, bounds: dict[str, Any]
+) -> tuple[Engine, Result]:
+    """Make the attempts in order, until one reaches a verdict or a limit."""
+
+    def new_engine(attempt: SearchAttempt) -> Engine:
+        if attempt.mode == "tour":
+            assert tour is not None
+            return TourSearch(attempt.system, properties, attempt.options, tour)
+        return ENGINES[attempt.mode](attempt.system, properties, attempt.options)
+
+    # All searches compare with the variables before the first search, which may already change them.
+    first_variables = cache(partial(Variables, attempts[-1].system))
+    attempt, *fallbacks = attempts
+    engine = new_engine(attempt)
+    _run(engine, first_variables)
+    clock_failure = engine.inconclusive_reason if attempt.uses_clock else None
+    while fallbacks and engine.inconclusive_reason and not engine.limit:
+        attempt = fallbacks.pop(0)
+        spent = engine.budget
+        how = "without sorting steps by round" if attempt.mode == "abstraction" else f"in {attempt.mode} mode"
+        spent.note(f"{engine.inconclusive_reason}: exploring again {how}")
+        engine = new_engine(attempt)
+        engine.budget.continue_from(spent)
+        gc.collect()  # frees the tables of the earlier search
+        _run(engine, first_variables)
+    result = _result(engine, attempt.mode, bounds)
+    return engine, replace(result, by_rounds=attempt.uses_clock, clock_failure=clock_failure)
 
 
 def _with_reachability(given: Property | Sequence[Property]) -> tuple[Property, ...]:

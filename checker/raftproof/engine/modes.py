@@ -13,11 +13,14 @@ compiler. It may give up, and then the *deciding mode* explores again from the s
 For any other single process without an abstraction key, the deciding mode is bfs. The compiled modes need a single
 initial state, so reference mode decides if there are several and variables mode does not apply.
 
+If the caller gives a relaxed system with a clock, abstraction mode explores that system before these two searches.
+
 The rule reads neither a clock nor the cache of machine code, so a check has the same result on every machine.
 """
 
 from collections.abc import Callable, Sequence
-from typing import Literal, get_args
+from dataclasses import replace
+from typing import Literal, NamedTuple, get_args
 
 from raftproof.engine.protocol import Engine, SearchOptions
 from raftproof.engine.reference import ReferenceSearch
@@ -33,6 +36,32 @@ MAX_REFERENCE_EVENTS = 50_000
 
 States would be the wrong measure: on a duplicating network, a single one may have thousands of deliveries.
 """
+
+
+class SearchAttempt(NamedTuple):
+    """One search of a check."""
+
+    mode: Mode | Literal["tour"]
+    system: System
+    options: SearchOptions
+
+    @property
+    def uses_clock(self) -> bool:
+        return self.mode == "abstraction" and self.system.clock is not None
+
+
+def attempts_for(
+    system: System, properties: Sequence[Property], mode: Mode | None, options: SearchOptions, relaxed: System | None
+) -> list[SearchAttempt]:
+    """Return the searches of a check. Each runs only if the search before it has given up."""
+    first = SearchAttempt(mode, system, options) if mode else None
+    first = first or SearchAttempt(
+        first_mode(system, properties), system, replace(options, max_events=MAX_REFERENCE_EVENTS)
+    )
+    attempts = [first, SearchAttempt(deciding_mode(system, properties), system, options)]
+    if relaxed and first.mode == "abstraction":
+        attempts.insert(0, SearchAttempt("abstraction", relaxed, replace(options, exact_system=system)))
+    return attempts
 
 
 def first_mode(system: System, properties: Sequence[Property]) -> Mode:

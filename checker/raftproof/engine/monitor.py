@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from raftproof.engine.result import GlobalState, PropertyResult
 from raftproof.errors import UsageError
 from raftproof.model import START, Property, PropertyKind, Scope, Step, Value
+from raftproof.model.process import as_named
 from raftproof.model.properties import RAISED
 
 Arguments = tuple[Any, ...]
@@ -79,6 +80,7 @@ class Monitor:
         self.recoverable = _of_kind(of_states, PropertyKind.RECOVERABLE)
         self._always = _of_kind(of_states, PropertyKind.ALWAYS)
         self._always_step = _of_kind(of_steps, PropertyKind.ALWAYS)
+        self._step_predicates = [rule.property.function for rule in self._always_step]
         # The `sometimes` properties without a witness so far. One that has a witness is not evaluated again.
         self._missing = _of_kind(of_states, PropertyKind.SOMETIMES)
         self._missing_step = _of_kind(of_steps, PropertyKind.SOMETIMES)
@@ -105,12 +107,25 @@ class Monitor:
         if key in self.evaluated_steps:
             return None
         self.evaluated_steps.add(key)
+        return self.evaluate_step(before, input, step, depth)
+
+    def evaluate_step(self, before: Value, input: Value, step: Step, depth: int) -> str | None:
+        """Like `broken_by_step`, but without remembering that the step was evaluated."""
         met = [each for each in self._missing_step if each.property.says(before, input, step)]
         self._record_witnesses(met, self._missing_step, depth)
+        if self._passes(before, as_named(input), step):
+            return None
         for rule in self._always_step:
             if not rule.property.says(before, input, step):
                 return rule.property.name
         return None
+
+    def _passes(self, before: Value, input: Value, step: Step) -> bool:
+        """Return whether all step predicates return exactly True. This shortcut saves the calls of their wrappers."""
+        try:
+            return all(predicate(before, input, step) is True for predicate in self._step_predicates)
+        except Exception:  # `Property.says` reports it
+            return False
 
     def broken_by_start(self, first_steps: Iterable[tuple[int, Step]]) -> str | None:
         """Do the same for `Semantics.first_steps`."""
@@ -129,6 +144,10 @@ class Monitor:
     def state_properties(self) -> list[Property]:
         """The properties of states that are still to be evaluated: invariants, then reachability properties."""
         return [evaluator.property for evaluator in (*self._always, *self._missing)]
+
+    @property
+    def lacks_witnesses(self) -> bool:
+        return any(missing.property.name not in self.witness_depth for missing in (*self._missing, *self._missing_step))
 
     @property
     def steps_tell_names_apart(self) -> bool:

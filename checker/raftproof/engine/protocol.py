@@ -12,7 +12,7 @@ from raftproof.engine.audit.determinism import Answers
 from raftproof.engine.monitor import Monitor
 from raftproof.engine.result import Counterexample
 from raftproof.engine.semantics import Semantics
-from raftproof.model import Value
+from raftproof.model import System, Value
 
 
 @dataclass(frozen=True)
@@ -33,6 +33,9 @@ class SearchOptions:
 
     max_events: int | None = None
     """Makes reference mode a first attempt: it gives up after this many events, and at a limit of states or depth."""
+
+    exact_system: System | None = None
+    """If the search explores a relaxed system, the system in which a counterexample must be possible."""
 
 
 class SearchAborted(BaseException):

@@ -196,8 +196,11 @@ class Result:
     unused: tuple[Unused, ...] | None = None
     """The inputs and messages without any effect. None if not `complete`, or without `System.audit`."""
 
-    rounds: int | None = None
-    """The number of rounds, if a search round by round has decided."""
+    by_rounds: bool = False
+    """Whether the result comes from a search that used `System.clock`."""
+
+    clock_failure: str | None = None
+    """Why the search with the clock gave up, so that another search had to decide."""
 
     @property
     def arcs(self) -> frozenset[Arc]:

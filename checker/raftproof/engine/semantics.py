@@ -227,14 +227,16 @@ class Semantics:
         """Return the step of a process, None for a disabled input, or the exception it raised."""
         key = (self.same_process[pid], before, input)
         step = self.cached_steps.get(key, DEFER)  # DEFER is never cached
-        if step is not DEFER:
-            return step
+        if step is DEFER:
+            step = self.cached_steps[key] = self.uncached_step(pid, before, input)
+        return step
+
+    def uncached_step(self, pid: int, before: Value, input: Value) -> Step | Exception | None:
         step = execute_step(self.system.processes[pid], before, input)
         if isinstance(step, Step):
             state = self._states[self.same_process[pid]].add_after(before, step.state)
             sends = step.sends and self._stored(pid, step.sends)
             step = tuple.__new__(Step, (state, sends, step.outputs))  # three times as fast as Step(...)
-        self.cached_steps[key] = step
         return step
 
     def _stored(self, pid: int, sends: tuple[Send, ...]) -> tuple[Send, ...]:

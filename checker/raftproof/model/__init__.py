@@ -1,6 +1,7 @@
 """The input of the checker: processes, a network, an action constraint, properties."""
 
 from raftproof.model.actions import shared_variables
+from raftproof.model.clock import Clock, Voting
 from raftproof.model.process import DEFER, START, Deferral, Deliver, Process, Send, Step, Value
 from raftproof.model.properties import (
     Property,
@@ -30,6 +31,7 @@ __all__ = [
     "FORBID",
     "START",
     "ActionConstraint",
+    "Clock",
     "Deferral",
     "Deliver",
     "Envelope",
@@ -44,6 +46,7 @@ __all__ = [
     "Step",
     "System",
     "Value",
+    "Voting",
     "always",
     "always_step",
     "eventually",

@@ -67,7 +67,7 @@ class Property:
     """The same for the ghost."""
 
     symmetric: bool = False
-    """Whether a predicate over steps is independent of process names."""
+    """Whether the predicate is independent of process names, so that a search need not try all their permutations."""
 
     explain: Explanation | None = None
     """Takes the arguments of the predicate, and returns in words why they violate the property."""
@@ -96,8 +96,6 @@ class Property:
             raise ValueError(f'property {self.name!r}: a goal is a set of states, over="step" is not possible')
         if self.over == "step" and (self.view or self.ghost_view):
             raise ValueError(f"property {self.name!r}: a predicate over steps has no views")
-        if self.over != "step" and self.symmetric:
-            raise ValueError(f'property {self.name!r}: only predicates over="step" can be declared symmetric')
 
     @property
     def goal_scope(self) -> str | None:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, NoReturn, Protocol
 
 from raftproof.errors import ModelError
+from raftproof.model.clock import Clock
 from raftproof.model.discarded_steps import refuse_discarded_steps
 from raftproof.model.process import Process, Step, Value
 
@@ -214,6 +215,16 @@ class System:
     fair_inputs: bool = False
     """For liveness: whether each input that stays possible eventually happens, and not only some input of a process."""
 
+    permute_outputs: Callable[[Any, tuple[int, ...]], Any] | None = None
+    """Like `permute`, for the tuple of a step's outputs. It may leave out details that no property reads.
+
+    It saves time in abstraction mode: symmetric properties need not see a step whose permutation they have seen.
+    """
+
+    clock: Clock | None = None
+    """For abstraction mode: the round of each state. With it, `abstraction_key` needs only the facts that later rounds
+    rely on, such as a log or an accepted value."""
+
     @property
     def loses_messages(self) -> bool:
         """Whether the network may lose messages."""
@@ -234,9 +245,19 @@ class System:
             require_method("the constraint", self.constraint, "observe", ("ghost", "pid", "before", "input", "step"))
             if self.constraint.initial is None:
                 raise ModelError("a constraint's ghost cannot be None; begin with () instead")
+        require_usable_clock(self)
         if not isinstance(self.network, Network):
             names = ", ".join(f"Network.{each.name}" for each in Network)
             raise ModelError(f"network must be one of {names}, not {self.network!r}")
+
+
+def require_usable_clock(system: System) -> None:
+    if not isinstance(system.clock, Clock | None):
+        raise ModelError(f"invalid clock {system.clock!r}: expected Clock(round_of)")
+    if system.clock and system.network is not Network.DUPLICATING:
+        raise ModelError("a system with a clock needs Network.DUPLICATING: remove the clock for other networks")
+    if system.clock and system.abstraction_key is None:
+        raise ModelError("a system with a clock needs an abstraction_key: return the facts that later rounds rely on")
 
 
 def require_method(owner: str, value: object, name: str, parameters: Sequence[str]) -> None:

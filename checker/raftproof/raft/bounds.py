@@ -8,6 +8,7 @@ To add a bound:
 3. Show it in `Bounds.in_words`.
 4. Add its option to BOUND_OPTIONS in `raftproof.cli.bounds`.
 5. Give it an effect: `process.py` offers the inputs of a server, and `system.py` counts and limits events (LIMITED_BY).
+   `terms.py` must limit the same events, or exclude the bound in `suits_terms`.
 6. If it turns on a part of the protocol, add that to `raftproof.raft.coverage.features`. The suite then explores it.
 """
 
@@ -133,8 +134,12 @@ class Bounds:
         except Exception as error:
             raise UsageError(f"cannot create {variant.__name__} for {self.as_options()}: {error!r}") from error
 
-    def in_words(self) -> str:
-        """Return the bounds in words, as shown with the verdict."""
+    def in_words(self, by_terms: bool = False) -> str:
+        """Return the bounds in words, as shown with the verdict. A search `by_terms` does not count some events."""
+
+        def events(count: int, one: str, many: str) -> str:
+            return f"any number of {many}" if by_terms and count else counted(count, one, many)
+
         losses = "messages lost" if self.lossy else "no message lost"
         if self.network is Network.DUPLICATING:
             losses = "messages lost, repeated, reordered"
@@ -142,15 +147,15 @@ class Bounds:
             counted(self.servers, "server"),
             counted(self.terms, "term"),
             counted(self.writes, "write"),
-            counted(self.crashes, "crash", "crashes"),
+            events(self.crashes, "crash", "crashes"),
             "crashes also within steps" if self.crash_points else "",
             "restarts also with a saved commit index" if self.saved_commits else "",
             "crashes also before a leader has written its entries" if self.lost_entries else "",
             counted(self.reads, "read"),
-            counted(self.heartbeats, "heartbeat"),
-            counted(self.compactions, "compaction") if self.compactions else "",
-            counted(self.transfers, "leadership transfer") if self.transfers else "",
-            counted(self.quorum_timeouts, "quorum timeout") if self.quorum_timeouts else "",
+            events(self.heartbeats, "heartbeat", "heartbeats"),
+            events(self.compactions, "compaction", "compactions") if self.compactions else "",
+            events(self.transfers, "leadership transfer", "leadership transfers") if self.transfers else "",
+            events(self.quorum_timeouts, "quorum timeout", "quorum timeouts") if self.quorum_timeouts else "",
             counted(self.changes, "membership change") if self.changes else "",
             counted(self.spares, "spare server") if self.spares else "",
             "servers become learners" if self.learners else "",

@@ -48,6 +48,8 @@ def _exploration_fields(result: Result) -> dict[str, Any]:
         "limit": limit_text(result),
         "bounds": result.bounds,
         "mode": result.mode,
+        "by_rounds": result.by_rounds,
+        "clock_failure": result.clock_failure,
         "symmetry": result.symmetry,
         "loses_messages": result.loses_messages,
         "states": result.states,

@@ -73,6 +73,8 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str]) -> Iter
     yield f"{result.verdict.upper()}: {explanation}."
     yield from row("limit", limit_text(result))
     yield from row("warning", result.warning)
+    if result.clock_failure:
+        yield from row("fallback", f"the search round by round gave up, because {result.clock_failure}")
     yield from _bounds_row(bounds)
     yield from rows
     if not result.mode:  # it was stopped before any search had reported its statistics
@@ -105,6 +107,8 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str]) -> Iter
 def _explored_text(result: Result) -> str:
     mode = f"{result.mode} mode, symmetric ones once" if result.symmetry else f"{result.mode} mode"
     statistics = [f"depth {result.depth}"]
+    if result.by_rounds:
+        statistics.append("one round (term) at a time")
     if result.symmetry and result.all_states:
         statistics.append(f"{counted(result.all_states, 'state')} with their permutations")
     if result.local_vectors is not None and result.mode != "variables":

@@ -89,10 +89,12 @@ def test_a_level_without_the_requested_property_is_skipped() -> None:
     assert {level.bounds.terms for level in plan} == {2}
 
 
-@pytest.mark.parametrize(("rounds", "crashes", "words"), [(2, 2, "any number of"), (2, 0, "0"), (None, 2, "2")])
-def test_only_a_search_by_terms_covers_any_number_of_crashes(rounds: int | None, crashes: int, words: str) -> None:
+@pytest.mark.parametrize(
+    ("by_rounds", "crashes", "words"), [(True, 2, "any number of"), (True, 0, "0"), (False, 2, "2")]
+)
+def test_only_a_search_by_terms_covers_any_number_of_crashes(by_rounds: bool, crashes: int, words: str) -> None:
     bounds = Bounds(crashes=crashes)
-    result = replace(result_without_statistics(problem_within(bounds), INTERRUPTED, 0), rounds=rounds)
+    result = replace(result_without_statistics(problem_within(bounds), INTERRUPTED, 0), by_rounds=by_rounds)
     assert level_words(LevelResult(bounds, result)).endswith(f", {words} crashes")
 
 

@@ -27,7 +27,7 @@ from raftproof import (
     recoverable,
     shared_variables,
 )
-from raftproof.engine import Mode, checking
+from raftproof.engine import Mode, modes
 from raftproof.engine.jit.cache import cache_directory, claim_first_use
 from raftproof.engine.protocol import SearchAborted
 from raftproof.engine.reference import STATES_PER_BUDGET_CHECK
@@ -56,7 +56,7 @@ WITH_KEY = replace(TWO_CLOCKS, abstraction_key=lambda _, hour: hour)
 )
 def test_the_default_mode(system: System, properties: Any, small: Mode, large: Mode) -> None:
     assert check(system, properties).mode == small
-    with patch.object(checking, "MAX_REFERENCE_EVENTS", 3):
+    with patch.object(modes, "MAX_REFERENCE_EVENTS", 3):
         assert check(system, properties).mode == large
         assert check(system, properties, mode="reference").mode == "reference"
 
@@ -66,13 +66,13 @@ def test_the_default_mode(system: System, properties: Any, small: Mode, large: M
 def test_the_moment_of_giving_up_changes_no_verdict(system: System, properties: Any, events: int) -> None:
     reference = check(system, properties, mode="reference", max_states=200)
     if reference.limit is None:
-        with patch.object(checking, "MAX_REFERENCE_EVENTS", events):
+        with patch.object(modes, "MAX_REFERENCE_EVENTS", events):
             assert check(system, properties).verdict == reference.verdict
 
 
 @pytest.mark.parametrize("events", range(10, 27, 4))
 def test_giving_up_in_the_search_backwards_is_no_verdict(events: int) -> None:
-    with patch.object(checking, "MAX_REFERENCE_EVENTS", events):
+    with patch.object(modes, "MAX_REFERENCE_EVENTS", events):
         assert check(System([RING]), [recoverable("Noon", lambda hour: hour == "0")]).verdict == "holds"
         assert check(CLOCK, [recoverable("Never", lambda hour: hour == 13)]).verdict == "violated"
 
@@ -109,7 +109,7 @@ class Remembers:
 
 
 def test_variables_that_the_first_search_changes_are_audited() -> None:
-    with patch.object(checking, "MAX_REFERENCE_EVENTS", 2), pytest.raises(ModelError, match="has_counted"):
+    with patch.object(modes, "MAX_REFERENCE_EVENTS", 2), pytest.raises(ModelError, match="has_counted"):
         check(System([Remembers()]), [])
 
 

@@ -29,7 +29,7 @@ from raftproof import (
     sometimes,
     state_graph,
 )
-from raftproof.engine import TooManyStatesError, checking
+from raftproof.engine import TooManyStatesError, modes
 
 STATES = st.integers(0, 6)
 ANYTHING = [always("Anything", lambda state: True)]
@@ -184,7 +184,7 @@ def test_no_mode_explores_only_the_first_initial_state(mode: Any) -> None:
 
 
 def test_reference_mode_decides_where_variables_mode_does_not_apply(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(checking, "MAX_REFERENCE_EVENTS", 1)
+    monkeypatch.setattr(modes, "MAX_REFERENCE_EVENTS", 1)
     modified = replace(TWO_STARTS, fair_inputs=False)
     result = check(modified, ANYTHING)
     assert (result.mode, result.verdict, result.states) == ("reference", "holds", 4)

@@ -21,7 +21,7 @@ LEVEL_MARKS = MARKS | {"vacuous": "-"}
 
 
 def levels_title(plan: Sequence[RaftCheck]) -> str:
-    words = plan[-1].bounds.in_words() + variant_text(plan[-1].variant)
+    words = plan[-1].bounds.in_words(plan[-1].goes_by_terms) + variant_text(plan[-1].variant)
     lines = wrapped_list(f"{words}.".split(", "), ",", "Checking ")
     if len(plan) > 1:
         lines.append(f"The bounds that you did not name grow in {len(plan)} levels:")
@@ -31,7 +31,7 @@ def levels_title(plan: Sequence[RaftCheck]) -> str:
 def level_words(level: LevelResult) -> str:
     """Return the size of the cluster, and the bounds that may differ between levels."""
     bounds = level.bounds
-    is_unlimited = level.result.rounds is not None and bounds.crashes > 0
+    is_unlimited = level.result.by_rounds and bounds.crashes > 0
     crashes = "any number of crashes" if is_unlimited else counted(bounds.crashes, "crash", "crashes")
     numbers = [counted(bounds.servers, "server"), counted(bounds.terms, "term"), counted(bounds.writes, "write")]
     return ", ".join([*numbers, crashes])

@@ -7,12 +7,20 @@ vector of these nodes, so it includes unreachable states. The abstract states gr
 they are an inductive invariant, and a property that is true of them is true of all behaviours (trace partitioning:
 Rival and Mauborgne, "The trace partitioning abstract domain", TOPLAS 2007).
 
-The converse is false: a violation or a witness in an abstract state may be unreachable. So this search reports no
-violations, and accepts witnesses only from real behaviours.
+The converse is false: a violation or a witness in an abstract state may be unreachable. So this search reports only
+findings for which it has a real behaviour.
 
-As in `raftproof.engine.tables`, which defines *node*, *label* and *permutation*, every value is a number. Here
-keys and sets are numbers too. The same few sets occur in many abstract states, so functions of them are cached.
+With `System.clock`, behaviours are sorted by round, and the rounds are explored one after another. A system without a
+clock has a single round.
 
-`search` has the abstract states, `local_search` the steps of one process in one of them, and `evaluator` the
-properties.
+As in `raftproof.engine.tables`, which defines *node*, *label* and *permutation*, every value is a number. An *event* is
+an input or a delivery for one process, and a set of messages is a bit mask of events. From the top down:
+
+- `search`: the engine, and the sequence of rounds.
+- `states`, `names`, `voting`: the abstract states of a round, and how they are told apart.
+- `local_search`: the steps of one process in one abstract state.
+- `rounds`: what earlier rounds leave behind, and the side conditions of sorting.
+- `steps`, `numbering`, `symmetry_check`: the calls of the model.
+- `evaluator`: the properties of states.
+- `confirmation`: real behaviours for alarms and witnesses.
 """

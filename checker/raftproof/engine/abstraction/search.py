@@ -1,47 +1,33 @@
-"""The abstraction search: grows abstract states until no step leaves them."""
+"""The abstraction search: grows abstract states, round by round, until no step leaves them."""
 
-from collections.abc import Collection, Iterator, Sequence
-from functools import cache
+from collections.abc import Collection, Hashable, Iterator, Sequence
+from functools import cache, partial
 from itertools import product
-from typing import NamedTuple
 
 from raftproof.budget import Budget, Limit, LimitError, LimitKind
+from raftproof.engine.abstraction.confirmation import GuidedSearch, Waypoint, WaypointGraph
 from raftproof.engine.abstraction.evaluator import AbstractEvaluator
-from raftproof.engine.abstraction.local_search import Exit, LocalSearch, Numbers
+from raftproof.engine.abstraction.names import Naming, StateName
+from raftproof.engine.abstraction.rounds import RoundSteps
+from raftproof.engine.abstraction.states import AbstractState, RoundStates
+from raftproof.engine.abstraction.steps import AlarmError, StepTable
+from raftproof.engine.abstraction.symmetry_check import verify_symmetry
+from raftproof.engine.abstraction.voting import no_prediction, voting_cases
 from raftproof.engine.audit.determinism import Answers
-from raftproof.engine.audit.orbits import verify_symmetric
-from raftproof.engine.behaviour import MAX_CACHED
-from raftproof.engine.jit.kernel import interpreting
 from raftproof.engine.monitor import Monitor
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.result import Counterexample
 from raftproof.engine.semantics import Semantics, describe
-from raftproof.engine.simulation.scheduler import Faults
-from raftproof.engine.simulation.walks import RandomWalk
 from raftproof.engine.subsumption.search import refuse_unless_valid
-from raftproof.engine.symmetry import Permutation, Symmetry, inverse
-from raftproof.engine.tables.transitions import BrokenStepError, Tables
+from raftproof.engine.symmetry import AsymmetryError, Symmetry
 from raftproof.errors import UsageError
 from raftproof.model import Property, PropertyKind, System, Value
 
 TICKS_PER_BUDGET_CHECK = 256
 
-MAX_WALKS = 20_000
-MAX_WALK_STEPS = 100
-"""Limits of the random search for witnesses."""
-
-Key = tuple[int, ...]
-"""The name of an abstract state: its ghost, then the key of each process. It is flat, to save memory."""
-
-
-class AbstractState(NamedTuple):
-    """The contents of an abstract state. They only grow."""
-
-    nodes: Numbers
-    """For each process, the set of its nodes."""
-
-    inboxes: Numbers
-    """For each process, the set of messages to it."""
+WALKED_EVENTS_PER_STEP = 100
+MAX_WALKED_EVENTS = 3_000_000
+"""The effort to confirm one finding grows with the search, because in a small system subsumption mode is faster."""
 
 
 class AbstractionSearch:
@@ -63,11 +49,7 @@ class AbstractionSearch:
         self.limits = options.limits
         self.budget = Budget(options.limits, options.progress)
         self.monitor = Monitor(properties)
-        self._abstract_monitor = Monitor(properties)
-        """Has the witnesses in abstract states, which may be unreachable. Only confirmed ones go to `monitor`."""
-        self.symmetry = Symmetry(system, options.symmetry, self.monitor.steps_tell_names_apart)
-        self.tables = Tables(self.semantics, self.symmetry, self._abstract_monitor)
-
+        self.symmetry = Symmetry(system, options.symmetry)
         self.transitions = 0
         self.depth = 0
         self.visited_all = False
@@ -75,188 +57,228 @@ class AbstractionSearch:
         self.inconclusive_reason: str | None = None
         self.counterexample: Counterexample | None = None
 
+        self._system = system
+        self._exact_system = options.exact_system or system
         self._ticks = 0
-        self._local = LocalSearch(self.tables, system.abstraction_key, self._tick)
-        self._evaluators = [
-            AbstractEvaluator(checked, self.tables, self._local.node_sets, self._tick)
-            for checked in self.monitor.state_properties
-        ]
-        self._states: dict[Key, AbstractState] = {}
-        self._grown: dict[Key, None] = {}
-        """The abstract states to expand, as an ordered set. A state returns here whenever it grows."""
-        self._least_ghost = cache(self._compute_least_ghost)
+        self._abstract_monitor = Monitor(properties)  # its witnesses may be unreachable, unlike those of `monitor`
+        self._steps = StepTable(self.semantics, self.symmetry, self._abstract_monitor, self._tick)
+        self._naming = Naming(self._steps, system.abstraction_key)
+        self._evaluators = [AbstractEvaluator(checked, self._steps) for checked in self.monitor.state_properties]
+        self._rounds: list[RoundStates] = []
+        self._graph = WaypointGraph()
+        self._waypoint: Waypoint | None = None  # of the abstract state that is being expanded
+        self._witness_waypoints: dict[str, Waypoint] = {}
 
     def run(self) -> None:
-        """Explore until no abstract state grows, then confirm the witnesses. Raises LimitError."""
-        self._begin()
+        """Explore until no abstract state grows, then confirm the findings. Raises LimitError."""
+        self.symmetry.verify_initial(self.semantics.initial())
         try:
-            with interpreting():  # the tables use only a few small kernels, which are not worth loading
-                self._explore()
-        except BrokenStepError as error:
-            self.inconclusive_reason = f"{error.name!r} may be violated"
-        except (LimitError, MemoryError):
+            self._explore_and_confirm()
+        except (LimitError, MemoryError, AsymmetryError):
             raise
+        except OverflowError as error:
+            self.inconclusive_reason = self.inconclusive_reason or str(error) or describe(error)
         except Exception as error:  # a model need not be prepared for unreachable states
-            self.inconclusive_reason = f"an abstract state causes {describe(error)}"
-        if not self.inconclusive_reason:
-            self._confirm_witnesses()
-        self.visited_all = not self.inconclusive_reason
+            self.inconclusive_reason = self.inconclusive_reason or f"an abstract state causes {describe(error)}"
+        self.visited_all = not (self.inconclusive_reason or self.counterexample)
 
-    def _begin(self) -> None:
-        local = self._local
-        initial = self.semantics.initial()
-        self.symmetry.verify_initial(initial)
-        nodes = [self.tables.node(pid, state) for pid, state in enumerate(initial.processes)]
-        local_keys = [local.local_key_after(None, node) for node in nodes]
-        node_sets = [local.node_sets.of([node]) for node in nodes]
-        sent = local.inboxes.of({self.tables.message(envelope) for envelope in self.semantics.initial_messages})
-        self._merge(self.tables.ghost(initial.ghost), local_keys, node_sets, local.by_receiver(sent))
+    def _explore_and_confirm(self) -> None:
+        try:
+            self._explore()
+            if self.symmetry.is_used:
+                verify_symmetry(self._steps, self.monitor.steps_tell_names_apart)
+            self._confirm_witnesses()
+        except AlarmError as alarm:
+            self.inconclusive_reason = str(alarm)  # first, because the walks may end at a limit or an exception
+            self._confirm_violation()
+            if self.counterexample:
+                self.inconclusive_reason = None
 
     def _explore(self) -> None:
-        while self._grown:
+        current = self._begin_first_round()
+        ghosts = self._explore_round()
+        while current.departures:
+            current = RoundSteps(self._steps, min(current.departures), current, self._signature)
+            if current.can_begin(ghosts):
+                self._begin_next_round(current)
+                ghosts = self._explore_round()
+
+    def _begin_first_round(self) -> RoundSteps:
+        steps = self._steps
+        initial = self.semantics.initial()
+        nodes = [steps.nodes.number(node) for node in enumerate(initial.processes)]
+        number, *others = {steps.reading(node).round for node in nodes}
+        if others:
+            raise AlarmError("the processes start in different rounds")
+        first = RoundSteps(steps, number, None, self._signature)
+        self._rounds.append(RoundStates(first, self._naming))
+        keys = tuple(self._naming.key_after(None, node) for node in nodes)
+        name = StateName(no_prediction(len(nodes)), False, steps.ghosts.number(initial.ghost), keys)
+        network = sum(steps.sent_by(pid, start.sends) for pid, start in self.semantics.first_steps)
+        self._split_into_cases({name: AbstractState(tuple(frozenset([node]) for node in nodes), network)})
+        return first
+
+    def _begin_next_round(self, current: RoundSteps) -> None:
+        self._steps.require_short(len(self._rounds))
+        self.depth += 1
+        earlier = self._rounds[-1]
+        earlier.drop_caches()
+        current.classify_dormant_nodes()
+        self._rounds.append(RoundStates(current, self._naming))
+        boundary = self._rounds[-1].boundary_after(earlier)
+        for name in boundary:
+            self._graph.predecessors[Waypoint(current.number, name)].add(Waypoint(earlier.round.number, name))
+        self._split_into_cases(boundary)
+
+    def _split_into_cases(self, boundary: dict[StateName, AbstractState]) -> None:
+        for name, state in boundary.items():
+            for case in voting_cases(len(self._system.processes), self._steps.clock.voting):
+                self._tick()
+                self._rounds[-1].merge(name._replace(case=case), state)
+
+    def _signature(self, node: int) -> Hashable:
+        """Return the facts about a dormant node that later rounds need. Properties of one process have seen it."""
+        pid, state = self._steps.nodes.values[node]
+        views = [evaluator.view_of(node) for evaluator in self._evaluators if evaluator.property.over != "process"]
+        return pid, self._naming.key_after(None, node), self._steps.clock.remembered(state), *views
+
+    def _explore_round(self) -> list[int]:
+        """Expand the states of the last round until none grows; return their ghosts."""
+        current = self._rounds[-1]
+        while current.grown:
             if self.depth == self.limits.max_depth:
                 raise LimitError(Limit.at(LimitKind.DEPTH, self.depth))
-            for key in list(self._grown):
-                del self._grown[key]
+            for name in list(current.grown):
+                del current.grown[name]
                 self._tick()
-                self._expand(key)
-                self._evaluate(key)
-                if self.inconclusive_reason:
-                    return
-            if self._grown:
+                self._expand(current, name)
+            if current.grown:
                 self.depth += 1
+            else:
+                self._deliver_stale(current)
+        self._waypoint = None
+        ghosts = sorted({name.ghost for name in current.states})
+        current.round.verify_ghosts(ghosts)
+        return ghosts
 
-    def _expand(self, key: Key) -> None:
-        """Take all steps within an abstract state, then merge those that leave it into their targets."""
-        _, *local_keys = key
-        exits = self._close(key)
-        state = self._states[key]
-        union = self._local.inboxes.union
-        for pid, (_, *leaving) in enumerate(exits):
-            self.transitions += len(leaving)
-            local_keys_after = list(local_keys)
-            nodes_after = list(state.nodes)
-            for each in leaving:
-                local_keys_after[pid] = each.local_key
-                nodes_after[pid] = each.nodes
-                self._merge(each.ghost, local_keys_after, nodes_after, list(map(union, state.inboxes, each.sent)))
+    def _expand(self, current: RoundStates, name: StateName) -> None:
+        self._waypoint = waypoint = self._waypoint_of(name)
+        # Without a clock, subsumption mode decides about alarms, so only witnesses need the graph.
+        needs_graph = self._system.clock or self._abstract_monitor.lacks_witnesses
+        wins = []
+        for target, state in current.expand(name):
+            self.transitions += 1
+            if current.merge(target, state) and needs_graph:
+                self._graph.predecessors[self._waypoint_of(target)].add(waypoint)
+                if target.has_winner and not name.has_winner:
+                    wins.append((target, state))
+        self._evaluate(name, current.states[name])
+        # Winners are expensive to expand, so a wrong win should not have to wait until it is its turn.
+        for target, state in wins:
+            self._evaluate(target, state)
 
-    def _close(self, key: Key) -> list[list[Exit]]:
-        """Grow an abstract state by the steps that stay in it; return the exits of each process.
-
-        The messages of one process let others take more steps, so this repeats until no inbox grows.
-        """
-        ghost, *local_keys = key
-        nodes, inboxes = self._states[key]
-        union = self._local.inboxes.union
-        while True:
-            inboxes_before = inboxes
-            exits: list[list[Exit]] = []
-            closed_nodes: list[int] = []
-            for pid, local_key in enumerate(local_keys):
-                of_process = self._local.exits(local_key, ghost, nodes[pid], inboxes[pid])
-                exits.append(of_process)
-                staying = of_process[0]
-                closed_nodes.append(staying.nodes)
-                inboxes = tuple(map(union, inboxes, staying.sent))
-            if inboxes == inboxes_before:
-                self._states[key] = AbstractState(tuple(closed_nodes), inboxes)
-                return exits
-
-    def _merge(self, ghost: int, local_keys: Sequence[int], nodes: Sequence[int], inboxes: Sequence[int]) -> None:
-        """Add nodes and messages to the abstract state of a ghost and keys.
-
-        With symmetry, that is the state with the least key among all permutations.
-        """
-        local = self._local
-        permuted_local_key = local.permuted_local_keys.array.item
-        least_ghost, candidates = self._least_ghost(ghost)
-        choices = []
-        for permutation, old_pids in candidates:
-            permuted = [permuted_local_key(local_keys[pid], permutation) for pid in old_pids]
-            choices.append(((least_ghost, *permuted), permutation, old_pids))
-        key, permutation, old_pids = min(choices)
-        if permutation != 0:
-            nodes = [local.node_sets.permuted(nodes[pid], permutation) for pid in old_pids]
-            inboxes = [local.inboxes.permuted(inboxes[pid], permutation) for pid in old_pids]
-
-        nodes = tuple(nodes)
-        inboxes = tuple(inboxes)
-        known = self._states.get(key)
-        if known and (nodes, inboxes) != known:
-            nodes = tuple(map(local.node_sets.union, known.nodes, nodes))
-            inboxes = tuple(map(local.inboxes.union, known.inboxes, inboxes))
-        if (nodes, inboxes) != known:
-            self._states[key] = AbstractState(nodes, inboxes)
-            self._grown[key] = None
-
-    def _compute_least_ghost(self, ghost: int) -> tuple[int, list[tuple[int, Permutation]]]:
-        """Return the least permutation of a ghost, and the permutations that lead to it: each number with its inverse.
-
-        A key begins with the ghost, so only these can give the least key. The inverse has the old pid at each new one.
-        """
-        ghosts = self.tables.permuted_ghosts.array[ghost].tolist()
-        least = min(ghosts)
-        permutations = enumerate(self.symmetry.permutations)
-        return least, [(number, inverse(each)) for number, each in permutations if ghosts[number] == least]
-
-    def _evaluate(self, key: Key) -> None:
-        ghost, *_ = key
-        nodes = self._states[key].nodes
-        finding = [evaluator for evaluator in self._evaluators if evaluator.finds(nodes, ghost)]
-        for evaluator in finding:
+    def _evaluate(self, name: StateName, state: AbstractState) -> None:
+        self._waypoint = waypoint = self._waypoint_of(name)
+        for evaluator in [evaluator for evaluator in self._evaluators if evaluator.finds(state.nodes, name.ghost)]:
             if evaluator.property.kind is PropertyKind.ALWAYS:
-                self.inconclusive_reason = f"{evaluator.property.name!r} may be violated"
-                return
+                raise AlarmError(f"{evaluator.property.name!r} may be violated")
             self._abstract_monitor.witness_depth[evaluator.property.name] = self.depth
             self._evaluators.remove(evaluator)
+        self._locate_witnesses(waypoint)
+
+    def _deliver_stale(self, current: RoundStates) -> None:
+        """Deliver the stale messages of all states. If that has any new effect, all states are expanded again."""
+        deliver = cache(current.round.deliver_stale)
+        has_new_effect = False
+        for name, state in current.states.items():
+            if state.stale:
+                self._tick()
+                self._waypoint = self._waypoint_of(name)
+                for nodes in state.nodes:
+                    has_new_effect |= deliver(nodes, state.stale)
+                self._locate_witnesses(self._waypoint)
+        if has_new_effect:
+            current.drop_caches()
+            current.grown = dict.fromkeys(current.states)
+
+    def _locate_witnesses(self, waypoint: Waypoint) -> None:
+        if len(self._witness_waypoints) < len(self._abstract_monitor.witness_depth):
+            self._witness_waypoints = (
+                dict.fromkeys(self._abstract_monitor.witness_depth, waypoint) | self._witness_waypoints
+            )
+
+    def _waypoint_of(self, name: StateName) -> Waypoint:
+        name, _ = self._naming.without_case(name.ghost, name.keys)
+        return Waypoint(self._rounds[-1].round.number, name)
+
+    def _confirm_violation(self) -> None:
+        """Look for a counterexample near the waypoint of an alarm.
+
+        Without a clock, subsumption mode reaches almost as far as this search, and finds a shortest counterexample.
+        """
+        if self._system.clock is None or self._waypoint is None:
+            return
+        invariants = [checked for checked in self.monitor.properties if checked.kind is PropertyKind.ALWAYS]
+        guided = GuidedSearch(self._exact_system, invariants, self._steps, self._naming)
+        self.counterexample = guided.find_violation(self._graph.distances_to(self._waypoint), self._max_walked_events)
 
     def _confirm_witnesses(self) -> None:
         """Find a real behaviour for each witness in the abstract states. Other witnesses are certainly unreachable."""
-        semantics = Semantics(self.semantics.system, MAX_CACHED)
         confirmed = self.monitor.witness_depth
-        wanted = [
-            checked for checked in self.monitor.properties if checked.name in self._abstract_monitor.witness_depth
-        ]
-        for seed in range(min(MAX_WALKS, self.local_transitions + 1)):  # in a small system, subsumption mode is faster
-            walk = RandomWalk(semantics, wanted, seed, Faults(), {})
-            while wanted and len(walk.events) < MAX_WALK_STEPS and not walk.is_at_its_end:
-                self._tick()
-                walk.step()
-            confirmed.update(walk.monitor.witness_depth)
-            wanted = [each for each in wanted if each.name not in confirmed]
-            if not wanted:
+        names = [name for name in self._abstract_monitor.witness_depth if name not in confirmed]
+        wanted = [checked for checked in self.monitor.properties if checked.name in names]
+        guided = GuidedSearch(self._system, wanted, self._steps, self._naming)
+        found = guided.monitor.witness_depth
+        for name in names:
+            waypoint = self._witness_waypoints.get(name)
+            distances = self._graph.distances_to(waypoint) if waypoint else {}
+            guided.search(distances, self._max_walked_events, partial(found.__contains__, name))
+            confirmed.update(found)
+            if name not in found:
+                self.inconclusive_reason = f"{name!r} may be unreachable"
                 return
-        self.inconclusive_reason = f"{wanted[0].name!r} may be unreachable"
+
+    @property
+    def _max_walked_events(self) -> int:
+        return min(MAX_WALKED_EVENTS, WALKED_EVENTS_PER_STEP * (self.local_transitions + 1))
 
     def _tick(self) -> None:
         """Count a piece of work, and check the limits now and then. Raises LimitError."""
         if self._ticks % TICKS_PER_BUDGET_CHECK == 0:
             # A single abstract state can grow without end, so its nodes count too.
-            states = max(self.states, len(self.tables.nodes) // len(self.symmetry.permutations))
-            self.budget.require_within_limits(states, self.transitions, self.depth, len(self._grown))
+            states = max(self.states, len(self._steps.inputs))
+            waiting = sum(len(current.grown) for current in self._rounds[-1:])
+            self.budget.require_within_limits(states, self.transitions, self.depth, waiting)
         self._ticks += 1
 
     def configurations(self) -> Iterator[tuple[tuple[Value, ...], Value]]:
         """Yield the process states and ghost of every vector in every abstract state."""
-        for (ghost, *_), state in self._states.items():
-            node_sets = [self._local.node_sets.values[each] for each in state.nodes]
-            for row in product(*node_sets, [ghost]):
-                yield self.tables.vector(row)
+        for node_sets, ghost in self.abstract_states():
+            yield from ((vector, ghost) for vector in product(*node_sets))
+
+    def abstract_states(self) -> Iterator[tuple[list[list[Value]], Value]]:
+        """Yield each abstract state as the possible states of each process, and the ghost."""
+        values = self._steps.nodes.values
+        for current in self._rounds:
+            nodes_like = current.round.nodes_like
+            for name, state in current.states.items():
+                node_sets = [[values[like][1] for node in nodes for like in nodes_like(node)] for nodes in state.nodes]
+                yield node_sets, self._steps.ghosts.values[name.ghost]
 
     # The rest of `Engine`
 
     @property
     def states(self) -> int:
-        return len(self._states)
+        return sum(len(current.states) for current in self._rounds)
 
     @property
     def local_states(self) -> int:
-        return len({state for _, state in self.tables.nodes.values})
+        nodes = self._steps.nodes
+        return len({nodes.values[node][1] for explored in self._steps.inputs for node in nodes.orbit(explored)})
 
     @property
     def local_transitions(self) -> int:
-        return self.tables.local_transitions
+        return sum(map(len, self._steps.results.values()))
 
     @property
     def uses_symmetry(self) -> bool:
@@ -270,7 +292,7 @@ class AbstractionSearch:
         return b""
 
     def answers(self) -> Answers:
-        return self.tables.calls()
+        return self._steps.answers([update for current in self._rounds for update in current.round.ghost_updates])
 
     def verify_symmetry(self) -> None:
-        verify_symmetric(self.semantics, self.symmetry, self.answers(), ())
+        """`run` has done this, because a permuted step may raise an alarm or be a witness."""

@@ -52,7 +52,6 @@ class ViewTable:
         self._view_numbers = Column()  # [item] -> number in `_views`
         self._signatures: Interner[bytes] = Interner()
         self._signature_numbers = Column()  # [item] -> number in `_signatures`
-        self._representatives: dict[int, int] = {}  # signature -> item
 
     def catch_up(self) -> None:
         """Apply the view to the items that are new since the last call."""
@@ -70,14 +69,6 @@ class ViewTable:
     def signatures(self, items: Array) -> Array:
         signatures: Array = items if self._view is None else self._signature_numbers.array[items]
         return signatures
-
-    def representative(self, item: int) -> int:
-        """Return the same item for all items with one signature."""
-        if self._view is None:
-            return item
-        if item >= self._signature_numbers.count:
-            self.catch_up()
-        return self._representatives.setdefault(self._signature_numbers.array.item(item), item)
 
     def value(self, item: int) -> Any:
         """Return the view of an item, as the predicate gets it."""
@@ -125,7 +116,7 @@ class PropertyEvaluator:
                 key = signatures[position].tobytes()
                 if key not in self._evaluated:
                     self._evaluated.add(key)
-                    if self.is_ever(wanted, arguments[position].tolist()):
+                    if self._is_ever(wanted, arguments[position].tolist()):
                         return int(position)
         return None
 
@@ -137,7 +128,7 @@ class PropertyEvaluator:
                 return position
         return None
 
-    def is_ever(self, wanted: bool, argument: Sequence[int]) -> bool:
+    def _is_ever(self, wanted: bool, argument: Sequence[int]) -> bool:
         """Return whether the predicate is `wanted` for an argument under any permutation."""
         return any(self._result(self._permuted(argument, permutation)) is wanted for permutation in self._permutations)
 

@@ -5,9 +5,9 @@ The package's docstring defines node, message, step, ghost and label; `kernels.L
 A step enters the tables in three stages, each only when a search needs it:
 
 1. It is *executed* (`Tables.step`), and gets a number and a label.
-2. The constraint sees its label together with a ghost, and allows or forbids it (`Tables.next_ghost`).
+2. The constraint sees its label together with a ghost, and allows or forbids it (`Tables._compute_ghost`).
 3. Once it is allowed somewhere, the properties of steps see it, and its *outcome* gets numbers: the next node and the
-   sent messages (`Tables.outcome`).
+   sent messages (`Tables._compute_outcome`).
 
 So a step that the constraint always forbids is never a violation, even if it raises, and the states behind it never
 count.
@@ -46,7 +46,7 @@ from raftproof.engine.tables.kernels import (
 )
 from raftproof.engine.tables.miss_kernels import MISS_DELIVERY, MISS_GHOST, MISS_INPUTS, MISS_OUTCOME, CacheMisses
 from raftproof.engine.tables.misses import deferred_items, keys_by_kind, new_misses
-from raftproof.engine.tables.row_kernels import EMPTY, LOW_32
+from raftproof.engine.tables.row_kernels import LOW_32
 from raftproof.errors import ModelError
 from raftproof.model import Deliver, Envelope, LabelledConstraint, Network, Step, Value
 from raftproof.model.properties import RAISED
@@ -277,13 +277,6 @@ class Tables:
 
     # Stage 1: executing steps
 
-    def input_steps(self, node: int) -> list[int]:
-        """Return the steps of a node's inputs."""
-        if self._input_starts.array[node] == UNKNOWN:
-            self._compute_inputs(node)
-        first = self._input_starts.array[node]
-        return [int(step) for step in self._input_steps.array[first : first + self.input_counts.array[node]]]
-
     def _compute_inputs(self, node: int) -> None:
         pid, state = self.nodes.values[node]
         inputs = self.semantics.inputs(pid, state)
@@ -385,13 +378,6 @@ class Tables:
 
     # Stage 2: the constraint
 
-    def next_ghost(self, ghost: int, label: int) -> int:
-        """Return the ghost after a step with this label, or FORBIDDEN_GHOST."""
-        key = (ghost << 32) | label
-        if self.next_ghosts[key] == EMPTY:
-            self._compute_ghost(key)
-        return self.next_ghosts[key]
-
     def _compute_ghost(self, key: int) -> None:
         ghost = key >> 32
         example = self._examples[key & LOW_32]
@@ -453,13 +439,6 @@ class Tables:
         return table
 
     # Stage 3: outcomes
-
-    def outcome(self, step: int) -> tuple[int, Array]:
-        """Return the node after an allowed step, and the messages that it sends. Raises BrokenStepError."""
-        if not self.step_rows.array[step, HAS_OUTCOME]:
-            self._compute_outcome(step)
-        row = self.step_rows.array[step].tolist()
-        return row[AFTER], self._sends.array[row[FIRST_SEND] : row[FIRST_SEND] + row[SEND_COUNT]]
 
     def _compute_outcome(self, step: int) -> None:
         executed = self.executed(step)

@@ -1,0 +1,93 @@
+"""The names of abstract states, and the choice of one name from each orbit."""
+
+from collections.abc import Callable
+from functools import cache
+from typing import Any, NamedTuple
+
+from raftproof.engine.abstraction.numbering import IDENTITY, Numbering
+from raftproof.engine.abstraction.steps import StepTable
+from raftproof.engine.abstraction.voting import VotingCase, no_prediction
+from raftproof.engine.symmetry import groups_of
+from raftproof.model import Value
+from raftproof.model.system import require_hashable
+
+
+class StateName(NamedTuple):
+    """The facts on which all states of an abstract state agree."""
+
+    case: VotingCase
+    has_winner: bool
+    """Whether the predicted winner has won."""
+
+    ghost: int
+    keys: tuple[int, ...]
+
+
+class Naming:
+    """Numbers the abstraction keys, and finds canonical names."""
+
+    def __init__(self, steps: StepTable, abstraction_key: Callable[[Any, Any], Value]) -> None:
+        self._steps = steps
+        self._abstraction_key = abstraction_key
+        self._group = steps.group
+        self._interchangeable = groups_of(steps.semantics.system)
+        self._keys: Numbering[Value] = Numbering(steps.group, steps.symmetry.value)
+        self._no_prediction = no_prediction(len(steps.addressed_to))
+        self._permuted_key = cache(self._keys.permuted)
+        self._permuted_case = cache(VotingCase.permuted)
+        self._has_pids = cache(lambda key: len(self._keys.orbit(key)) > 1)
+
+        # Each of these is a cached form of the method `_compute_...` of the same name.
+        self.key_after = cache(self._compute_key_after)
+        self._least_prefix = cache(self._compute_least_prefix)
+        self.without_case = cache(self._compute_without_case)
+
+    def _compute_key_after(self, before: int | None, node: int) -> int:
+        """Return the key of a process that enters a node. At the start, there is no key `before`."""
+        _, state = self._steps.nodes.values[node]
+        key = self._abstraction_key(None if before is None else self._keys.values[before], state)
+        require_hashable(key, "abstraction_key")
+        return self._keys.number(key)
+
+    def _compute_without_case(self, ghost: int, keys: tuple[int, ...]) -> tuple[StateName, int]:
+        return self.canonical(StateName(self._no_prediction, False, ghost, keys))
+
+    def canonical(self, name: StateName) -> tuple[StateName, int]:
+        """Return the canonical image of a name, and the permutation that leads to it."""
+        group = self._group
+        if not group.generators:
+            return name, IDENTITY
+        case, has_winner, ghost, keys = name
+        if len(self._steps.ghosts.orbit(ghost)) > 1 or any(map(self._has_pids, keys)):
+            case, ghost, candidates = self._least_prefix(case, ghost)
+            keys, permutation = min((self._permuted_keys(keys, candidate), candidate) for candidate in candidates)
+        else:
+            permutation = self._sorting_permutation(case, keys)
+            if permutation == IDENTITY:
+                return name, IDENTITY
+            case = self._permuted_case(case, group.values[permutation])
+            keys = self._permuted_keys(keys, permutation)
+        return StateName(case, has_winner, ghost, keys), permutation
+
+    def _permuted_keys(self, keys: tuple[int, ...], permutation: int) -> tuple[int, ...]:
+        old_pids = self._group.values[self._group.inverses[permutation]]
+        return tuple([self._permuted_key(keys[pid], permutation) for pid in old_pids])
+
+    def _sorting_permutation(self, case: VotingCase, keys: tuple[int, ...]) -> int:
+        """If neither the ghost nor the keys contain pids, sorting the processes is enough."""
+        winner, stances = case
+        names = list(range(len(keys)))
+        for pids in self._interchangeable:
+            ranked = sorted([(pid != winner, stances[pid], keys[pid], pid) for pid in pids])
+            for new_pid, (_, _, _, pid) in zip(pids, ranked, strict=True):
+                names[pid] = new_pid
+        return self._group.number_of[tuple(names)]
+
+    def _compute_least_prefix(self, case: VotingCase, ghost: int) -> tuple[VotingCase, int, list[int]]:
+        """Return the least image of a case and a ghost, and all permutations that lead to it."""
+        images = [
+            (self._permuted_case(case, names), self._steps.ghosts.permuted(ghost, permutation))
+            for permutation, names in enumerate(self._group.values)
+        ]
+        least = min(images)
+        return *least, [permutation for permutation, image in enumerate(images) if image == least]

@@ -1,0 +1,211 @@
+"""One round of a search: the effects that belong to it, and the side conditions that justify sorting steps by round.
+
+A step belongs to the round in which it ends. Earlier rounds leave two things behind, and neither is assumed harmless:
+
+- *Stale* messages. Every node of this round gets all messages of the earlier abstract states that lead to its own.
+- *Dormant* nodes, which have not entered this round. Those with the same key and the same views form a class, which is
+  stored as one example. The example can do whatever any node of its class can do.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Hashable, Iterable
+from functools import cache
+
+from raftproof.engine.abstraction.numbering import bits_of, mask_of
+from raftproof.engine.abstraction.steps import IMPOSSIBLE, NO_EFFECT, AlarmError, StepTable
+
+
+class RoundSteps:
+    """The steps that end in round `number`. `signature` returns the facts about a node that must not be forgotten."""
+
+    def __init__(
+        self, steps: StepTable, number: int, earlier: "RoundSteps | None", signature: Callable[[int], Hashable]
+    ) -> None:
+        self.steps = steps
+        self.number = number
+        self.sent = 0
+        """All messages of this round. The search adds them."""
+        self.ghost_updates: dict[tuple[int, int], int | None] = {}
+        """The constraint's answer for each ghost and label that have met in this round."""
+        self.departures: defaultdict[int, defaultdict[int, set[int]]] = (
+            earlier.departures if earlier else defaultdict(lambda: defaultdict(set))
+        )
+        """By later round and by node, the effects that enter that round without any of its messages."""
+
+        self._arrivals: dict[int, set[int]] = self.departures.pop(number, {})
+        # Each node gets these at once. The other stale messages usually have the same effects: see `deliver_stale`.
+        self._stale_samples: int = self._one_of_each_type(earlier._stale_samples | earlier.sent) if earlier else 0
+        self._stale_delivered: defaultdict[int, int] = defaultdict(int)  # by representative
+        self._earlier_labels: set[int] = set()
+        self._ignored_labels: set[int] = earlier._ignored_labels if earlier else set()
+        if earlier:
+            self._earlier_labels = earlier._earlier_labels | self._images(label for _, label in earlier.ghost_updates)
+
+        self._signature = signature
+        self.examples: dict[int, int] = {}
+        """The example of each dormant node's class."""
+        self._classes: defaultdict[int, list[int]] = defaultdict(list)
+
+        # Each of these is a cached form of the method `_compute_...` of the same name.
+        self._own_effects = cache(self._compute_own_effects)
+        self._waking_effects = cache(self._compute_waking_effects)
+        self._awake_representatives = cache(self._compute_awake_representatives)
+        self._round_of = cache(self._compute_round_of)
+
+    def can_begin(self, ghosts: Collection[int]) -> bool:
+        """Return whether the constraint lets any process enter this round under one of these ghosts."""
+        labels = {self.steps.effects.values[effect].label for effects in self._arrivals.values() for effect in effects}
+        if None in labels:
+            return True
+        return any(
+            self.next_ghost(ghost, label) is not None for ghost in ghosts for label in labels if label is not None
+        )
+
+    def classify_dormant_nodes(self) -> None:
+        """Group all nodes explored so far by signature. Split the groups until permutations map classes to classes."""
+        nodes = self.steps.nodes
+        dormant = [node for representative in self.steps.inputs for node in nodes.orbit(representative)]
+        examples = _first_with_same({node: self._signature(node) for node in dormant})
+        images = {node: [node, *(nodes.permuted(node, by) for by in self.steps.group.generators)] for node in dormant}
+        while examples != self.examples:
+            self.examples = examples
+            examples = _first_with_same({node: tuple(map(examples.get, images[node])) for node in dormant})
+        for node, example in examples.items():
+            self._classes[example].append(node)
+
+    def nodes_like(self, node: int) -> list[int]:
+        """Return the nodes that a node of an abstract state stands for."""
+        return self._classes.get(node) or [node]
+
+    # Effects
+
+    def own_effects(self, node: int) -> list[int]:
+        """Return the effects that a node can have without any message of this round."""
+        representative, permutation = self.steps.nodes.origin(node)
+        return [self.steps.permuted_effect(effect, permutation) for effect in self._own_effects(representative)]
+
+    def _compute_own_effects(self, node: int) -> list[int]:
+        steps = self.steps
+        if node in self.examples:
+            alike = self._classes[self.examples[node]]
+            return sorted({effect for dormant in alike for effect in self._arrivals.get(dormant, ())})
+        pid, _ = steps.nodes.values[node]
+        effects = steps.input_effects(node)
+        for event in bits_of(self._stale_samples & steps.addressed_to[pid]):
+            effects.append(steps.delivery_effect(node, event, "stale"))
+        return [effect for effect in dict.fromkeys(effects) if self._belongs_here(node, effect)]
+
+    def _one_of_each_type(self, messages: int) -> int:
+        first: dict[type, int] = {}
+        for event in bits_of(messages):
+            first.setdefault(type(self.steps.delivery(event).message), event)
+        return self.steps.with_all_images(mask_of(first.values()))
+
+    def deliver_stale(self, nodes: frozenset[int], stale: int) -> bool:
+        """Give stale messages, with all their images, to the nodes of this round. Return whether an effect is new.
+
+        A new effect becomes one of the node's own effects, so the abstract states must then be expanded again.
+        """
+        steps = self.steps
+        has_new_effect = False
+        for node in self._awake_representatives(nodes):
+            pid, _ = steps.nodes.values[node]
+            known = self._own_effects(node)
+            for event in bits_of(stale & steps.addressed_to[pid] & ~self._stale_delivered[node]):
+                effect = steps.delivery_effect(node, event, "stale")
+                if effect not in known and self._belongs_here(node, effect):
+                    known.append(effect)
+                    has_new_effect = True
+            self._stale_delivered[node] |= stale
+        return has_new_effect
+
+    def _compute_awake_representatives(self, nodes: frozenset[int]) -> list[int]:
+        return sorted({self.steps.nodes.origin(node)[0] for node in nodes if node not in self.examples})
+
+    def delivery_effects(self, node: int, event: int) -> list[int]:
+        """Return the possible effects of a message of this round."""
+        steps = self.steps
+        if node not in self.examples:
+            effect = steps.delivery_effect(node, event)
+            return [effect] if self._belongs_here(node, effect) else []
+        representative, permutation, event = steps.representative_delivery(node, event)
+        effects = self._waking_effects(self.examples[representative], event)
+        return [steps.permuted_effect(effect, permutation) for effect in effects]
+
+    def _compute_waking_effects(self, example: int, event: int) -> list[int]:
+        effects = set()
+        for node in self._classes[example]:
+            effect = self.steps.delivery_effect(node, event, "newer")
+            if effect in effects:
+                continue
+            after = self._round_of(effect)
+            if after is None or after < self.number:
+                self._require_ignored(node, effect)
+            elif self._belongs_here(node, effect):
+                effects.add(effect)
+        return sorted(effects)
+
+    def _belongs_here(self, node: int, effect: int) -> bool:
+        """Return whether this round must take an effect. An effect that enters a later round is saved for then."""
+        after = self._round_of(effect)
+        if after is None or after <= self.number:
+            return effect not in (NO_EFFECT, IMPOSSIBLE)
+        self._add_departure(self.departures[after], node, effect)
+        return False
+
+    def _add_departure(self, departures: defaultdict[int, set[int]], node: int, effect: int) -> None:
+        """Add all images too, because the next round may give the processes other names."""
+        steps = self.steps
+        queue = [(node, effect)]
+        for node, effect in queue:  # it grows during the loop
+            if effect not in departures[node]:
+                departures[node].add(effect)
+                generators = steps.group.generators
+                queue += [(steps.nodes.permuted(node, by), steps.permuted_effect(effect, by)) for by in generators]
+
+    def _compute_round_of(self, effect: int) -> int | None:
+        node = self.steps.effects.values[effect].node
+        return None if node is None else self.steps.reading(node).round
+
+    def next_ghost(self, ghost: int, label: int) -> int | None:
+        after = self.ghost_updates[ghost, label] = self.steps.next_ghost(ghost, label)
+        return after
+
+    # Side conditions
+
+    def _require_ignored(self, node: int, effect: int) -> None:
+        """Sorting would put this delivery before the step that sends its message, so it must not do anything."""
+        after, sent, label = self.steps.effects.values[effect]
+        if label is not None:
+            self.steps.allow(effect)
+            self._ignored_labels |= self._images([label])
+        if sent or after not in (None, node):
+            raise AlarmError(f"a message of round {self.number} may affect a process that stays in an earlier round")
+
+    def verify_ghosts(self, ghosts: Collection[int]) -> None:
+        """Raise AlarmError unless steps of earlier rounds can be moved before the steps of this round.
+
+        `ghosts` are those of this round's abstract states.
+        """
+        next_ghost = self.steps.next_ghost
+        for label in sorted(self._ignored_labels):
+            if any(next_ghost(ghost, label) not in (None, ghost) for ghost in ghosts):
+                raise AlarmError("the constraint may count a message that a process of an earlier round ignores")
+        for (ghost, later), middle in self.ghost_updates.items():
+            if middle is None:
+                continue
+            for earlier in self._earlier_labels:
+                unsorted = next_ghost(middle, earlier)
+                if unsorted is not None:
+                    first = next_ghost(ghost, earlier)
+                    if first is None or next_ghost(first, later) != unsorted:
+                        raise AlarmError("the constraint may depend on the order of steps in different rounds")
+
+    def _images(self, labels: Iterable[int]) -> set[int]:
+        return {image for label in labels for image in self.steps.labels.orbit(label)}
+
+
+def _first_with_same(signatures: dict[int, Hashable]) -> dict[int, int]:
+    """Map each node to the first node with the same signature."""
+    first: dict[Hashable, int] = {}
+    return {node: first.setdefault(signature, node) for node, signature in signatures.items()}

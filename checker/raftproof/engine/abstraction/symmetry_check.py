@@ -1,0 +1,107 @@
+"""Verifies that a search was right to use permuted effects, by executing the permuted steps.
+
+The properties see these steps too, unless all of them are symmetric and `System.permute_outputs` finds no difference.
+"""
+
+from collections.abc import Iterable, Iterator
+
+from raftproof.engine.abstraction.numbering import IDENTITY
+from raftproof.engine.abstraction.steps import StepCall, StepTable
+from raftproof.engine.audit.determinism import Answer
+from raftproof.engine.semantics import execute_inputs, execute_step
+from raftproof.model import Step
+
+
+def verify_symmetry(steps: StepTable, tells_names_apart: bool) -> None:
+    """Raise AsymmetryError or AlarmError unless permuted calls of the model have the permuted results.
+
+    With `System.audit`, or if a property of steps `tells_names_apart`, this covers all permutations of all steps.
+    Otherwise only the recorded steps are repeated, under `Symmetry.step_probes`.
+    """
+    _verify_constraint(steps)
+    if steps.semantics.system.audit or tells_names_apart:
+        _verify_inputs(steps)
+        for node, results in steps.results.items():
+            for event in results:
+                call = StepCall(node, event)
+                _verify_step(steps, call, _permutations_of_orbit(steps, call), tells_names_apart)
+    else:
+        for pid, state in (steps.nodes.values[node] for node in steps.inputs):
+            steps.symmetry.verify_inputs(pid, state, steps.semantics.inputs(pid, state))
+        for call in steps.recorded:
+            _verify_step(steps, call, steps.symmetry.step_probes, tells_names_apart)
+
+
+def _permutations_of_orbit(steps: StepTable, call: StepCall) -> Iterator[int]:
+    """Yield permutations that apply each generator to each image of a step. All others are composed of these."""
+    images = {call}
+    queue = [IDENTITY]
+    for first in queue:  # it grows during the loop
+        for generator in steps.group.generators:
+            permutation = steps.group.compose(generator, first)
+            yield permutation
+            image = steps.permuted_call(call, permutation)
+            if image not in images:
+                images.add(image)
+                queue.append(permutation)
+
+
+def _verify_step(steps: StepTable, call: StepCall, permutations: Iterable[int], tells_names_apart: bool) -> None:
+    processes = steps.semantics.system.processes
+    pid, state, input = steps.arguments(call)
+    first = steps.semantics.cached_steps.get((steps.semantics.same_process[pid], state, input))
+    first_step = first or execute_step(processes[pid], state, input)
+    effect = steps.results[call.node][call.event]
+    effects = {call: effect}
+    for permutation in permutations:
+        image = steps.permuted_call(call, permutation)
+        expected = steps.permuted_effect(effect, permutation)
+        needs_check = False
+        if image not in effects:
+            steps.tick()
+            _, permuted_state, permuted_input = steps.arguments(image)
+            step = execute_step(processes[pid], permuted_state, permuted_input)
+            effects[image] = steps.effect_of(image, step)
+            needs_check = tells_names_apart or not _has_permuted_outputs(steps, first_step, permutation, step)
+        if effects[image] != expected:
+            steps.symmetry.refuse(f"process {pid} in {state!r} does with {input!r} other than its permutations")
+        if needs_check and steps.is_allowed(effect):
+            steps.allow(expected)
+            steps.execute(image)
+
+
+def _has_permuted_outputs(steps: StepTable, first: Answer, permutation: int, image: Answer) -> bool:
+    permute = steps.semantics.system.permute_outputs
+    if not (permute and isinstance(first, Step) and isinstance(image, Step)):
+        return False
+    names = steps.group.values
+    return bool(permute(first.outputs, names[permutation]) == permute(image.outputs, names[IDENTITY]))
+
+
+def _verify_inputs(steps: StepTable) -> None:
+    for representative, inputs in steps.inputs.items():
+        actual = {}
+        for node in steps.nodes.orbit(representative):
+            steps.tick()
+            pid, state = steps.nodes.values[node]
+            actual[node] = set(execute_inputs(steps.semantics.system.processes[pid], state))
+        for node in actual:
+            _, first = steps.nodes.origin(node)
+            for generator in steps.group.generators:
+                permutation = steps.group.compose(generator, first)
+                expected = {steps.events.values[steps.events.permuted(event, permutation)].input for event in inputs}
+                if actual[steps.nodes.permuted(node, generator)] != expected:
+                    pid, state = steps.nodes.values[node]
+                    steps.symmetry.refuse(f"process {pid} in {state!r} has other inputs than its permutations")
+
+
+def _verify_constraint(steps: StepTable) -> None:
+    queue = list(steps.ghost_updates)
+    for ghost, label in queue:  # it grows during the loop
+        after = steps.ghost_updates[ghost, label]
+        for generator in steps.group.generators:
+            image = (steps.ghosts.permuted(ghost, generator), steps.labels.permuted(label, generator))
+            if image not in steps.ghost_updates:
+                queue.append(image)
+            if steps.next_ghost(*image) != (None if after is None else steps.ghosts.permuted(after, generator)):
+                steps.symmetry.refuse(f"the constraint tells processes apart after {steps.ghosts.values[ghost]!r}")
