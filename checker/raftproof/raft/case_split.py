@@ -1,4 +1,4 @@
-"""The case split of Raft: a case fixes the terms of the writes, then of the crashes, then of the changes.
+"""The case split of Raft: a case fixes the terms of the writes, then of the changes, then of the crashes.
 
 No case names a server, so symmetry is kept. An event that never happens fits every case.
 """
@@ -24,10 +24,11 @@ from raftproof.raft.process import ModelNode, has_fixed_members
 from raftproof.raft.properties import on_request, raft_properties
 from raftproof.raft.properties.reachability import reachability_of_changes
 from raftproof.raft.properties.refinement import NAME
-from raftproof.raft.rules import code_of, variant_named
+from raftproof.raft.rules import code_of, needs_full_audit, variant_named
 from raftproof.raft.system import LIMITED_BY, ActionLabel, BoundsConstraint, HistoryVariables, raft_system
+from raftproof.raft.terms import by_terms, suits_terms
 
-KINDS = ("writes", "crashes", "changes")
+KINDS = ("writes", "changes", "crashes")
 """The events by whose terms a check is divided, in this order."""
 
 MAX_PARTS = 27
@@ -107,11 +108,14 @@ class RaftCheck:
     @property
     def goes_by_terms(self) -> bool:
         """Whether the check explores term by term, which covers any number of crashes at no extra cost."""
-        return False
+        is_exhaustive = self.mode in (None, "abstraction") and self.tour is None
+        return is_exhaustive and suits_terms(self.bounds, self.properties)
 
     def parts(self, case: Case) -> list[Case]:
         """Divide a case by the terms of its next events of one kind; return [] if it cannot be divided."""
         rest = [event.kind for event in events_of(self.bounds)[len(case) :]]
+        if self.goes_by_terms:
+            rest = [kind for kind in rest if kind != "crashes"]  # they are not counted
         parts = [case]
         for kind in rest:
             terms = terms_of(kind, self.bounds)
@@ -127,8 +131,7 @@ class RaftCheck:
         return "; ".join(f"{bound} in terms {', '.join(terms)}" for bound, terms in terms_by_bound.items()) or "all"
 
     def system(self, case: Case) -> System:
-        # Unlike Raft, own rules may be asymmetric in a way that only the audit reveals.
-        whole = replace(raft_system(self.bounds, variant_named(self.variant)), audit=self.variant is not None)
+        whole = replace(raft_system(self.bounds, variant_named(self.variant)), audit=needs_full_audit(self.variant))
         return replace(whole, constraint=CaseConstraint(self.bounds, case)) if case else whole
 
     def check(self, case: Case, **options: Any) -> Result:
@@ -194,7 +197,13 @@ class RaftCheck:
             "measure_coverage": partial(covered_by, self.bounds, variant, self.tour is None, self.traces_code),
             "tour": TOURS[self.tour].for_engine() if self.tour else None,
         } | options
+
+        def search(symmetry: bool) -> Result:
+            system = self.system(case)  # new rules each time, because a search may have changed their attributes
+            relaxed = by_terms(system, self.bounds, case) if self.goes_by_terms else None
+            return check(system, chosen, symmetry=symmetry, relaxed=relaxed, **options)
+
         with suppress(AsymmetryError):  # own rules may treat the servers differently
-            return check(self.system(case), chosen, symmetry=self.symmetry, **options)
+            return search(self.symmetry)
         options["fingerprints"] = False  # those with and without symmetry cannot be compared
-        return check(self.system(case), chosen, symmetry=False, **options)
+        return search(symmetry=False)

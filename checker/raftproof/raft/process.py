@@ -251,8 +251,8 @@ class RaftProcess:
             case ExtraRequest(request):
                 return Step(node, (), self._wrong_answers(node.server, request))
         server, done = self.raft.step(node.server, core_input(node, input))
-        if server is node.server and not (done or node.hears_leader) and node.crash_after is None:
-            return Step(node)
+        if server is node.server and not done and node.crash_after is None:
+            return Step(node)  # it still hears its leader, so that an ignored candidate has no effect at all
         require_types(server, core.ServerState)
         for output in done:
             require_types(output, OUTPUTS)

@@ -3,6 +3,7 @@
 The name of a variant is that of a mutant, that of own rules, or "mutant+module:Class" for a mutant of own rules.
 """
 
+import inspect
 import sys
 import sysconfig
 from importlib import import_module
@@ -17,6 +18,21 @@ from raftproof.tasks import PACKAGES, digest_of, source_digest
 
 DIGESTS: dict[ModuleType, str] = {}
 """The hashes of modules as they were at their import."""
+
+AUDITED_CORE = "7a86d86625e1709f60f04e5b78095e0b9e4757ad69c81ee72fb3ceb32a9848e6"
+"""The `core_digest` of the core whose symmetry the thorough tests verify under all permutations.
+
+Checks of that core try fewer permutations. Any edit changes the digest, and checks then make the full audit themselves.
+"""
+
+
+def core_digest() -> str:
+    return digest_of(sorted(Path(inspect.getfile(Raft)).parent.glob("*.py")))
+
+
+def needs_full_audit(variant: str | None) -> bool:
+    """Return whether rules may be asymmetric in a way that only the audit of all permutations reveals."""
+    return variant is not None or core_digest() != AUDITED_CORE
 
 
 def variant_name(mutant: str | None, rules: str | None) -> str | None:

@@ -101,6 +101,31 @@ def permute_message(message: Any, permutation: Permutation) -> Any:
     return message
 
 
+def permute_outputs(outputs: tuple[Any, ...], permutation: Permutation) -> list[Any]:
+    """Rename the servers in the outputs of a step.
+
+    A broadcast is ordered by id, so only the positions of messages remain. The engine compares the messages as a set.
+    """
+    return [None if type(output) is core.Send else _permute_output(output, permutation) for output in outputs]
+
+
+@lru_cache(100_000)
+def _permute_output(output: Any, permutation: Permutation) -> Any:
+    match output:
+        case core.Persist():
+            return replace(
+                output,
+                voted_for=_renamed(output.voted_for, permutation),
+                entries=permute_entries(output.entries, permutation),
+                snapshot=output.snapshot and permute_snapshot(output.snapshot, permutation),
+            )
+        case core.Apply():
+            return replace(output, entry=permute_entry(output.entry, permutation))
+        case core.Restore():
+            return replace(output, snapshot=permute_snapshot(output.snapshot, permutation))
+    return output
+
+
 def _renamed(server: int | None, permutation: Permutation) -> int | None:
     return None if server is None else permutation[server]
 

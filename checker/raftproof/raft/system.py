@@ -22,7 +22,14 @@ from raftproof.raft.process import (
     members_in,
     whole,
 )
-from raftproof.raft.symmetry import permute_disk, permute_entry, permute_log, permute_message, permute_node
+from raftproof.raft.symmetry import (
+    permute_disk,
+    permute_entry,
+    permute_log,
+    permute_message,
+    permute_node,
+    permute_outputs,
+)
 
 
 def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftProcess] = RaftProcess) -> System:
@@ -55,6 +62,7 @@ def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftPr
         lossy=bounds.lossy,
         constraint=BoundsConstraint(bounds),
         permute=permute_raft if bounds.is_symmetric else None,
+        permute_outputs=permute_outputs,
         abstraction_key=abstraction_key,
         audit=False,  # it costs time, and this model has tests of its own
     )

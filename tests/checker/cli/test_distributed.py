@@ -65,7 +65,7 @@ def test_a_checkpoint_counts_only_for_the_same_rules(tmp_path: Path) -> None:
 
 @pytest.mark.thorough
 def test_a_check_that_is_killed_five_times_ends_with_the_same_result(tmp_path: Path) -> None:
-    check = [*CHECK, "--crashes=2", "--cases=18"]
+    check = [*CHECK, "--crashes=2", "--candidates=1:0", "--cases=18"]  # with a hint, crashes divide the cases too
     random = Random()
     for _ in range(5):
         with subprocess.Popen([*PROGRAM, *check, f"--checkpoint={tmp_path}"], stderr=subprocess.PIPE) as process:

@@ -167,7 +167,7 @@ def test_a_counterexample_of_the_suite_replays(capsys: Capture) -> None:
         thorough(
             "--rules theirs:ServerZeroVotesOnlyOnce", 0, "holds"
         ),  # it differs in only one exploration, without symmetry
-        ("--max-states 300", 3, "inconclusive"),
+        ("--max-states 30", 3, "inconclusive"),
     ],
 )
 def test_holds_needs_a_difference_and_complete_explorations(

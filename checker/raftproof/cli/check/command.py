@@ -125,6 +125,9 @@ def check(
     report names the rules that never ran. Liveness and availability are then checked only with --property.
     After a step that the specification forbids, the search continues, also beyond the bounds, for a violated property.
 
+    Without --reads, --forwarding, --candidates and --cut, the search explores one term at a time. A bound above 0 for
+    crashes, heartbeats, compactions, transfers or quorum timeouts then covers any number of them.
+
     With MODEL, a model of your own is explored instead of Raft. For another library, use `raftproof judge adapter`.
 
     Exit codes:

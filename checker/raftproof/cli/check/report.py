@@ -63,7 +63,9 @@ def result_report(
     if result.counterexample:  # the search may have left the bounds after a deviation
         bounds = Bounds.from_dict(result.bounds)
     rows = row("members", FIXED_MEMBERS) if has_fixed_members(variant_named(variant)) else []
-    words = bounds.in_words() if bounds else SUITE_BOUNDS
+    # A counterexample stays within the exact bounds, which replay needs.
+    by_terms = isinstance(result, Result) and result.by_rounds and not result.counterexample
+    words = bounds.in_words(by_terms) if bounds else SUITE_BOUNDS
     lines = [result_text(result, words + variant_text(variant), rows)]
     document = result_document(replace(result, counterexample=None), RaftLabels()) | {"mutant": variant}
     if coverage and isinstance(result, Result):

@@ -5,6 +5,7 @@ To add one, name it in `raftspec.properties`, and write a predicate with `@invar
 """
 
 from collections.abc import Callable
+from dataclasses import replace
 from operator import attrgetter
 from typing import Any, TypeVar
 
@@ -44,7 +45,7 @@ def invariant(
 
     def add(predicate: P) -> P:
         checked = always(entry.name, predicate, over, source=entry.description, view=view, ghost_view=ghost_view)
-        STATE_INVARIANTS.append(checked)
+        STATE_INVARIANTS.append(replace(checked, symmetric=True))
         return predicate
 
     return add
@@ -106,14 +107,8 @@ def acknowledged_writes_are_never_lost(bounds: Bounds, quorums: FlexibleQuorums 
         )
 
     checked = properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST
-    return always(
-        checked.name,
-        are_kept,
-        "cluster",
-        source=checked.description,
-        view=entries_on_disk,
-        ghost_view=entries_committed,
-    )
+    kept = always(checked.name, are_kept, "cluster", view=entries_on_disk, ghost_view=entries_committed)
+    return replace(kept, source=checked.description, symmetric=True)
 
 
 @invariant(properties.LINEARIZABLE_READS, "cluster", nothing, attrgetter("reads"))

@@ -38,7 +38,7 @@ def reachable(
     ghost_view: View | None = None,
 ) -> ReachabilityProperty:
     """Return a reachability property. A predicate over steps takes the node before, the input and the step."""
-    checked = sometimes(name, predicate, over, view=view, ghost_view=ghost_view, symmetric=(over == "step"))
+    checked = sometimes(name, predicate, over, view=view, ghost_view=ghost_view, symmetric=True)
     return ReachabilityProperty(checked, possible)
 
 

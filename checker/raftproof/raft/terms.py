@@ -1,0 +1,215 @@
+"""Raft for the term-by-term search: the term as a clock, and a history that ignores the order of different terms.
+
+`HistoryVariables` records events in real time, which sorting by term would change. `TermHistory` records the same facts
+as sets. It allows every behaviour within the bounds, and whenever such a behaviour violates a property, the sorted
+behaviour violates it under `TermHistory`.
+It also allows more. Crashes, heartbeats, compactions, transfers and quorum timeouts are not counted: a bound above 0
+allows any number of them, which needs fewer states than counting. For writes, see `TermConstraint._may_write`.
+"""
+
+from collections import Counter
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+from typing import Any
+
+from msgspec import structs
+
+from raftimpl.core import types as core
+from raftproof.engine.symmetry import Permutation
+from raftproof.model import FORBID, Clock, LabelledConstraint, Network, Prohibition, Step, System, Voting
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.process import ModelNode, command
+from raftproof.raft.properties import safety
+from raftproof.raft.properties.availability import AVAILABILITY
+from raftproof.raft.properties.liveness import LIVENESS
+from raftproof.raft.properties.views import is_leader, log_of
+from raftproof.raft.symmetry import permute_entries, permute_entry
+from raftproof.raft.system import BoundsConstraint, Committed, Election, permute_raft
+from raftspec import properties
+from raftspec.quorum import majority
+
+CONTRADICTION = core.Entry(-1, b"contradiction")
+"""Stands for an index at which different entries were applied, or which was skipped. No log contains this entry, so
+every property that compares a log with the committed entries fails."""
+
+
+UNDERSTAND_TERM_HISTORY = {
+    properties.ELECTION_SAFETY.name,
+    properties.LEADER_COMPLETENESS.name,
+    properties.STATE_MACHINE_SAFETY.name,
+    properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name,
+}
+"""The invariants of a whole cluster that are known to be at least as strict under `TermHistory`."""
+
+
+def suits_terms(bounds: Bounds, property_names: Collection[str] = ()) -> bool:
+    """Return whether the named properties can be checked term by term within some bounds.
+
+    Linearizable Reads depends on real time, and forwarded requests cross terms. Fixed candidates and cut links already
+    make the ordinary search small.
+    """
+    of_cluster = {checked.name for checked in safety(bounds) if checked.over == "cluster"} | {LIVENESS, AVAILABILITY}
+    if not bounds.reads:
+        of_cluster.remove(properties.LINEARIZABLE_READS.name)  # it is not checked then
+    if of_cluster.intersection(property_names) - UNDERSTAND_TERM_HISTORY:
+        return False
+    has_hints = bounds.candidates or bounds.cut
+    return bounds.network is Network.DUPLICATING and not (bounds.reads or bounds.forwarding or has_hints)
+
+
+def by_terms(system: System, bounds: Bounds, case: Sequence[int] = ()) -> System:
+    """Return a `raft_system` with a clock. A `case` fixes the terms of the first writes, and then of the changes."""
+    has_majorities = not (bounds.changes or bounds.has_own_quorums)
+    voting = Voting(
+        vote_of=lambda node: node.server.voted_for,
+        leads=is_leader,
+        quorum=majority(bounds.servers) if has_majorities else None,
+        is_evidence=is_evidence,
+    )
+    return replace(
+        system,
+        constraint=TermConstraint(bounds, case),
+        permute=system.permute and permute_by_terms,
+        abstraction_key=lambda _, node: log_of(node),
+        clock=Clock(
+            lambda node: node.server.current_term,
+            voting,
+            remembered=lambda node: node.applied,
+            audits_a_sample=not system.audit,
+        ),
+    )
+
+
+def is_evidence(message: core.Message) -> bool:
+    """Return whether the safety of an elected leader relies on a message: not on votes, and not on rejections."""
+    if isinstance(message, core.AppendEntriesResponse):
+        return message.success
+    return not isinstance(message, core.VoteRequest | core.VoteResponse)
+
+
+AppliedEntries = frozenset[tuple[int, core.Entry, int]]
+"""Applied entries, each with its index before it, and the term of the server that applied it after it."""
+
+
+class TermLabel(core.Value, frozen=True):
+    """The facts about a step that `TermHistory` records."""
+
+    forbidden: bool = False
+    write: tuple[int, int] | None = None
+    """The number of a client's write, and the term of the leader that gets it."""
+    changes: tuple[int, ...] = ()
+    elected_in: int | None = None
+    applied: AppliedEntries = frozenset()
+
+
+IRRELEVANT = TermLabel()
+
+
+class TermHistory(core.Value, frozen=True):
+    """The ghost of the term-by-term search. Properties read `elected` and `committed`, as in `HistoryVariables`."""
+
+    writes: frozenset[tuple[int, int]] = frozenset()
+    changes: tuple[int, ...] = ()
+    """The terms of the membership changes, in ascending order. They are 0 unless the case fixes any."""
+    elected: tuple[Election, ...] = ()
+    """The elections of the latest term that has any, with serial numbers in place of servers. Before them, an election
+    of term 0 stands for all earlier terms, whose elections were checked when they were the latest."""
+    applied: AppliedEntries = frozenset()
+    """Each entry only with the earliest term, which is the one that demands the most of later leaders."""
+
+    @property
+    def committed(self) -> tuple[Committed, ...]:
+        committed = []
+        for index in range(1, max((index for index, _, _ in self.applied), default=0) + 1):
+            versions = [Committed(entry, term) for at, entry, term in self.applied if at == index]
+            committed.append(versions[0] if len(versions) == 1 else Committed(CONTRADICTION, 0))
+        return tuple(committed)
+
+
+class TermConstraint(LabelledConstraint):
+    """Limits terms, writes and changes, and records a `TermHistory`."""
+
+    def __init__(self, bounds: Bounds, case: Sequence[int]) -> None:
+        self.initial = TermHistory()
+        self._bounds = bounds
+        self._exact = BoundsConstraint(bounds)
+        self._numbers = {command(number): number for number in range(1, bounds.writes + 1)}
+        self._fixed_terms = dict(enumerate(case[: bounds.writes], 1))
+        self._terms_of_changes = Counter(case[bounds.writes :][: bounds.changes])
+
+    def label(self, pid: int, before: ModelNode, input: Any, step: Step) -> TermLabel | None:
+        exact = self._exact.label(pid, before, input, step)
+        if exact is None:
+            return None
+        if exact.forbidden or exact.read_rounds or (exact.heartbeats and not self._bounds.heartbeats):
+            return TermLabel(forbidden=True)
+        # Broken rules may lead in any term, and the request must still belong to a case.
+        term = max(1, min(before.server.current_term, self._bounds.terms))
+        write = None
+        if exact.writes:
+            if exact.command is None:
+                raise ValueError("a server forwards a write, although clients ask only leaders")
+            write = (self._numbers[exact.command], term)
+        label = TermLabel(
+            write=write,
+            changes=(term if self._terms_of_changes else 0,) * exact.changes,
+            elected_in=exact.elected[0] if exact.elected else None,
+            applied=frozenset((at.index, at.committed.entry, at.committed.term) for at in exact.applied),
+        )
+        return None if label == IRRELEVANT else label
+
+    def update(self, history: TermHistory, label: TermLabel) -> TermHistory | Prohibition:
+        changes = tuple(sorted(history.changes + label.changes))
+        # The changes whose terms the case has fixed are reserved, whether or not they have happened yet.
+        is_excess = label.changes and (Counter(changes) | self._terms_of_changes).total() > self._bounds.changes
+        if label.forbidden or is_excess:
+            return FORBID
+        if label.write and not self._may_write(history, *label.write):
+            return FORBID
+        return TermHistory(
+            writes=history.writes | {label.write} if label.write else history.writes,
+            changes=changes,
+            elected=history.elected if label.elected_in is None else with_election(history.elected, label.elected_in),
+            applied=with_earliest_terms(history.applied | label.applied),
+        )
+
+    def _may_write(self, history: TermHistory, number: int, term: int) -> bool:
+        """Return whether a leader may get a write.
+
+        Clients number their writes in real time, so a deposed leader may get a later write than its successor. Rules
+        may inspect commands, so the writes are not renumbered. Instead, a term may leave writes to later terms.
+        """
+        terms = dict(history.writes)
+        if number in terms or self._fixed_terms.get(number, term) != term:
+            return False
+        if any(later > number and its_term == term for later, its_term in terms.items()):
+            return False
+        skipped = [earlier for earlier in range(1, number) if earlier not in terms]
+        return all(self._fixed_terms.get(earlier, self._bounds.terms) > term for earlier in skipped)
+
+
+def with_election(elected: tuple[Election, ...], term: int) -> tuple[Election, ...]:
+    """Add an election to `TermHistory.elected`.
+
+    >>> with_election(((2, 0),), 2), with_election(((2, 0),), 3), with_election(((3, 0),), 2)
+    (((2, 0), (2, 1)), ((0, 0), (3, 0)), ((0, 0), (3, 0)))
+    """
+    terms = [term, *(earlier for earlier, _ in elected)]
+    latest = max(terms)
+    winners = tuple((latest, serial) for serial in range(min(2, terms.count(latest))))
+    return ((0, 0), *winners) if min(terms) < latest else winners
+
+
+def with_earliest_terms(applied: AppliedEntries) -> AppliedEntries:
+    earliest: dict[tuple[int, core.Entry], int] = {}
+    for index, entry, term in applied:
+        earliest[index, entry] = min(term, earliest.get((index, entry), term))
+    return frozenset((index, entry, term) for (index, entry), term in earliest.items())
+
+
+def permute_by_terms(value: Any, permutation: Permutation) -> Any:
+    """Rename the servers in a value of `permute_raft`, in a `TermHistory`, or in a log that serves as a key."""
+    if isinstance(value, TermHistory):
+        applied = frozenset((index, permute_entry(entry, permutation), term) for index, entry, term in value.applied)
+        return structs.replace(value, applied=applied)
+    return permute_entries(value, permutation) if type(value) is tuple else permute_raft(value, permutation)
