@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from operator import call
 from typing import NamedTuple
 
@@ -10,16 +11,31 @@ import typer
 from raftproof.adapter.api import judge_adapter
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.cli import options as o
+from raftproof.cli.check.levels import LevelResult
+from raftproof.cli.check.levels_report import level_words
 from raftproof.cli.exits import EXIT_CODES, INCONCLUSIVE, SUCCESS, VIOLATED
 from raftproof.cli.progress import status_on_stderr
 from raftproof.engine import PropertyResult, check
+from raftproof.model import PropertyKind
 from raftproof.prove import TheoremResult, prove_quorums, prove_raft, verdict_of
 from raftproof.raft import Bounds, raft_properties, raft_system
-from raftproof.raft.rules import variant_named
+from raftproof.raft.rules import needs_full_audit, variant_named
+from raftproof.raft.terms import by_terms
 from raftproof.report.wrapping import wrapped
 from raftproof.tasks import tasks_on
+from raftspec import properties
 
-BOUNDS = Bounds(servers=3, terms=2, writes=1, crashes=1)
+CLUSTERS = (Bounds(servers=5, terms=2, writes=0, crashes=1), Bounds(servers=3, terms=2, writes=1, crashes=1))
+"""Even without a client's write, each leader replicates and commits an entry."""
+
+EXCLUDED = "excluded here: heartbeats, reads, snapshots, PreVote, transfers, membership changes, liveness"
+
+ABOUT_EXCLUDED = (
+    properties.SNAPSHOTS_ONLY_ADVANCE,
+    properties.SNAPSHOTS_MATCH_THEIR_ENTRIES,
+    properties.ONLY_CURRENT_ANSWERS_CONFIRM_READS,
+)
+"""These properties are true only because their subject never occurs, so they are not counted."""
 
 FAULTY_RAFT = "commit-old-terms"
 
@@ -57,9 +73,9 @@ class Section(NamedTuple):
 def demo(workers: o.WorkersOption = None) -> int:
     """Show the three uses in under a minute: check, prove and judge.
 
-    It explores every behaviour of three servers with a write and a crash. It proves the quorum rules and the safety of
-    the specification, for every cluster size. And it drives a Raft with the bug of the paper's Figure 8, which the
-    oracle must reject. Nothing is cached: each verdict is computed anew.
+    It explores every behaviour of five and of three servers in two terms, with any number of crashes. It proves the
+    quorum rules and the safety of the specification, for every cluster size. And it drives a Raft with the bug of the
+    paper's Figure 8, which the oracle must reject. Nothing is cached: each verdict is computed anew.
 
     Exit codes:
       0  the cluster holds, the theorems are proved, and the faulty Raft is rejected
@@ -71,7 +87,7 @@ def demo(workers: o.WorkersOption = None) -> int:
       raftproof demo
     """
     uses: dict[str, Callable[[], Section]] = {
-        f"check: every behaviour of our code with {BOUNDS.in_brief()}, and a faulty network": check_cluster,
+        "check: every behaviour of our code on a faulty network": check_cluster,
         "prove: the quorum rules and the specification, for every cluster size": prove_theorems,
         "judge: a faulty Raft in another process, whose leader commits entries of earlier terms": judge_faulty_raft,
     }
@@ -90,11 +106,18 @@ def demo(workers: o.WorkersOption = None) -> int:
 
 
 def check_cluster() -> Section:
-    result = check(raft_system(BOUNDS), raft_properties(BOUNDS))
-    size = f"{len(result.properties)} properties, {result.states:,} states in {result.mode} mode"
-    lines = [f"{INDENT}{result.verdict.upper()}: {size} ({result.seconds:.1f} s)"]
+    lines = []
+    for bounds in CLUSTERS:
+        system = replace(raft_system(bounds), audit=needs_full_audit(None))
+        result = check(system, raft_properties(bounds), relaxed=by_terms(system, bounds))
+        applying = {checked.name for checked in result.properties if checked.kind is PropertyKind.ALWAYS}
+        applying -= {idle.name for idle in ABOUT_EXCLUDED}
+        size = f"{len(applying)} properties, {result.states:,} states ({result.seconds:.1f} s)"
+        lines.append(f"{INDENT}{result.verdict.upper()}: {level_words(LevelResult(bounds, result))}; {size}")
+        if result.verdict != "holds":
+            break
     lines += verdict_lines(result.properties, [PAPER_PROPERTIES])
-    return Section(lines, EXIT_CODES[result.verdict])
+    return Section([*lines, INDENT + EXCLUDED], EXIT_CODES[result.verdict])
 
 
 def prove_theorems() -> Section:

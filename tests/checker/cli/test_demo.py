@@ -12,14 +12,14 @@ SMALL = Bounds(servers=2, terms=1, writes=1, crashes=1)
 
 
 def test_a_small_cluster_holds(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(demo, "BOUNDS", SMALL)
+    monkeypatch.setattr(demo, "CLUSTERS", [SMALL])
     lines, exit_code = demo.check_cluster()
     assert (exit_code, lines[0].split(":")[0]) == (0, "  HOLDS")
     assert lines[1].startswith("  ✓ Election Safety, ")
 
 
 def test_a_broken_core_gets_no_check_mark(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(demo, "BOUNDS", Bounds(servers=2, terms=1, writes=0))
+    monkeypatch.setattr(demo, "CLUSTERS", [Bounds(servers=2, terms=1, writes=0), SMALL])
     monkeypatch.setattr(demo, "raft_system", lambda bounds: raft_system(bounds, MUTANTS["half-rounded-down"].variant))
     lines, exit_code = demo.check_cluster()
     assert (exit_code, lines[0].split(":")[0]) == (1, "  VIOLATED")
