@@ -237,6 +237,12 @@ class Budget:
         if limit:
             raise LimitError(limit)
 
+    def require_time_left(self) -> None:
+        """Raise LimitError if the time is used up. This is for work that adds no states."""
+        most = self._limits.max_seconds
+        if most is not None and self._counted_seconds() >= most:
+            raise LimitError(Limit.at(LimitKind.TIME, most))
+
     def afford(self, more: int) -> None:
         """Raise MemoryLimitError if `more` bytes would exceed the memory limit."""
         most = self._limits.max_memory

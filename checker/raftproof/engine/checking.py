@@ -6,7 +6,7 @@ check the steps of the start, run the search, decide liveness and deadlock, audi
 
 import gc
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import cache, partial
 from typing import Any
@@ -202,7 +202,7 @@ def _search_and_audit(engine: Engine, first_variables: Callable[[], Variables]) 
 
     def verify_calls() -> None:
         if variables is not None:
-            verify_deterministic(semantics, engine.answers(), variables)
+            verify_deterministic(semantics, engine.answers(), variables, engine.budget.require_time_left)
 
     try:
         _check_start(engine)
@@ -214,7 +214,8 @@ def _search_and_audit(engine: Engine, first_variables: Callable[[], Variables]) 
         raise
     except Exception:
         # A model that is not deterministic can make a search fail in any way. If so, report that cause instead.
-        verify_calls()
+        with suppress(LimitError):
+            verify_calls()
         raise
     if engine.limit or engine.inconclusive_reason:  # no verdict rests on this search
         return

@@ -90,29 +90,40 @@ def remembered(semantics: Semantics) -> Answers:
     return Answers(list(semantics.cached_inputs), list(semantics.cached_steps), observations)
 
 
-def verify_deterministic(semantics: Semantics, answers: Answers, variables: Variables) -> None:
-    """Repeat all calls. Raises ModelError if a result differs."""
+def verify_deterministic(
+    semantics: Semantics, answers: Answers, variables: Variables, check_limits: Callable[[], None] = lambda: None
+) -> None:
+    """Repeat all calls. Raises ModelError if a result differs.
+
+    The repetition can take as long as the search, so `check_limits` runs before each call, and may raise LimitError.
+    """
     repetition = Repetition(semantics)
     calls = 1 + len(answers.inputs) + len(answers.steps) + len(answers.observations)
     calls += len(answers.actions.states) * len(answers.actions.names)
     for _ in range(max(1, MIN_CALLS // calls)):
         repetition.verify_starts()
-        repetition.verify(answers)
+        repetition.verify(answers, check_limits)
     changes = list(variables.changes())
     if changes:
-        verify_independent(repetition, answers, changes)
+        verify_independent(repetition, answers, changes, check_limits)
 
 
-def verify_independent(repetition: "Repetition", answers: Answers, changes: Sequence[ChangedVariable]) -> None:
+def verify_independent(
+    repetition: "Repetition", answers: Answers, changes: Sequence[ChangedVariable], check_limits: Callable[[], None]
+) -> None:
     """Repeat all calls, each with the variables as they were before the search. Raises ModelError."""
 
     def reset() -> None:
         for change in changes:
             change.set_to_first()
 
+    def prepare() -> None:
+        reset()
+        check_limits()
+
     try:
         items_per_reset = sum(change.size for change in changes)
-        repetition.verify(answers.first(MAX_COPIED_ITEMS // items_per_reset), reset)
+        repetition.verify(answers.first(MAX_COPIED_ITEMS // items_per_reset), prepare)
     except ModelError as error:
         reset()  # otherwise the next search would begin with the changed variables, and detect nothing
         names = ", ".join(dict.fromkeys(map(str, changes)))
@@ -142,7 +153,7 @@ class Repetition:
                     f"{REMEDY}"
                 )
 
-    def verify(self, answers: Answers, prepare: Callable[[], None] = lambda: None) -> None:
+    def verify(self, answers: Answers, prepare: Callable[[], None]) -> None:
         """Repeat the calls; call `prepare` before each."""
         for pid, before, input in reversed(answers.steps):
             prepare()
