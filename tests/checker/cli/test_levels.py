@@ -140,6 +140,11 @@ def test_the_limit_on_depth_applies_to_the_requested_bounds(capsys: Capture) -> 
     assert (code, document["bounds"]) == (3, document["requested_bounds"])
 
 
+def test_variables_mode_is_refused_before_the_bounds_are_printed(capsys: Capture) -> None:
+    code, out, err = run(["check", "--servers=2", "--mode=variables"], capsys)
+    assert (code, out, len(err.splitlines())) == (2, "", 1)
+
+
 def test_memory_is_limited_by_default(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
     monkeypatch.setattr("raftproof.cli.check.search.default_memory", lambda: 1)
     assert answer(THREE_LEVELS, capsys)[1]["limit"] == "max_memory=1"

@@ -63,6 +63,7 @@ MODE = SEARCH.option(
     "[default: the fastest that applies]",
 )
 SYMMETRY = SEARCH.flag("Explore states that differ only in the servers' names once.")
+MAX_STATES = o.LIMITS.option("N", "Stop after this number of states. Each case or part of the suite counts separately.")
 MAX_MEMORY = o.LIMITS.option(
     "SIZE", "Divide the exploration into cases to stay near this size, such as 8G. [default: 3/4 of the memory]"
 )
@@ -97,7 +98,7 @@ def check(
     exploration: Annotated[list[str] | None, EXPLORATION] = None,
     mode: Annotated[str | None, MODE] = None,
     symmetry: Annotated[bool, SYMMETRY] = True,
-    max_states: Annotated[int | None, o.LIMITS.option("N", "Stop after this number of states.")] = None,
+    max_states: Annotated[int | None, MAX_STATES] = None,
     max_depth: Annotated[int | None, o.LIMITS.option("N", "Stop after this number of steps.")] = None,
     max_seconds: o.MaxSecondsOption = None,
     max_memory: Annotated[str | None, MAX_MEMORY] = None,
@@ -119,7 +120,8 @@ def check(
 
     Any bound, such as --servers, selects one exploration. Unless you name them, --terms, --writes and --crashes grow
     to their defaults in a few levels. After a limit or Ctrl-C, the report names the largest bounds that hold and a
-    command to try next. Limits count for all levels together, and large levels use all cores.
+    command to try next. Large levels use all cores. --max-seconds and --max-states count for all levels together, but
+    if a level is divided into cases, each case may use all the states that are left.
 
     Within the bounds, every order of timeouts, requests, deliveries, losses, duplications and crashes is explored. The
     report names the rules that never ran. Liveness and availability are then checked only with --property.
@@ -169,6 +171,8 @@ def check(
     if model is not None:
         return check_model(context, model, settings or (), options)
     refuse_given({"--set": settings}, "is for a model of your own: give its file")
+    if options.mode == "variables":
+        raise UsageError("--mode variables is for a model of `shared_variables`: give its file, or leave out the mode")
     of_one = {"--graph": graph, "--cases": cases, "--checkpoint": checkpoint}
     if (named := named_bounds(context)) and not list_only:
         refuse_given({"--exploration": exploration}, "cannot be combined with bounds: it has its own")
