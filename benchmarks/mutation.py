@@ -119,10 +119,10 @@ def equal_tokens(one: list[str], other: list[str]) -> int:
 def check_part(part: Exploration, without: Collection[str] = ()) -> Result:
     """Explore as the suite does, but without reachability properties: "vacuous" would not count as found.
 
-    A deviation counts, and is not followed.
+    A deviation counts, and is not followed. The bounds are the restricted ones, because a mutant has only seconds.
     """
     names = tuple(name for name in part.properties if name not in without)
-    problem = RaftCheck(part.bounds, None, names, "abstraction", True, code_of(None), tour=part.tour)
+    problem = RaftCheck(part.restricted().bounds, None, names, "abstraction", True, code_of(None), tour=part.tour)
     result = problem.explore((), workers=1, measure_coverage=None)
     gc.collect(0)
     return result

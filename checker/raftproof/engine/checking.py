@@ -61,6 +61,7 @@ def check(
     measure_coverage: Callable[[list[tuple[int, Value, Value]]], Covered] | None = None,
     tour: Tour | None = None,
     relaxed: System | None = None,
+    falls_back: bool = True,
 ) -> Result:
     """Explore every behaviour of a system and check the properties.
 
@@ -88,6 +89,7 @@ def check(
         tour: Explore only this behaviour, and each single step that leaves it. The result has the mode "tour".
         relaxed: A system with a clock, which abstraction mode explores first. The caller guarantees that it violates a
             property whenever `system` does. A counterexample is still a behaviour of `system`.
+        falls_back: Explore again in another way if the first search gives up. Otherwise the verdict is "inconclusive".
 
     Returns:
         The verdict and the statistics. After a limit, Ctrl-C or a lack of memory, the verdict is "inconclusive".
@@ -116,7 +118,7 @@ def check(
         [SearchAttempt("tour", system, options)] if tour else attempts_for(system, properties, mode, options, relaxed)
     )
     with without_garbage_collection():
-        engine, result = _decide(attempts, properties, tour, bounds or {})
+        engine, result = _decide(attempts if falls_back else attempts[:1], properties, tour, bounds or {})
 
     if measure_coverage and result.complete:
         result = replace(result, covered=measure_coverage(_explored_steps(engine)))

@@ -175,8 +175,9 @@ class Bounds:
         ]
         return ", ".join(part for part in parts if part)
 
-    def in_brief(self) -> str:
+    def in_brief(self, by_terms: bool = False) -> str:
         """Return the numbers above 0. A star means that elections or links are restricted."""
+        unlimited = ("crashes", "snapshots", "transfers") if by_terms else ()
         numbers = [
             (self.all_servers, "server", "servers"),
             (self.terms, "term", "terms"),
@@ -188,7 +189,12 @@ class Bounds:
             (self.transfers, "transfer", "transfers"),
         ]
         star = " *" if self.candidates or self.cut else ""
-        return ", ".join(counted(number, one, many) for number, one, many in numbers if number) + star
+        parts = [
+            f"unlimited {many}" if many in unlimited else counted(number, one, many)
+            for number, one, many in numbers
+            if number
+        ]
+        return ", ".join(parts) + star
 
     def in_short(self) -> str:
         """Return servers/terms/writes/crashes/reads.

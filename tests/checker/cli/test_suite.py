@@ -5,15 +5,18 @@ import re
 import shlex
 import sys
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from raftproof.raft import MUTANTS, Bounds, Mutant
+from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.coverage.source import Coverage
+from raftproof.raft.rules import code_of
 from raftproof.raft.suite import SUITE, Exploration
-from raftproof.raft.suite.runs import run_suite
+from raftproof.raft.suite.runs import CheckWithFallback, run_suite
 from raftproof.tasks import Tasks
 from tests.checker.cli.test_cli import run
 from tests.support.marks import thorough, thorough_except
@@ -24,7 +27,7 @@ MODULE = """
 from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft
-from raftimpl.core.types import Send
+from raftimpl.core.types import Send, Step
 
 class Renamed(Raft):
     def quorum(self, voters):
@@ -59,6 +62,12 @@ class AlsoChangesSnapshots(ServerZeroVotesOnlyOnce):
     def installs_snapshot(self, state, snapshot):
         return True
 
+class ActsInTheOldTerm(Raft):
+    def handle_message(self, state, input):
+        if input.message.term > state.current_term and state.leader_id not in (None, state.id):
+            return Step(replace(state, leader_id=None))
+        return super().handle_message(state, input)
+
 class NeedsThree(Raft):
     def __init__(self, servers, *arguments, **options):
         assert servers >= 3
@@ -92,10 +101,23 @@ def test_the_suite_holds_and_executes_every_statement_and_branch_of_the_core(cap
     assert (code, document["verdict"], document["complete"]) == (0, "holds", True)
     verdicts = {each["name"]: each["result"]["verdict"] for each in document["explorations"]}
     assert verdicts == {part.name: "holds" for part in SUITE}
+    results = {part["name"]: part["result"] for part in document["explorations"]}
+    assert [name for name, result in results.items() if result["clock_failure"]] == []
+    assert all(results[part.name]["by_rounds"] for part in SUITE if part.fallback)
     coverage = document["coverage"]
     assert coverage["gaps"] == []
     assert coverage["statements_run"] == coverage["statements"] > 250
     assert [each["holes"] for each in coverage["situations"]] == [[], [], []]
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    "exploration", [part for part in SUITE if part.fallback and part.must_reach], ids=lambda part: part.name
+)
+def test_fallback_bounds_reach_the_required_situations(exploration: Exploration) -> None:
+    ((_, result),) = run_suite([exploration.restricted()], Tasks())
+    assert result is not None
+    assert result.verdict == "holds"
 
 
 def count_lacking(exploration: Exploration, mutant: Mutant) -> int:
@@ -125,6 +147,43 @@ def test_each_exploration_gets_a_line_before_the_verdict(capsys: Capture) -> Non
     assert verdict.startswith("HOLDS")
     assert "handle_install_snapshot" in verdict, "these explorations never run it"
     assert "0 of 4 large clusters with a write; never:" in verdict
+
+
+TWO_SERVERS = Exploration("two", Bounds(servers=2, writes=0, crashes=1, candidates={1: 0})).unrestricted()
+
+
+@pytest.mark.parametrize(
+    ("options", "ending"),
+    [
+        ("", "2 terms, unlimited crashes HOLDS"),
+        ("--mode reference", "2 terms, 1 crash * HOLDS"),
+        ("--rules theirs:ActsInTheOldTerm", "2 terms, 1 crash * The term-by-term search could not decide"),
+    ],
+)
+def test_a_line_has_the_bounds_that_were_explored(
+    options: str, ending: str, monkeypatch: pytest.MonkeyPatch, capsys: Capture
+) -> None:
+    monkeypatch.setattr("raftproof.raft.selection.SUITE", [TWO_SERVERS])
+    code, out, _ = run(f"check --property election-safety --json result.json {options}".split(), capsys)
+    assert (code, ending in " ".join(out.split())) == (0, True), out
+    (exploration,) = json.loads(Path("result.json").read_text())["explorations"]
+    assert bool(exploration["result"]["bounds"]["candidates"]) == ("*" in ending)
+
+
+def test_a_fallback_does_not_hide_a_deviation(monkeypatch: pytest.MonkeyPatch) -> None:
+    problem = RaftCheck(Bounds(servers=1), None, (), None, True, code_of(None), traces_code=False)
+    holds = problem.check(())
+    deviation: Any = "a forbidden step"
+    results = iter([replace(holds, verdict="inconclusive", clock_failure="an alarm", deviation=deviation), holds])
+    monkeypatch.setattr(RaftCheck, "check", lambda *_, **__: next(results))
+    result = CheckWithFallback(problem, problem.bounds).check(())
+    assert (result.verdict, result.deviation) == ("inconclusive", deviation)
+
+
+@pytest.mark.parametrize(("servers", "terms", "batch"), [(3, 4, 1), (5, 2, 8)])
+def test_figure_8_and_five_servers_need_no_hints(servers: int, terms: int, batch: int) -> None:
+    unrestricted = [part.bounds for part in SUITE if part.bounds.is_symmetric and not part.tour]
+    assert (servers, terms, batch) in {(bounds.servers, bounds.terms, bounds.batch) for bounds in unrestricted}
 
 
 @pytest.mark.thorough

@@ -16,7 +16,7 @@ from raftproof.raft.suite import SUITE
 from tests.system.adapters.support import ETCD_FAULTS, REMOVED_LEADER, explored, is_fault_found, violated
 
 ELECTIONS = Bounds(terms=1, writes=0, crashes=1)
-FIGURE_8 = next(each.bounds for each in SUITE if each.name == "Figure 8")
+FIGURE_8 = next(each.restricted().bounds for each in SUITE if each.name == "Figure 8")
 WITH_A_FAULT = dict.fromkeys(ETCD_FAULTS, ELECTIONS) | {
     "old-term-commit": FIGURE_8,
 }

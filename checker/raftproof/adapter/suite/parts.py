@@ -13,7 +13,7 @@ from raftproof.adapter.schedules import figure_8, membership, pending_writes
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.suite import BY_HAND, Exploration
-from raftproof.raft.suite.explorations import for_writes_among
+from raftproof.raft.suite.explorations import FIVE_SERVER_ELECTIONS, for_writes_among
 
 
 class Script(NamedTuple):
@@ -82,7 +82,13 @@ RANDOM_SHARES = (
 LATE_SNAPSHOTS = Exploration("late snapshots", Bounds(terms=1, writes=2, compactions=1, candidates={1: 0}))
 """Without heartbeats, it has a third of the steps of "snapshots and pipelining"."""
 
-EXPLORATIONS = {each.name: each for each in (*BY_HAND, LATE_SNAPSHOTS, for_writes_among(7))}
+EXPLORATIONS = {
+    exploration.name: exploration.restricted()
+    for exploration in (*BY_HAND, LATE_SNAPSHOTS, for_writes_among(7))
+    if exploration is not FIVE_SERVER_ELECTIONS
+}
+"""An adapter is not explored term by term, so it needs the restrictions. Scripts and random runs cover elections among
+five servers."""
 
 FIRST_EXPLORATIONS = (
     "one server",

@@ -9,7 +9,7 @@ from raftproof.raft.labels import RaftLabels
 from raftproof.raft.suite import SUITE, Exploration
 from raftproof.raft.suite.results import SuiteResults, without_difference_property
 from raftproof.report.document import result_document
-from raftproof.report.wrapping import wrapped_list
+from raftproof.report.wrapping import wrapped, wrapped_list
 from raftproof.wording import counted
 
 NAME_WIDTH = max(len(exploration.name) for exploration in SUITE)
@@ -21,6 +21,8 @@ def suite_as_commands(suite: Sequence[Exploration]) -> str:
     for exploration in suite:
         also = "".join(f", also --property {shlex.quote(name)}" for name in exploration.also)
         lines.append(f"# {exploration.name}{also}")
+        if exploration.fallback:
+            lines.append(f"# if it cannot go term by term: {exploration.fallback.as_options()}")
         by_name = shlex.join(["--exploration", exploration.name])
         lines.append(f"raftproof check {by_name if exploration.tour else exploration.bounds.as_options()}")
     return "\n".join(lines)
@@ -32,10 +34,16 @@ def suite_title(suite: Sequence[Exploration]) -> str:
 
 def exploration_line(exploration: Exploration, result: Result | None) -> str:
     """Return the line of an exploration that has ended; long bounds wrap. It has no result if its workers died."""
-    name = exploration.name.ljust(NAME_WIDTH)
     if result is None:
-        return f"  ? {name}  its workers died"
-    statistics = f"{name} {result.states:7,} states {result.seconds:4.0f} s"
+        return f"  ? {exploration.name:{NAME_WIDTH}}  its workers died"
+    lines = [verdict_line(exploration, result)]
+    if result.clock_failure and not result.counterexample:
+        lines += wrapped(f"The term-by-term search could not decide: {result.clock_failure}", "      ")
+    return "\n".join(lines)
+
+
+def verdict_line(exploration: Exploration, result: Result) -> str:
+    statistics = f"{exploration.name:{NAME_WIDTH}} {result.states:7,} states {result.seconds:4.0f} s"
     if result.counterexample:
         return f"  ✗ {statistics}  {result.counterexample.violated} is violated"
     verdict = without_difference_property(result).verdict
@@ -44,7 +52,9 @@ def exploration_line(exploration: Exploration, result: Result | None) -> str:
     if verdict == "holds" and exploration.tour:
         return f"  ✓ {statistics}  one run of {counted(result.depth, 'step')}, and each step off it"
     if verdict == "holds":
-        return "\n".join(wrapped_list(exploration.bounds.in_brief().split(", "), ",", f"  ✓ {statistics}  "))
+        explored = exploration if result.by_rounds else exploration.restricted()
+        bounds = explored.bounds.in_brief(result.by_rounds)
+        return "\n".join(wrapped_list(bounds.split(", "), ",", f"  ✓ {statistics}  "))
     return f"  ? {statistics}  {verdict}: {result.limit or 'a situation that should occur never did'}"
 
 

@@ -7,6 +7,10 @@ Its first wrong step is enough, because each step is compared with the specifica
 - More are derived: for each pair of features that do not meet in those, and for writes in large clusters.
 - The tours lead to the roles that are too deep for any of them.
 
+Fixed candidates and cut links keep a search small, but they hide the bugs that nobody expected. An exploration that is
+marked `unrestricted()` drops them, because the term-by-term search can afford that. The others need them for reads,
+forwarding, liveness or availability, which that search does not cover, or because they would take too long.
+
 `python -m benchmarks.mutation` measures how many bugs the suite finds.
 """
 
@@ -34,6 +38,16 @@ class Exploration(NamedTuple):
     also: tuple[str, ...] = ()
     tour: str | None = None
     """The name of the tour that it follows. Without one, it is exhaustive."""
+    fallback: Bounds | None = None
+    """Smaller bounds for a search that cannot go term by term, and might never finish `bounds`."""
+
+    def unrestricted(self) -> "Exploration":
+        """Return the exploration with any candidates and all links. The restrictions remain only as its fallback."""
+        return self._replace(bounds=replace(self.bounds, candidates={}, cut=()), fallback=self.bounds)
+
+    def restricted(self) -> "Exploration":
+        """Return the exploration for a search that cannot go term by term."""
+        return self._replace(bounds=self.fallback or self.bounds, fallback=None)
 
     @property
     def properties(self) -> tuple[str, ...]:
@@ -51,6 +65,13 @@ PROMOTION = Bounds(
     writes=0, changes=2, spares=1, learners=True, promotions_only=True, candidates=S0_THEN_S1, cut=((0, 2), (2, 3))
 )
 """s0 promotes the learner s3, and s2 can elect s1 without that entry. No smaller cluster can lose a promotion."""
+
+FIVE_SERVER_ELECTIONS = Exploration(
+    "elections with five",
+    Bounds(servers=5, writes=0, crashes=1, candidates=S0_THEN_S1, cut=((0, 3), (0, 4), (1, 2))),
+    ("Leaders of two terms",),
+).unrestricted()
+"""In the fallback, s1 can be elected by two servers that have never heard of the first leader."""
 
 BY_HAND = (
     Exploration(
@@ -80,7 +101,9 @@ BY_HAND = (
         ),
     ),
     # Only from four servers on, a candidate can have another's vote and still lose.
-    Exploration("four servers", Bounds(servers=4, writes=0, candidates={2: 0}), ("An entry is committed everywhere",)),
+    Exploration(
+        "four servers", Bounds(servers=4, writes=0, candidates={2: 0}), ("An entry is committed everywhere",)
+    ).unrestricted(),
     Exploration("five servers", Bounds(servers=5, terms=1, writes=0, candidates=S0_LEADS), also=(LIVENESS,)),
     Exploration(
         "nine servers",
@@ -96,7 +119,6 @@ BY_HAND = (
         ("A conflicting suffix is truncated",),
         also=(LIVENESS,),
     ),
-    Exploration("Figure 8", Bounds(terms=4, writes=0, batch=1, candidates={2: 1, 3: 0, 4: 1}, cut=((0, 1),))),
     Exploration(
         "snapshots",
         Bounds(terms=1, compactions=2, heartbeats=1, candidates=S0_LEADS),
@@ -129,12 +151,14 @@ BY_HAND = (
         Bounds(servers=2, terms=1, writes=0, changes=1, joint=True, compactions=1, reads=1, candidates=S0_LEADS),
     ),
     Exploration("PreVote", Bounds(writes=0, pre_vote=True, candidates=S0_THEN_S1), also=(LIVENESS, AVAILABILITY)),
-    Exploration("PreVote with four", Bounds(servers=4, writes=0, pre_vote=True, candidates={1: 0, 2: 0})),
+    Exploration(
+        "PreVote with four", Bounds(servers=4, writes=0, pre_vote=True, candidates={1: 0, 2: 0})
+    ).unrestricted(),
     Exploration(
         "transfer",
         Bounds(writes=0, transfers=1, quorum_timeouts=1, pre_vote=True, candidates=S0_THEN_S1),
         ("An election is started for the leader",),
-    ),
+    ).unrestricted(),
     Exploration("late transfer", Bounds(servers=2, terms=3, writes=0, transfers=2)),
     Exploration("reads", Bounds(writes=0, reads=2, candidates=S0_THEN_S1)),
     Exploration("reads of a deposed leader", Bounds(writes=0, reads=1, quorum_timeouts=1, candidates=S0_THEN_S1)),
@@ -144,8 +168,10 @@ BY_HAND = (
         "reads behind a snapshot", Bounds(terms=1, reads=1, compactions=1, forwarding=True, candidates=S0_LEADS)
     ),
     Exploration("members from a snapshot", Bounds(servers=2, writes=0, changes=1, crashes=1, compactions=1)),
-    Exploration("a write between changes", Bounds(servers=2, terms=1, changes=2, spares=1, candidates=S0_LEADS)),
-    Exploration("members", Bounds(writes=0, changes=2, candidates=S0_THEN_S1)),
+    Exploration(
+        "a write between changes", Bounds(servers=2, terms=1, changes=2, spares=1, candidates=S0_LEADS)
+    ).unrestricted(),
+    Exploration("members", Bounds(writes=0, changes=2, candidates=S0_THEN_S1)).unrestricted(),
     Exploration(
         "reads and crashes",
         Bounds(writes=0, reads=1, crashes=1, forwarding=True, candidates=S0_THEN_S1),
@@ -180,7 +206,7 @@ BY_HAND = (
         "snapshots and pipelining",
         Bounds(terms=1, writes=2, compactions=1, heartbeats=1, candidates=S0_LEADS),
         ("A suffix survives an installed snapshot",),
-    ),
+    ).unrestricted(),
     Exploration("a promotion is undone", PROMOTION, also=(AVAILABILITY,)),
     Exploration(
         "a learner leads",
@@ -209,8 +235,14 @@ BY_HAND = (
             writes=0, changes=1, spares=1, learners=True, reads=1, candidates=S0_THEN_S1, cut=((1, 3), (2, 3), (0, 2))
         ),
     ),
-    Exploration("members and snapshots", Bounds(writes=0, changes=1, compactions=1, candidates=S0_THEN_S1)),
+    Exploration(
+        "members and snapshots", Bounds(writes=0, changes=1, compactions=1, candidates=S0_THEN_S1)
+    ).unrestricted(),
     Exploration("snapshots and elections", Bounds(compactions=1, heartbeats=1, candidates=S0_THEN_S1)),
+    FIVE_SERVER_ELECTIONS,
+    Exploration(
+        "Figure 8", Bounds(terms=4, writes=0, batch=1, candidates={2: 1, 3: 0, 4: 1}, cut=((0, 1),))
+    ).unrestricted(),
 )
 """Short explorations come first, so that most bugs are reported within seconds."""
 
@@ -245,14 +277,19 @@ def for_missing_pairs(given: Sequence[Exploration]) -> Iterator[Exploration]:
             yield Exploration(" + ".join(pair), bounds, also=(LIVENESS,))
 
 
+MAX_UNRESTRICTED_VOTERS = 4
+"""Each further voter multiplies the leader's states, and the permutations under which changed rules are audited."""
+
+
 def for_writes_among(servers: int) -> Exploration:
-    """Return an exploration of every order in which three followers acknowledge a write and the entry before it."""
+    """Return an exploration of every order in which followers acknowledge a write and the entry before it."""
     cut = tuple((0, server) for server in range(4, servers))
     bounds = Bounds(servers=servers, terms=1, writes=1, heartbeats=1, candidates=S0_LEADS, cut=cut)
-    return Exploration(f"writes with {servers} voters", bounds)
+    exploration = Exploration(f"writes with {servers} voters", bounds)
+    return exploration.unrestricted() if servers <= MAX_UNRESTRICTED_VOTERS else exploration
 
 
-QUICK = 12
+QUICK = 11
 """The first explorations by hand find the common bugs, with shorter counterexamples than a tour."""
 
 SUITE = (

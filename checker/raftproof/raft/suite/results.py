@@ -9,7 +9,6 @@ from raftproof.budget import INTERRUPTED
 from raftproof.engine import Result
 from raftproof.engine.case_split import WORKERS_LOST, combined
 from raftproof.engine.checking import verdict_of
-from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage.source import DIFFERS
 from raftproof.raft.suite.explorations import Exploration
 from raftproof.tasks import WorkerLostError
@@ -22,8 +21,6 @@ class SuiteResults(NamedTuple):
     """The result of each exploration, in the order of the suite; None if it did not end."""
     overall: Result
     """The first violation, or else the sum of all results."""
-    violated_bounds: Bounds | None
-    """The bounds of the exploration with that violation."""
 
 
 def collect_results(
@@ -51,10 +48,10 @@ def collect_results(
     for exploration in suite:
         result = by_name[exploration.name]
         if result and result.counterexample:
-            return SuiteResults(by_name, result, exploration.bounds)
+            return SuiteResults(by_name, result)
     total = combined(list(by_name.values()), reason_for_gaps, time.monotonic() - started, "explorations")
     bounds = total.bounds if total.deviation else {}
-    return SuiteResults(by_name, replace(total, bounds=bounds, cases=1, symmetry=False), None)
+    return SuiteResults(by_name, replace(total, bounds=bounds, cases=1, symmetry=False))
 
 
 def without_difference_property(result: Result) -> Result:

@@ -11,6 +11,7 @@ from raftproof.engine import Mode, Result
 from raftproof.engine.case_split import MIN_CASE_BYTES, Case
 from raftproof.engine.checking import without_garbage_collection
 from raftproof.engine.result import Arc
+from raftproof.raft.bounds import Bounds
 from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.coverage.source import DIFFERS, coverage_of
 from raftproof.raft.rules import code_of, variant_named
@@ -31,6 +32,27 @@ class Checkable(Protocol):
 
     def check(self, case: Case, **options: Any) -> Result:
         """Explore; `options` are the limits and the workers of `raftproof.check`."""
+
+
+class CheckWithFallback(NamedTuple):
+    """A check that is affordable only term by term, and the bounds to explore if that search cannot decide."""
+
+    problem: RaftCheck
+    fallback: Bounds
+
+    def check(self, case: Case, **options: Any) -> Result:
+        restricted = replace(self.problem, bounds=self.fallback)
+        if not self.problem.goes_by_terms:
+            return restricted.check(case, **options)
+        budget = Budget(SearchLimits(max_seconds=options.get("max_seconds")), None)
+        first = self.problem.check(case, falls_back=False, **options)
+        if first.limit or not first.clock_failure:
+            return first
+        second = restricted.check(case, **options | {"max_seconds": budget.remaining_limits().max_seconds})
+        if first.deviation and not (second.counterexample or second.deviation):
+            # The restrictions hide a forbidden step that is known to be real, so the verdict must not be "holds".
+            return replace(first, limit=Limit(LimitKind.ABORTED, first.clock_failure), seconds=budget.seconds)
+        return replace(second, clock_failure=first.clock_failure, seconds=budget.seconds)
 
 
 class SuiteTask(NamedTuple):
@@ -72,10 +94,11 @@ def run_suite(
     has_gaps = True
     arcs: set[Arc] = set()
 
-    def problem_of(part: Exploration) -> RaftCheck:
+    def problem_of(part: Exploration) -> Checkable:
         names = [name for name in part.properties if name in only or not only]
         names += [*part.must_reach, DIFFERS] if must_differ else part.must_reach
-        return RaftCheck(part.bounds, variant, tuple(names), mode, symmetry, code_of(variant), has_gaps, part.tour)
+        problem = RaftCheck(part.bounds, variant, tuple(names), mode, symmetry, code_of(variant), has_gaps, part.tour)
+        return CheckWithFallback(problem, part.fallback) if part.fallback else problem
 
     # A new process must import everything. But own rules may change global variables, and limits are per process.
     in_new_process = variant is not None or limits not in (None, SearchLimits())
