@@ -33,13 +33,14 @@ async def test_the_status_and_the_metrics_show_a_peer_that_is_down(cluster: Clus
     await cluster[down].stop()
     for _ in range(3):
         await leader.propose(Add(1))
-    await until(lambda: peers_of(leader) == {up: (True, 0), down: (False, 3)})
+    await until(lambda: peers_of(leader)[up] == (True, 0) and not peers_of(leader)[down][0])
     await until(lambda: peers_of(cluster[up])[down] == (False, None))
 
     registry = CollectorRegistry()
     registry.register(NodeCollector(leader.status))
     labels = next({"peer": down, "id": f"{peer.id:x}"} for peer in leader.status().peers if peer.name == down)
-    assert registry.get_sample_value("raft_peer_lag_entries", labels) == 3
+    # If the test takes long enough, the leader also appends comparison points.
+    assert registry.get_sample_value("raft_peer_lag_entries", labels) == peers_of(leader)[down][1] >= 3
     assert registry.get_sample_value("raft_peer_is_reachable", labels) == 0
     assert registry.get_sample_value("raft_commit_index") == leader.status().commit_index
     assert registry.get_sample_value("raft_is_running") == 1
