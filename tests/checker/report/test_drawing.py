@@ -7,7 +7,10 @@ from xml.etree import ElementTree
 from examples import lease_lock
 
 from raftproof import Network, System, always, check
+from raftproof.engine.case_split import WHOLE
 from raftproof.raft import Bounds
+from raftproof.raft.case_split import RaftCheck
+from raftproof.raft.rules import code_of
 from raftproof.report.counterexample_file import narrated
 from raftproof.report.drawing import Diagram, Shape
 from raftproof.report.narration.narrator import Narrator
@@ -28,7 +31,9 @@ def arrows(narration: Narration) -> list[Shape]:
 
 def test_the_pictures_of_the_readme_are_current() -> None:
     """`pytest --rewrite tests/structure/test_examples.py -k check` renews them."""
-    narration = narrated(lost_entry(), BOUNDS, WRONG_VOTE)
+    bounds = Bounds(writes=0)  # as in the tutorial
+    problem = RaftCheck(bounds, WRONG_VOTE, ("Leader Completeness",), None, True, code_of(WRONG_VOTE))
+    narration = narrated(problem.check(WHOLE).counterexample, bounds, WRONG_VOTE)
     for theme in ("light", "dark"):
         assert (ROOT / f"docs/images/counterexample-{theme}.svg").read_text(encoding="utf-8") == svg(narration, theme)
 

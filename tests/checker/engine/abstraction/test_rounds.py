@@ -27,6 +27,7 @@ from raftproof import (
     check,
     describe,
 )
+from raftproof.budget import LimitError, SearchLimits
 from raftproof.engine import GlobalState
 from raftproof.engine.abstraction.search import AbstractionSearch
 from raftproof.engine.abstraction.steps import ClockReading
@@ -37,6 +38,8 @@ from tests.conftest import cases
 
 LAST_ROUND = 2
 MAX_REFERENCE_STATES = 1_500
+LIMITED = SearchOptions(SearchLimits(max_states=3_000))
+"""A few random systems would take minutes. They are discarded, so they do not count as examples."""
 
 FLAWS = ("goes back", "obeys the future", "changes its vote", "ordered history", "special process", "named clock")
 
@@ -147,9 +150,11 @@ def reachable(system: System) -> tuple[list[Any], list[Any]]:
 @given(systems())
 def test_a_complete_search_has_every_state_and_step_of_reference_mode(system: System) -> None:
     checked_steps: dict[Any, None] = {}
-    search = AbstractionSearch(system, [always_step("steps", recording(checked_steps))], SearchOptions())
+    search = AbstractionSearch(system, [always_step("steps", recording(checked_steps))], LIMITED)
     try:
         search.run()
+    except LimitError:
+        assume(False)
     except AsymmetryError:
         assert system.processes[0].flaw == "special process"
         event("asymmetric")
@@ -173,10 +178,10 @@ def test_no_violation_of_reference_mode_is_missed(system: System, view: Any, cho
     viewed = list({(tuple(map(view, states)) if view else states, ghost): None for states, ghost in vectors})
     forbidden = viewed[-1 - choice % len(viewed)]
     invariant = always("p", lambda *seen: seen != forbidden, "cluster", view=view)
-    search = AbstractionSearch(system, [invariant], SearchOptions())
+    search = AbstractionSearch(system, [invariant], LIMITED)
     try:
         search.run()
-    except AsymmetryError:
+    except (AsymmetryError, LimitError):
         assume(False)
     assert not search.visited_all
     if search.counterexample:
