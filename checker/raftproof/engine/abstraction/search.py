@@ -173,7 +173,7 @@ class AbstractionSearch:
                 if target.has_winner and not name.has_winner:
                     wins.append((target, state))
         self._evaluate(name, current.states[name])
-        # Winners are expensive to expand, so a wrong win should not have to wait until it is its turn.
+        # A state with a winner is expensive to expand, so evaluating it now finds violations much sooner.
         for target, state in wins:
             self._evaluate(target, state)
 
