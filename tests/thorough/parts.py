@@ -50,7 +50,7 @@ SUBJECTS = (
     Part(
         "threads",
         "Go with goroutines: the runtime, and the lab",
-        ("checker/goruntime", "checker/threads", "checker/lab"),
+        ("checker/threads",),
     ),
     Part("torture", "whole servers under faults, and their known bugs", ("checker/torture",), shards=2),
     Part("server", "the core, the library, the store and the API", ("impl",)),

@@ -5,7 +5,7 @@ From the outside in:
 - `api` and `verdict`: the call and its answer. The `suite` spends one budget on all methods.
 - `self_check` tests the adapter, whose `capabilities` say what is possible. `schedules` and `explore` choose events.
 - `recovery` decides liveness.
-- `findings` explains and merges the faults, with `replay` and `shrinking`. `descriptions` puts events into words.
+- `findings` explains the faults, with `replay` and `shrinking`. `descriptions` puts events into words.
 - `cluster` is the one driver: it sends each event to the adapter, and each step of the response to the oracle.
   `network` has its messages.
 - `protocol` has the requests and responses, `process` the child process that answers them.

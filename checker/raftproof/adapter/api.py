@@ -12,22 +12,18 @@ from raftimpl.core.raft import MAX_SERVERS
 from raftproof.adapter.capabilities import Capabilities, capabilities_of
 from raftproof.adapter.explore.bounds import fitted, require_capable
 from raftproof.adapter.findings.baseline import BaselineEntry, entries_for, is_accepted, read_baseline
-from raftproof.adapter.findings.merging import merged
-from raftproof.adapter.findings.reproductions import (
-    REPLAY,
-    VIOLATIONS,
-    deviation_symptoms,
-    reproduction_of,
-    violation_symptom,
-)
+from raftproof.adapter.findings.reproductions import deviation_symptoms, reproduction_of, violation_symptom
 from raftproof.adapter.findings.saved import SavedSchedule, read_schedule
 from raftproof.adapter.process import RESPONSE_TIMEOUT_S, AdapterProcess
 from raftproof.adapter.protocol import Adapter, ClusterSetup
 from raftproof.adapter.replay import FinishedRun, replay
 from raftproof.adapter.suite.parts import EXPLORATIONS, ExplorationPart
-from raftproof.adapter.suite.rounds import METHODS, AdapterSuite, SuitePlan, SuiteProgress
+from raftproof.adapter.suite.rounds import METHODS, AdapterSuite, SuitePlan
 from raftproof.adapter.verdict import AdapterJudgement, deviations_of, judgement_of, lacking_requests
 from raftproof.errors import UsageError, unknown_name
+from raftproof.findings.budget import SuiteProgress, require_valid_budget
+from raftproof.findings.merging import merge_findings
+from raftproof.findings.symptoms import REPLAY, VIOLATIONS
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.trace.network import network_named
@@ -35,8 +31,6 @@ from raftproof.oracle.trace.validator import TraceValidator
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.suite import Exploration
 from raftproof.tasks import tasks_on
-
-MAX_EFFORT = 1_000
 
 AdapterOrCommand = str | Sequence[str] | Adapter
 
@@ -99,7 +93,8 @@ def judge_adapter(
         [('Leader Completeness', 'commit-of-old-terms')]
     """
     started = time.monotonic()
-    require_valid(effort, seed, servers, only, max_seconds)
+    require_valid_budget(effort, seed, max_seconds)
+    require_valid_selection(servers, only)
     setup = ClusterSetup(seed=seed, network=network_named(network))
     methods = tuple(method for method in METHODS if method in only or not only)
     deadline = None if max_seconds is None else time.time() + max_seconds
@@ -116,15 +111,9 @@ def judge_adapter(
     return judgement_of(suite, adapter.name, time.monotonic() - started)
 
 
-def require_valid(effort: float, seed: int, servers: int | None, only: Collection[str], seconds: float | None) -> None:
-    if not 0 < effort <= MAX_EFFORT:
-        raise UsageError(f"invalid effort {effort}: expected more than 0, and at most {MAX_EFFORT:,}")
-    if not 0 <= seed < 2**63:
-        raise UsageError(f"invalid seed {seed}: expected 0 to {2**63 - 1}")
+def require_valid_selection(servers: int | None, only: Collection[str]) -> None:
     if servers is not None and not 1 <= servers <= MAX_SERVERS:
         raise UsageError(f"invalid servers {servers}: expected 1 to {MAX_SERVERS}")
-    if seconds is not None and not 0 <= seconds < float("inf"):
-        raise UsageError(f"invalid max_seconds {seconds}: expected at least 0")
     for method in only:
         if method not in METHODS:
             raise unknown_name("method", method, METHODS)
@@ -220,7 +209,7 @@ def judgement_of_replay(run: FinishedRun, baseline: tuple[BaselineEntry, ...]) -
         each for each in dict.fromkeys(deviations) if each.deviation and not is_accepted(each.deviation, baseline)
     ]
     symptoms += filter(None, [violation_symptom(run)])
-    findings = merged(reproduction_of(run, symptom, REPLAY) for symptom in symptoms)
+    findings = merge_findings(reproduction_of(run, symptom, REPLAY) for symptom in symptoms)
     errors = tuple(finding.main.violation.reason for finding in findings if finding.kind == "adapter")
     return AdapterJudgement(
         subject=f"{cluster.implementation}, replayed",

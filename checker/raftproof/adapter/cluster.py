@@ -19,6 +19,7 @@ from raftproof.adapter.protocol import (
     ask_adapter,
     begin_run,
 )
+from raftproof.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES
 from raftproof.judgement import Deviation, Violation
 from raftproof.oracle.errors import InconclusiveError, MalformedStepError, NoResponseError
 from raftproof.oracle.steps import (
@@ -37,9 +38,6 @@ from raftspec import properties
 Checks = Literal["specification", "properties", "nothing"]
 """What each step is compared with. "specification" includes the safety properties, which alone are much faster."""
 
-VALID_RESPONSES = "Valid Responses"
-TIMELY_RESPONSES = "Timely Responses"
-"""The two rules of the protocol. A violation says nothing about the safety of the implementation."""
 
 NEW_SERVER = TraceState(term=0, vote=None, role="follower", commit=0, last=0)
 

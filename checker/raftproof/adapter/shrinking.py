@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from raftproof.adapter.protocol import ClusterEvent
 from raftproof.adapter.replay import Schedule
 from raftproof.engine.shrinking import shrink
+from raftproof.findings.budget import LimitReachedError
 
 Attempt = Callable[[Schedule], Schedule | None]
 """Replays a schedule. If it still shows the fault, returns the events that were possible, up to the fault."""
@@ -16,10 +17,6 @@ MIN_MEMBERS = 3
 
 MAX_WINDOW = 4
 """An election with one voter, or a write with its acknowledgement, has three or four events."""
-
-
-class LimitReachedError(Exception):
-    """Raised by an `Attempt` whose budget of requests is spent."""
 
 
 def shrunk(schedule: Schedule, attempt: Attempt) -> Schedule:

@@ -8,14 +8,15 @@ from typing import NamedTuple
 from raftproof.adapter import recovery
 from raftproof.adapter.capabilities import WANTED, Capabilities
 from raftproof.adapter.explore.search import ExplorationSummary
-from raftproof.adapter.findings.baseline import BaselineEntry, DeviationKind, is_accepted
-from raftproof.adapter.findings.judgement import SuiteJudgement
-from raftproof.adapter.findings.reproductions import VIOLATIONS, Reproduction
+from raftproof.adapter.findings.baseline import BaselineEntry, is_accepted
+from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.self_check import QuestionResult
 from raftproof.adapter.suite.activity import NEEDED_REQUESTS
 from raftproof.adapter.suite.batches import BatchResult
 from raftproof.adapter.suite.parts import ExplorationPart, RandomPart
 from raftproof.adapter.suite.rounds import METHODS, AdapterSuite
+from raftproof.findings.judgement import SuiteJudgement
+from raftproof.findings.symptoms import VIOLATIONS, DeviationKind
 from raftproof.judgement import Deviation
 from raftproof.oracle.trace.validator import TraceValidator
 from raftproof.verdict import Verdict

@@ -3,7 +3,7 @@
 import datetime
 import enum
 from collections import deque
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from decimal import Decimal
 from hashlib import sha256
 from logging import Logger
@@ -128,3 +128,15 @@ def is_default(cls: type, name: str, field: object) -> bool:
 
 def hash_of(text: bytes) -> str:
     return sha256(text).hexdigest()
+
+
+def differing_fields(one: Any, other: Any, name: str) -> Iterator[tuple[str, Any, Any]]:
+    """Yield the name of each innermost field that differs, and its two values. `name` is that of the whole."""
+    if isinstance(one, dict) and isinstance(other, dict) and one.keys() == other.keys():
+        for field in one:
+            yield from differing_fields(one[field], other[field], field)
+    elif isinstance(one, list) and isinstance(other, list) and len(one) == len(other):
+        for a, b in zip(one, other, strict=True):
+            yield from differing_fields(a, b, name)
+    elif one != other:
+        yield name, one, other

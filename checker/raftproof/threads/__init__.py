@@ -8,4 +8,6 @@ Go only executes and records (go/simulation). All else is here:
 - `moments`, `timeline`: the record as steps of the specification, and those that a reader needs.
 - `shrinking`, `reproductions`: from a violation to a finding.
 - `suite`, `verdict`, `api`: many runs, and the answer.
+- `goruntime`: the deterministic Go runtime, which knows nothing of Raft.
+- `lab`: the front end for solutions of the MIT 6.824 / 6.5840 Raft lab.
 """

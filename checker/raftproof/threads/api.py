@@ -7,11 +7,10 @@ from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from raftproof.adapter.api import require_valid
-from raftproof.adapter.findings.merging import merged
-from raftproof.adapter.findings.reproductions import REPLAY
-from raftproof.adapter.suite.rounds import SuiteProgress
 from raftproof.errors import UsageError, unknown_name
+from raftproof.findings.budget import SuiteProgress, require_valid_budget
+from raftproof.findings.merging import merge_findings
+from raftproof.findings.symptoms import REPLAY
 from raftproof.tasks import require_valid_workers, tasks_on
 from raftproof.threads.generator import INGREDIENTS, Ingredient
 from raftproof.threads.monitor import violations_in
@@ -61,7 +60,7 @@ def judge_threads(
         max_seconds: Stop after this time. Without a finding, the verdict is then inconclusive.
         workers: The number of processes. By default, one for each core.
         progress: Called with a line about the suite.
-        build: `raftproof.lab.build_lab` for a solution of the 6.824 / 6.5840 lab, which needs no main package.
+        build: `raftproof.threads.lab.build_lab` for a solution of the 6.824 / 6.5840 lab, which needs no main package.
 
     Returns:
         The judgement. It is inconclusive if there is no finding, but a run has not repeated or has reached a limit.
@@ -93,7 +92,7 @@ def judge_threads(
 
 
 def require_valid_suite(effort: float, runs: int | None, seed: int, seconds: float | None, workers: int | None) -> None:
-    require_valid(effort, seed, None, (), seconds)
+    require_valid_budget(effort, seed, seconds)
     require_valid_workers(workers)
     if runs is not None and not 1 <= runs <= MAX_RUNS:
         raise UsageError(f"invalid runs {runs}: expected 1 to {MAX_RUNS:,}")
@@ -135,7 +134,7 @@ def replay_threads(
     judgement = ThreadsJudgement(f"{folder}, replayed", 1, "runs", AGAINST, ASSUMPTIONS, left_out=left_out)
     if run is None:
         return replace(judgement, inconclusive_reason=NOT_REPEATED)
-    findings = tuple(merged(reproduction_of(run, each, REPLAY) for each in violations_in(run)))
+    findings = tuple(merge_findings(reproduction_of(run, each, REPLAY) for each in violations_in(run)))
     reason = f"this run does not violate {saved.rule}; the bug is gone, or a change of the code has led to another run"
     return replace(
         judgement,

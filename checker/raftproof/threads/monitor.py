@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from raftproof.adapter.findings.reproductions import Symptom, without_values
+from raftproof.findings.symptoms import Symptom, without_values
 from raftproof.threads.events import RunEvent, command_name, server_name
 from raftproof.threads.program import SimulatedRun
 from raftproof.threads.schedules import SECOND

@@ -8,10 +8,10 @@ from typing import NamedTuple
 import msgspec
 
 from raftproof.errors import UsageError
-from raftproof.goruntime.overlay import Overlay
-from raftproof.goruntime.process import ProcessResult, run_program
-from raftproof.goruntime.toolchain import find_toolchain
 from raftproof.threads.events import DETAILS, RECORD, RunEvent, events_in
+from raftproof.threads.goruntime.overlay import Overlay
+from raftproof.threads.goruntime.process import ProcessResult, run_program
+from raftproof.threads.goruntime.toolchain import find_toolchain
 from raftproof.threads.schedules import FaultSchedule
 
 SOURCES = Path(__file__).parent / "go"

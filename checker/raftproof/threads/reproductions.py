@@ -8,10 +8,10 @@ from typing import NamedTuple
 
 import msgspec
 
-from raftproof.adapter.findings.causes import LAYER_OF_PROPERTY, DeviatingStep, ProofLayer, layer_of
-from raftproof.adapter.findings.reproductions import Symptom
 from raftproof.errors import FormatError
 from raftproof.files import read_file
+from raftproof.findings.causes import LAYER_OF_PROPERTY, DeviatingStep, ProofLayer, layer_of
+from raftproof.findings.symptoms import Symptom
 from raftproof.judgement import Violation
 from raftproof.threads.events import RunEvent
 from raftproof.threads.moments import DeviatingMoment, MomentBuilder, ObservedState, ServerMoment, unsafe_deviations

@@ -9,9 +9,9 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
-from raftproof.adapter.findings.reproductions import Symptom
-from raftproof.adapter.shrinking import LimitReachedError
 from raftproof.engine.shrinking import shrink
+from raftproof.findings.budget import LimitReachedError
+from raftproof.findings.symptoms import Symptom
 from raftproof.threads.generator import USUAL_TIMEOUT
 from raftproof.threads.monitor import violations_in
 from raftproof.threads.program import Program, SimulatedRun

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from itertools import islice, takewhile
 
-from raftproof.adapter.findings.reproductions import Symptom
-from raftproof.adapter.suite.rounds import SuiteProgress
+from raftproof.findings.budget import SuiteProgress
+from raftproof.findings.symptoms import Symptom
 from raftproof.tasks import Tasks
 from raftproof.threads.generator import Ingredient, schedule_for
 from raftproof.threads.monitor import RunViolation, violations_in

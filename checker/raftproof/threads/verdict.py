@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from raftproof.adapter.findings.judgement import SuiteJudgement
-from raftproof.adapter.findings.merging import merged
-from raftproof.adapter.findings.reproductions import Symptom
+from raftproof.findings.judgement import SuiteJudgement
+from raftproof.findings.merging import merge_findings
+from raftproof.findings.symptoms import Symptom
 from raftproof.threads.monitor import BEHIND, NO_COMMIT
 from raftproof.threads.reproductions import RunReproduction
 from raftproof.threads.schedules import RECOVERY_TIME, SECOND
@@ -46,7 +46,7 @@ class ThreadsJudgement(SuiteJudgement[RunReproduction]):
 
 def judgement_of(suite: ThreadsSuite, subject: str, left_out: list[str], seconds: float) -> ThreadsJudgement:
     totals = suite.totals
-    findings = tuple(merged(distinct([each for found in suite.reproductions.values() for each in found])))
+    findings = tuple(merge_findings(distinct([each for found in suite.reproductions.values() for each in found])))
     return ThreadsJudgement(
         subject=subject,
         checked=totals.runs.total(),

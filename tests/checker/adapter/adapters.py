@@ -9,7 +9,7 @@ from adapters.faulty import FAULTS
 from raftimpl.core.raft import Raft
 from raftproof.adapter.api import AdapterOrCommand, judge_adapter, judgement_of_replay
 from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.findings.reproductions import Reproduction, Symptom, reproduction_of, shrunk_reproduction
+from raftproof.adapter.findings.reproductions import Reproduction, reproduction_of, shrunk_reproduction
 from raftproof.adapter.findings.saved import SavedSchedule
 from raftproof.adapter.protocol import Adapter, ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
@@ -18,6 +18,7 @@ from raftproof.adapter.schedules.events import EventScheduler
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.suite.rounds import REQUESTS
 from raftproof.adapter.verdict import AdapterJudgement
+from raftproof.findings.symptoms import Symptom
 from raftproof.model import Network
 from raftproof.raft import MUTANTS
 

@@ -9,10 +9,11 @@ import msgspec
 import pytest
 
 from raftproof.adapter import judge_adapter, replay_schedule
-from raftproof.adapter.findings.baseline import BaselineEntry, DeviationKind, extend_baseline, read_baseline
+from raftproof.adapter.findings.baseline import BaselineEntry, extend_baseline, read_baseline
 from raftproof.adapter.findings.saved import SavedSchedule, write_schedule
 from raftproof.cli.main import main
 from raftproof.errors import UsageError
+from raftproof.findings.symptoms import DeviationKind
 from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.text import report_text
 from tests.checker.adapter.adapters import (

@@ -6,10 +6,11 @@ from dataclasses import replace
 import pytest
 
 from raftproof.adapter import ScriptedCluster
-from raftproof.adapter.findings.causes import DeviatingStep
-from raftproof.adapter.findings.merging import merged
-from raftproof.adapter.findings.reproductions import FaultClass, Reproduction, Symptom
+from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.findings.causes import DeviatingStep
+from raftproof.findings.merging import merge_findings
+from raftproof.findings.symptoms import FaultClass, Symptom
 from raftproof.judgement import Deviation, Violation
 from raftproof.raft import MUTANTS
 from tests.checker.adapter.adapters import mutant, replayed, sampled, schedule_of, two_halves, two_leaders
@@ -108,12 +109,12 @@ GROUPS = {
 
 @pytest.mark.parametrize(("reproductions", "rules"), GROUPS.values(), ids=GROUPS)
 def test_reproductions_are_merged_by_their_cause(reproductions: list[tuple[str, ...]], rules: list[list[str]]) -> None:
-    findings = merged(found(*each) for each in reproductions)
+    findings = merge_findings(found(*each) for each in reproductions)
     assert [[each.symptom.rule for each in finding.reproductions] for finding in findings] == rules
 
 
 def test_a_repeatable_reproduction_is_the_main_one() -> None:
-    (finding,) = merged([replace(found("safety", "A", "a"), is_repeated=False), found("safety", "B", "a")])
+    (finding,) = merge_findings([replace(found("safety", "A", "a"), is_repeated=False), found("safety", "B", "a")])
     assert finding.rule == "B"
 
 

@@ -5,15 +5,11 @@ from typing import Any
 
 import pytest
 
-from raftproof.adapter.findings.reproductions import (
-    Symptom,
-    deviation_symptoms,
-    schedule_showing,
-    violation_symptom,
-)
+from raftproof.adapter.findings.reproductions import deviation_symptoms, schedule_showing, violation_symptom
 from raftproof.adapter.protocol import ClusterEvent, ClusterOptions, ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.replay import FinishedRun, Schedule, replay
+from raftproof.findings.symptoms import Symptom
 from raftproof.raft import MUTANTS
 from tests.checker.adapter.adapters import (
     Ask,

@@ -8,9 +8,8 @@ from xml.etree import ElementTree
 import msgspec
 import pytest
 
-from raftproof.adapter.findings.merging import merged
-from raftproof.adapter.findings.reproductions import REPLAY
-from raftproof.lab import build_lab
+from raftproof.findings.merging import merge_findings
+from raftproof.findings.symptoms import REPLAY
 from raftproof.report.findings.content import FindingsReport
 from raftproof.report.findings.documents import junit_xml, report_document
 from raftproof.report.findings.page import save_report
@@ -18,11 +17,12 @@ from raftproof.report.findings.text import report_text
 from raftproof.report.findings.threads import threads_report
 from raftproof.report.narration.threads import log_lines
 from raftproof.threads.events import RunEvent, events_in
+from raftproof.threads.lab import build_lab
 from raftproof.threads.monitor import violations_in
 from raftproof.threads.program import SimulatedRun
 from raftproof.threads.reproductions import detailed_run, read_saved_run, reproduction_of
 from raftproof.threads.verdict import ThreadsJudgement
-from tests.checker.lab.bugs import BUGS, lab_with
+from tests.checker.threads.lab.bugs import BUGS, lab_with
 from tests.conftest import ROOT
 from tests.support.toolchains import supported_go
 
@@ -36,7 +36,7 @@ def recorded_events() -> list[RunEvent]:
 
 def report_of(events: list[RunEvent]) -> FindingsReport:
     run = SimulatedRun(read_saved_run(SCHEDULE).schedule, events)
-    findings = tuple(merged(reproduction_of(run, each, REPLAY) for each in violations_in(run)))
+    findings = tuple(merge_findings(reproduction_of(run, each, REPLAY) for each in violations_in(run)))
     judgement = ThreadsJudgement("raft", 1, "runs", "", violation=findings[0].main.violation, findings=findings)
     return threads_report(judgement, ["raftproof", "judge", "lab", "raft"], is_lab=True)
 

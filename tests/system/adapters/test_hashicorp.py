@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from adapters.catalogue import ADAPTERS
-from raftproof.adapter.findings.reproductions import Symptom
+from raftproof.findings.symptoms import Symptom
 from raftproof.threads.api import replay_threads
 from raftproof.threads.generator import INGREDIENTS, RANDOM_ROUNDS, schedule_for
 from raftproof.threads.monitor import SNAPSHOT_LOOP, violations_in

@@ -1,11 +1,11 @@
 """Compare the dumps of a library's servers, so that a report can name the fields that matter."""
 
 from collections import Counter
-from collections.abc import Iterator
 from typing import Any
 
 from raftproof.adapter.explore.library import Library, LibraryState
 from raftproof.adapter.explore.views import ReportedView
+from raftproof.kit.dump import differing_fields
 
 MAX_SHOWN_FIELDS = 3
 MAX_SHOWN_CHARACTERS = 40
@@ -42,18 +42,6 @@ def field_lines(one: Any, other: Any) -> list[str]:
     differing = {name: (a, b) for name, a, b in differing_fields(one, other, TOP)}
     lines = [f"The field {name} differs: {short(a)}, then {short(b)}." for name, (a, b) in differing.items()]
     return lines[:MAX_SHOWN_FIELDS]
-
-
-def differing_fields(one: Any, other: Any, name: str) -> Iterator[tuple[str, Any, Any]]:
-    """Yield the name of each innermost field that differs, and its two values. `name` is that of the whole."""
-    if isinstance(one, dict) and isinstance(other, dict) and one.keys() == other.keys():
-        for field in one:
-            yield from differing_fields(one[field], other[field], field)
-    elif isinstance(one, list) and isinstance(other, list) and len(one) == len(other):
-        for a, b in zip(one, other, strict=True):
-            yield from differing_fields(a, b, name)
-    elif one != other:
-        yield name, one, other
 
 
 def short(value: Any) -> str:

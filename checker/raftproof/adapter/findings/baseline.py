@@ -6,39 +6,20 @@ new bug that makes the same guard false elsewhere is still reported. No baseline
 
 from collections.abc import Collection, Iterable
 from pathlib import Path
-from typing import Literal, NamedTuple
 
 import msgspec
 
 from raftproof.adapter.cluster import Executed, request_name
 from raftproof.errors import FormatError, UsageError
 from raftproof.files import read_file, write_file
+from raftproof.findings.symptoms import DeviationKind, MessageTerm
 from raftproof.oracle.steps import Role
 from raftproof.oracle.trace.guards import GUARDS, allowed_guards
-
-MessageTerm = Literal["older", "same", "newer", "none"]
 
 HEADING = """\
 # Deviations from the specification that `raftproof judge adapter --baseline FILE` accepts.
 # Review each entry, and give its reason. An entry without role, input or message_term accepts more.
 """
-
-
-class DeviationKind(NamedTuple):
-    """A false guard, and the step in which it is false."""
-
-    guard: str
-    role: Role
-    """The role of the server before the step."""
-    input: str
-    """The request, or the type of the delivered message."""
-    message_term: MessageTerm
-    """The term of that message, compared with the term of the server."""
-
-    @property
-    def place(self) -> str:
-        of_term = {"none": "", "same": " of its term", "older": " of an older term", "newer": " of a newer term"}
-        return f"a {self.role} at {self.input}{of_term[self.message_term]}"
 
 
 def deviation_kind(guard: str, executed: Executed) -> DeviationKind:

@@ -1,36 +1,20 @@
 """The cause of a violation: the unsafe deviations in its shrunk schedule that it needs.
 
 The proof says that each safety violation has such a deviation before it. But a library with two bugs may show both in
-a schedule in which only one matters. The proof has layers, and a property depends only on the guards of its own layer
-and of those below it. Elections come first. Log Matching rests on them, and the safety of committed entries on both.
+a schedule in which only one matters. `raftproof.findings.causes` defines which guards a property depends on.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from enum import IntEnum
-from typing import NamedTuple
 
 from raftproof.adapter.cluster import Executed
 from raftproof.adapter.protocol import EventKind
-from raftproof.judgement import Deviation
+from raftproof.findings.causes import (
+    LAYER_OF_PROPERTY,
+    DeviatingStep,
+    ProofLayer,
+    layer_of,
+)
 from raftspec import properties
-
-
-class ProofLayer(IntEnum):
-    """A part of the safety argument (section 5.4.3)."""
-
-    ELECTIONS = 0
-    LOGS = 1
-    COMMITS = 2
-
-
-LAYER_OF_PROPERTY = {
-    properties.ELECTION_SAFETY.name: ProofLayer.ELECTIONS,
-    properties.ONE_VOTE_PER_TERM.name: ProofLayer.ELECTIONS,
-    properties.TERMS_NEVER_GO_BACK.name: ProofLayer.ELECTIONS,
-    properties.LOG_MATCHING.name: ProofLayer.LOGS,
-    properties.LEADER_APPEND_ONLY.name: ProofLayer.LOGS,
-}
-"""All others may depend on any guard."""
 
 OF_ONE_SERVER = frozenset(
     each.name
@@ -44,44 +28,6 @@ OF_ONE_SERVER = frozenset(
         properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER,
     )
 )
-
-LAYER_OF_ACTION = {
-    **dict.fromkeys(
-        ("ClientRequest", "AppendEntries", "HandleAppendEntries", "RefuseAppendEntries", "Leader Append-Only"),
-        ProofLayer.LOGS,
-    ),
-    **dict.fromkeys(
-        ("AdvanceCommitIndex", "HandleAcknowledgement", "AcknowledgeCommitted", "TellCommitted", "LearnCommitted"),
-        ProofLayer.COMMITS,
-    ),
-}
-"""Any property may depend on the other actions."""
-
-LAYER_OF_GUARD = {
-    **dict.fromkeys(("Restart.log", "longer-log-after-restart", "log-changes-without-entries"), ProofLayer.LOGS),
-    **dict.fromkeys(
-        (
-            "no-up-to-date-check",
-            "show-another-log",
-            "claim-more-as-committed",
-            "acknowledge-unmatched-entries",
-            "acknowledge-before-the-write",
-            "count-pending-entries",
-            "know-more-after-restart",
-            "HandleAppendEntries.commit-index",
-            "Restart.commit-index",
-        ),
-        ProofLayer.COMMITS,
-    ),
-}
-"""The guards that are in another layer than their action."""
-
-
-class DeviatingStep(NamedTuple):
-    """A deviation, and the number of its request in a schedule, from 1. The start has the number 0."""
-
-    request: int
-    deviation: Deviation
 
 
 def deviating_steps(run: Sequence[Executed]) -> list[DeviatingStep]:
@@ -100,10 +46,6 @@ def causes_of(rule: str, run: Sequence[Executed]) -> tuple[DeviatingStep, ...]:
         unsafe = [step for step in unsafe if step.request == len(run) - 1] or unsafe
     first = {step.deviation.guard: step for step in reversed(unsafe)}
     return tuple(sorted(first.values(), key=lambda step: step.request))
-
-
-def layer_of(deviation: Deviation) -> ProofLayer:
-    return LAYER_OF_GUARD.get(deviation.guard, LAYER_OF_ACTION.get(deviation.first.rule, ProofLayer.ELECTIONS))
 
 
 # Circumstances tell apart bugs that make the same guard false, such as two ways to miscount votes.

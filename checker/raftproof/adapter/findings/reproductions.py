@@ -1,49 +1,27 @@
 """From a run that has gone wrong to a *reproduction*: a short schedule, repeated, explained and put into words."""
 
-import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Literal, NamedTuple
+from typing import Literal
 
-from raftproof.adapter.cluster import TIMELY_RESPONSES, VALID_RESPONSES, AdapterCluster, Executed
+from raftproof.adapter.cluster import AdapterCluster, Executed
 from raftproof.adapter.descriptions import describe_event, describe_input, describe_result, entries_text
-from raftproof.adapter.findings.baseline import DeviationKind, deviation_kind
-from raftproof.adapter.findings.causes import DeviatingStep, causes_of, circumstances_of, deviating_steps
+from raftproof.adapter.findings.baseline import deviation_kind
+from raftproof.adapter.findings.causes import causes_of, circumstances_of, deviating_steps
 from raftproof.adapter.findings.saved import FailedRequest, SavedSchedule, saved_schedule
 from raftproof.adapter.protocol import Adapter
 from raftproof.adapter.recovery import FULL_PATIENCE
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
-from raftproof.adapter.shrinking import LimitReachedError, shrunk
+from raftproof.adapter.shrinking import shrunk
+from raftproof.findings.budget import LimitReachedError
+from raftproof.findings.causes import DeviatingStep
+from raftproof.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES, Symptom, without_values
 from raftproof.judgement import Violation
 from raftspec import properties
 
-FaultClass = Literal["safety", "panic", "standstill", "adapter", "deviation"]
-"""In the order of a report. The first three reject an implementation."""
-
-VIOLATIONS: tuple[FaultClass, ...] = ("safety", "panic", "standstill")
-
-REPLAY = "the replay"
-"""The `found_by` of a schedule that the user has given."""
-
 MAX_DETAIL_CHARACTERS = 200
-
-
-class Symptom(NamedTuple):
-    """The part of a fault that shrinking must keep."""
-
-    kind: FaultClass
-    rule: str
-    """The violated property, or the false guard."""
-    detail: str = ""
-    """The unmet goal of a standstill, or the text of a panic without its numbers."""
-    deviation: DeviationKind | None = None
-
-    @property
-    def broad(self) -> "Symptom":
-        """The symptom in any kind of step."""
-        return self._replace(deviation=None)
 
 
 @dataclass(frozen=True)
@@ -97,11 +75,6 @@ def violation_symptom(run: FinishedRun) -> Symptom | None:
     if violation.rule == properties.NO_PANIC.name:
         return Symptom("panic", violation.rule, without_values(violation.reason)[:MAX_DETAIL_CHARACTERS])
     return Symptom("safety", violation.rule)
-
-
-def without_values(text: str) -> str:
-    """Return the text of an error without the numbers and the bracketed values, which differ between runs."""
-    return re.sub(r"[\[{(].*[\]})]|0x[0-9a-f]+|\d+", "", text.partition("\n")[0])
 
 
 def deviation_symptoms(cluster: AdapterCluster) -> Iterator[tuple[Symptom, int]]:

@@ -14,13 +14,11 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from raftproof.adapter.cluster import TIMELY_RESPONSES, AdapterCluster
+from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.explore.search import ExplorationSummary, LibraryExploration
-from raftproof.adapter.findings.baseline import BaselineEntry, DeviationKind, is_accepted
+from raftproof.adapter.findings.baseline import BaselineEntry, is_accepted
 from raftproof.adapter.findings.reproductions import (
-    VIOLATIONS,
     Reproduction,
-    Symptom,
     deviation_symptoms,
     repeating_types,
     reproduction_of,
@@ -39,6 +37,7 @@ from raftproof.adapter.suite.parts import SCRIPTS, ExplorationPart, RandomPart, 
 from raftproof.adapter.suite.situations import Features, RecoveryStarts
 from raftproof.budget import SearchProgress
 from raftproof.engine.simulation.scheduler import Rng
+from raftproof.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, DeviationKind, Symptom
 from raftproof.judgement import Deviation
 from raftproof.oracle.errors import InconclusiveError, NoResponseError
 

@@ -11,12 +11,11 @@ from contextlib import closing
 from dataclasses import dataclass
 from functools import cache, partial
 from itertools import count
-from typing import Literal, NamedTuple, get_args
+from typing import Literal, get_args
 
 from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.findings.baseline import BaselineEntry
-from raftproof.adapter.findings.merging import Finding, merged
-from raftproof.adapter.findings.reproductions import VIOLATIONS, Reproduction
+from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import Adapter, ClusterSetup
 from raftproof.adapter.self_check import QuestionResult, check_adapter
@@ -31,6 +30,9 @@ from raftproof.adapter.suite.parts import (
 )
 from raftproof.budget import SearchProgress
 from raftproof.engine.simulation.walks import seed_of_walk
+from raftproof.findings.budget import SuiteProgress
+from raftproof.findings.merging import Finding, merge_findings
+from raftproof.findings.symptoms import VIOLATIONS
 from raftproof.oracle.errors import NoResponseError
 from raftproof.tasks import BEFORE_WORKER_EXITS, Tasks
 
@@ -82,13 +84,6 @@ class SuitePlan:
     baseline: tuple[BaselineEntry, ...] = ()
     fail_fast: bool = False
     deadline: float | None = None
-
-
-class SuiteProgress(NamedTuple):
-    """A line about a running suite. `is_news`: it announces a finding, and should not be dropped."""
-
-    text: str
-    is_news: bool = False
 
 
 @cache
@@ -145,7 +140,7 @@ class AdapterSuite:
 
     def findings(self) -> list[Finding[Reproduction]]:
         """Return the findings so far, without the deviations that the baseline accepts."""
-        return merged(self.reproductions)
+        return merge_findings(self.reproductions)
 
     def run(self, tasks: Tasks) -> None:
         try:

@@ -14,8 +14,6 @@ from raftproof.cli.judge.findings import SUITE
 from raftproof.cli.output import print_text
 from raftproof.cli.progress import status_on_stderr
 from raftproof.errors import UsageError
-from raftproof.lab import build_lab
-from raftproof.lab.course import run_course_tests
 from raftproof.report.findings.content import FindingsReport
 from raftproof.report.findings.course import course_report
 from raftproof.report.findings.threads import threads_report
@@ -23,6 +21,8 @@ from raftproof.report.labels import printable
 from raftproof.report.narration.threads import log_lines
 from raftproof.threads.api import Builder, Progress, judge_threads, replay_threads
 from raftproof.threads.generator import INGREDIENTS
+from raftproof.threads.lab import build_lab
+from raftproof.threads.lab.course import run_course_tests
 from raftproof.threads.program import build_simulation
 
 COURSE = o.OptionGroup("The course's own tests instead")

@@ -8,9 +8,10 @@ from functools import partial
 from raftproof.adapter.explore.bounds import in_words
 from raftproof.adapter.explore.search import MAX_HIDDEN_STEPS, ExplorationSummary
 from raftproof.adapter.findings.baseline import is_accepted
-from raftproof.adapter.findings.merging import Finding
-from raftproof.adapter.findings.reproductions import REPLAY, Reproduction
+from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.verdict import AdapterJudgement
+from raftproof.findings.merging import Finding
+from raftproof.findings.symptoms import REPLAY
 from raftproof.oracle.errors import MalformedStepError
 from raftproof.oracle.trace.details import queue_model_lines
 from raftproof.oracle.trace.guards import GUARDS

@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from raftproof.adapter.findings.judgement import SuiteJudgement
-from raftproof.adapter.findings.merging import AnyReproduction, Finding, R
+from raftproof.findings.judgement import SuiteJudgement
+from raftproof.findings.merging import AnyReproduction, Finding, R
 from raftproof.report.narration.records import Narration
 
 PAGE_NAME = "report.html"

@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-from raftproof.adapter.findings.merging import Finding
-from raftproof.adapter.findings.reproductions import REPLAY
+from raftproof.findings.merging import Finding
+from raftproof.findings.symptoms import REPLAY
 from raftproof.report.findings.content import (
     CoverageSection,
     FindingsReport,

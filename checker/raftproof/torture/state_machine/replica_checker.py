@@ -16,9 +16,8 @@ from raftimpl.codec import ENCODER
 from raftimpl.node import StateMachineError
 from raftimpl.node.replica import Replica
 from raftimpl.steps import Steps
-from raftproof.adapter.explore.dumps import differing_fields
 from raftproof.errors import UsageError
-from raftproof.kit.dump import Dumper
+from raftproof.kit.dump import Dumper, differing_fields
 from raftproof.torture.checks import TortureViolation
 
 COUNT_BYTES = 8

@@ -5,9 +5,8 @@ from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar, get_args
 
-from raftproof.adapter.cluster import TIMELY_RESPONSES
-from raftproof.adapter.findings.causes import DeviatingStep
-from raftproof.adapter.findings.reproductions import VIOLATIONS, FaultClass, Symptom
+from raftproof.findings.causes import DeviatingStep
+from raftproof.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, FaultClass, Symptom
 from raftproof.judgement import Violation
 
 MAX_VARIANTS = 5
@@ -75,7 +74,7 @@ class Finding(Generic[R]):
         return "the library fails" if self.kind == "panic" else f"{self.rule} is violated"
 
 
-def merged(reproductions: Iterable[R]) -> list[Finding[R]]:
+def merge_findings(reproductions: Iterable[R]) -> list[Finding[R]]:
     """Return the findings, the most severe first."""
     ordered = sorted(reproductions, key=severity)
     violations = [each for each in ordered if each.symptom.kind != "deviation"]

@@ -6,7 +6,7 @@ No patch adds a line before existing code, so tracebacks keep the line numbers o
 import re
 from typing import NamedTuple
 
-from raftproof.goruntime.toolchain import ADVICE, Toolchain, ToolchainError
+from raftproof.threads.goruntime.toolchain import ADVICE, Toolchain, ToolchainError
 
 
 class Patch(NamedTuple):

@@ -7,8 +7,8 @@ from collections.abc import Callable
 
 import pytest
 
-from raftproof.goruntime.overlay import Overlay
-from raftproof.goruntime.process import ProcessResult, run_program
+from raftproof.threads.goruntime.overlay import Overlay
+from raftproof.threads.goruntime.process import ProcessResult, run_program
 from tests.conftest import ROOT
 from tests.support.toolchains import supported_go
 

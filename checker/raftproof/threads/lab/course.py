@@ -11,18 +11,18 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from raftproof.adapter.findings.causes import DeviatingStep
-from raftproof.adapter.findings.judgement import SuiteJudgement
-from raftproof.adapter.findings.merging import Finding
-from raftproof.adapter.findings.reproductions import Symptom, without_values
-from raftproof.adapter.suite.rounds import SuiteProgress
 from raftproof.errors import UsageError
-from raftproof.goruntime.overlay import Overlay
-from raftproof.goruntime.process import run_program
+from raftproof.findings.budget import SuiteProgress
+from raftproof.findings.causes import DeviatingStep
+from raftproof.findings.judgement import SuiteJudgement
+from raftproof.findings.merging import Finding
+from raftproof.findings.symptoms import Symptom, without_values
 from raftproof.judgement import Violation
-from raftproof.lab.folder import SOURCES, LabFolder, find_lab, lab_overlay, source_of
 from raftproof.tasks import Tasks, tasks_on
 from raftproof.threads.api import Progress, built, require_valid_suite
+from raftproof.threads.goruntime.overlay import Overlay
+from raftproof.threads.goruntime.process import run_program
+from raftproof.threads.lab.folder import SOURCES, LabFolder, find_lab, lab_overlay, source_of
 from raftproof.threads.program import MAX_OUTPUT_BYTES, WORK_AT_A_LIMIT, Program, busy_place, failure_in, folders_in
 from raftproof.threads.schedules import SECOND
 from raftproof.threads.suite import NOT_REPEATED

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.lab.folder import find_lab
-from tests.checker.lab.bugs import LAB
+from raftproof.threads.lab.folder import find_lab
+from tests.checker.threads.lab.bugs import LAB
 
 
 def test_the_root_of_the_course_leads_to_the_solution() -> None:

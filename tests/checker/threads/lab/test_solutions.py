@@ -10,14 +10,14 @@ from typing import Any
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.lab import build_lab
-from raftproof.lab.course import run_course_tests
 from raftproof.threads.api import judge_threads
 from raftproof.threads.generator import INGREDIENTS, schedule_for
+from raftproof.threads.lab import build_lab
+from raftproof.threads.lab.course import run_course_tests
 from raftproof.threads.reproductions import detailed_run
 from raftproof.threads.suite import SHORT_TIMELINE
 from raftproof.threads.verdict import ThreadsJudgement
-from tests.checker.lab.bugs import BUGS, LAB, lab_with
+from tests.checker.threads.lab.bugs import BUGS, LAB, lab_with
 from tests.support.toolchains import supported_go
 
 pytestmark = pytest.mark.thorough

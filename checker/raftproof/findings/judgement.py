@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Generic
 
-from raftproof.adapter.findings.merging import Finding, R
+from raftproof.findings.merging import Finding, R
 from raftproof.judgement import Judgement
 from raftproof.wording import counted, listed
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from raftproof.errors import UsageError
 from raftproof.files import read_file
-from raftproof.goruntime.overlay import Overlay
+from raftproof.threads.goruntime.overlay import Overlay
 from raftproof.threads.program import Program, folders_in, require_folder, simulation_overlay
 
 SOURCES = Path(__file__).parent / "go"

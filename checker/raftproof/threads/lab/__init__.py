@@ -3,6 +3,6 @@
 `folder` builds it for `raftproof.threads`, with go/lab in place of an adapter. `course` runs the course's own tests.
 """
 
-from raftproof.lab.folder import build_lab
+from raftproof.threads.lab.folder import build_lab
 
 __all__ = ["build_lab"]

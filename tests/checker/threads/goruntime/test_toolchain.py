@@ -2,8 +2,8 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.goruntime.patches import PATCHES, patched_files
-from raftproof.goruntime.toolchain import Toolchain, ToolchainError, find_toolchain
+from raftproof.threads.goruntime.patches import PATCHES, patched_files
+from raftproof.threads.goruntime.toolchain import Toolchain, ToolchainError, find_toolchain
 from tests.support.toolchains import supported_go
 
 

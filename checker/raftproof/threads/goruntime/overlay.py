@@ -11,8 +11,8 @@ from pathlib import Path
 
 from raftproof.errors import RaftproofError
 from raftproof.files import cache_home
-from raftproof.goruntime.patches import patched_files
-from raftproof.goruntime.toolchain import Toolchain
+from raftproof.threads.goruntime.patches import patched_files
+from raftproof.threads.goruntime.toolchain import Toolchain
 
 SOURCES = Path(__file__).parent / "go"
 

@@ -1,5 +1,5 @@
 // Package deterministic runs goroutines so that a seed repeats the run. It exists only in programs that
-// raftproof.goruntime builds.
+// raftproof.threads.goruntime builds.
 //
 // The seed decides the order of goroutines, selects, timers and maps, and the numbers of math/rand and crypto/rand.
 // Time is virtual: it moves when all goroutines wait, also for a mutex. Files, sockets and cgo are not simulated.

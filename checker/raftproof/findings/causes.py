@@ -1,0 +1,71 @@
+"""Which deviations from the specification can cause the violation of which property.
+
+The safety proof has layers, and a property depends only on the guards of its own layer and of the layers below it.
+Elections come first. Log Matching relies on elections, and the safety of committed entries relies on both.
+"""
+
+from enum import IntEnum
+from typing import NamedTuple
+
+from raftproof.judgement import Deviation
+from raftspec import properties
+
+
+class ProofLayer(IntEnum):
+    """A part of the safety argument (section 5.4.3)."""
+
+    ELECTIONS = 0
+    LOGS = 1
+    COMMITS = 2
+
+
+LAYER_OF_PROPERTY = {
+    properties.ELECTION_SAFETY.name: ProofLayer.ELECTIONS,
+    properties.ONE_VOTE_PER_TERM.name: ProofLayer.ELECTIONS,
+    properties.TERMS_NEVER_GO_BACK.name: ProofLayer.ELECTIONS,
+    properties.LOG_MATCHING.name: ProofLayer.LOGS,
+    properties.LEADER_APPEND_ONLY.name: ProofLayer.LOGS,
+}
+"""All others may depend on any guard."""
+
+LAYER_OF_ACTION = {
+    **dict.fromkeys(
+        ("ClientRequest", "AppendEntries", "HandleAppendEntries", "RefuseAppendEntries", "Leader Append-Only"),
+        ProofLayer.LOGS,
+    ),
+    **dict.fromkeys(
+        ("AdvanceCommitIndex", "HandleAcknowledgement", "AcknowledgeCommitted", "TellCommitted", "LearnCommitted"),
+        ProofLayer.COMMITS,
+    ),
+}
+"""Any property may depend on the other actions."""
+
+LAYER_OF_GUARD = {
+    **dict.fromkeys(("Restart.log", "longer-log-after-restart", "log-changes-without-entries"), ProofLayer.LOGS),
+    **dict.fromkeys(
+        (
+            "no-up-to-date-check",
+            "show-another-log",
+            "claim-more-as-committed",
+            "acknowledge-unmatched-entries",
+            "acknowledge-before-the-write",
+            "count-pending-entries",
+            "know-more-after-restart",
+            "HandleAppendEntries.commit-index",
+            "Restart.commit-index",
+        ),
+        ProofLayer.COMMITS,
+    ),
+}
+"""The guards that are in another layer than their action."""
+
+
+class DeviatingStep(NamedTuple):
+    """A deviation, and the number of its request in a schedule, from 1. The start has the number 0."""
+
+    request: int
+    deviation: Deviation
+
+
+def layer_of(deviation: Deviation) -> ProofLayer:
+    return LAYER_OF_GUARD.get(deviation.guard, LAYER_OF_ACTION.get(deviation.first.rule, ProofLayer.ELECTIONS))

@@ -1,0 +1,58 @@
+"""Symptoms describe what went wrong in a run. Two runs that fail in the same way have equal symptoms."""
+
+import re
+from typing import Literal, NamedTuple
+
+from raftproof.oracle.steps import Role
+
+FaultClass = Literal["safety", "panic", "standstill", "adapter", "deviation"]
+"""In the order of a report. The first three reject an implementation."""
+
+VIOLATIONS: tuple[FaultClass, ...] = ("safety", "panic", "standstill")
+
+REPLAY = "the replay"
+"""The `found_by` of a schedule that the user has given."""
+
+VALID_RESPONSES = "Valid Responses"
+TIMELY_RESPONSES = "Timely Responses"
+"""The two rules of the protocol. A violation says nothing about the safety of the implementation."""
+
+MessageTerm = Literal["older", "same", "newer", "none"]
+
+
+class DeviationKind(NamedTuple):
+    """A false guard, and the step in which it is false."""
+
+    guard: str
+    role: Role
+    """The role of the server before the step."""
+    input: str
+    """The request, or the type of the delivered message."""
+    message_term: MessageTerm
+    """The term of that message, compared with the term of the server."""
+
+    @property
+    def place(self) -> str:
+        of_term = {"none": "", "same": " of its term", "older": " of an older term", "newer": " of a newer term"}
+        return f"a {self.role} at {self.input}{of_term[self.message_term]}"
+
+
+class Symptom(NamedTuple):
+    """The part of a fault that shrinking must keep."""
+
+    kind: FaultClass
+    rule: str
+    """The violated property, or the false guard."""
+    detail: str = ""
+    """The unmet goal of a standstill, or the text of a panic without its numbers."""
+    deviation: DeviationKind | None = None
+
+    @property
+    def broad(self) -> "Symptom":
+        """The symptom in any kind of step."""
+        return self._replace(deviation=None)
+
+
+def without_values(text: str) -> str:
+    """Return the text of an error without the numbers and the bracketed values, which differ between runs."""
+    return re.sub(r"[\[{(].*[\]})]|0x[0-9a-f]+|\d+", "", text.partition("\n")[0])
