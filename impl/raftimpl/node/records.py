@@ -45,7 +45,6 @@ class BatchWithIds(Batch[Command], Generic[Command], frozen=True, tag="Batch"):
     """A batch with the request ids of some commands, by their positions. Every `Batch` decodes as one.
 
     `window` is the number of request ids to remember. It is in the log, because all replicas must forget the same ones.
-    An earlier version stops at the unknown fields. It would skip a record with another tag, and then differ.
     """
 
     request_ids: dict[int, str] = {}
@@ -56,7 +55,7 @@ class BatchWithIds(Batch[Command], Generic[Command], frozen=True, tag="Batch"):
 
 
 class ClusterId(NodeRecord, frozen=True):
-    """The content of a log entry that gives a new cluster its random id. Earlier versions skip it."""
+    """The content of a log entry that gives a new cluster its random id."""
 
     id: Annotated[int, msgspec.Meta(gt=0)]
 
@@ -83,7 +82,7 @@ class Sessions(NodeRecord, frozen=True):
     """The beginning of a snapshot: the last applied index, and (origin, incarnation, sequence) of the last batches.
 
     `members` are those that have changed since the cluster began, `last_change` is the index of the last change.
-    `requests` are the latest request ids with their results. Earlier versions ignore them, and the `cluster_id`.
+    `requests` are the latest request ids with their results.
     """
 
     applied_index: int

@@ -164,7 +164,7 @@ class Replica:
     def awaits_cluster_id(self) -> bool:
         """Whether a ClusterId takes effect: only the first one does, and only before all batches.
 
-        So a snapshot of an earlier version, which drops the id, cannot lead to a second one.
+        This rule ensures that the id never changes after a client has written to the cluster.
         """
         return self.cluster_id is None and not self.sessions
 

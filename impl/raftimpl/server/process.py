@@ -177,7 +177,7 @@ async def started(
 
 
 async def recover_commit_index(driver: Driver) -> None:
-    """Wait for a leader if the data directory of an earlier version does not tell how much of the log was applied."""
+    """Wait for a leader if the file `committed` was deleted, so that clients never see the data go back in time."""
     if driver.disk.commit_index is None and driver.state.log.entries:
         logger.info("the data directory has no commit index yet: clients are served as soon as there is a leader")
         while await driver.measure_read() is None and not (driver.is_stopping or driver.disk.divergence):

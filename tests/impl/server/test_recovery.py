@@ -58,6 +58,20 @@ def test_an_impossible_commit_index_is_refused(tmp_path: Path, content: bytes, t
         opened(tmp_path)
 
 
+@pytest.mark.thorough
+def test_a_server_whose_commit_index_was_deleted_recovers_it_before_serving(tmp_path: Path) -> None:
+    with running(tmp_path, servers=1) as cluster:
+        cluster.client(0).put("name", "x")
+        cluster.terminate(0)
+        (tmp_path / "s0/committed").unlink()
+        cluster.servers[0].log.unlink()
+        cluster.restart(0)
+        cluster.wait_for_log(0, "no commit index yet")
+        cluster.wait_for_log(0, '"serving"')
+        assert cluster.client(0).get("name", serializable=True) == "x"
+        assert (tmp_path / "s0/committed").exists()
+
+
 @on_machines
 async def test_a_server_that_is_cut_off_gives_no_backup(cluster: Machines) -> None:
     await cluster.bootstrap(3)

@@ -1,4 +1,4 @@
-"""Servers, data directories and backups of earlier commits, which the tests take from the history of the repository."""
+"""Upgrades of servers, data directories and backups. The old code comes from the repository's history."""
 
 import os
 import re
@@ -24,14 +24,8 @@ from tests.conftest import ROOT
 from tests.system.cluster.processes import Running, running
 from tests.system.library.programs import PATIENT, answer, starting
 
-COMPATIBLE = ("0d46f73", "f418f71c", "a397803f")
-"""The first has no file `committed`, the first two have no unique cluster id, and none compares its replicas."""
-
-INCOMPATIBLE = "f546f60"
-"""Its leaders refuse the field `change` of a forwarded write silently, and remain leaders."""
-
-OLD_MAIN = "from raftcheck.cli import main; raise SystemExit(main())"
-"""`python -m raftproof` for the commits in which the package had another name."""
+BASELINE = "a397803f"
+"""The oldest commit whose data directories, backups and peer protocol are supported."""
 
 FIELDS = {
     1: {
@@ -87,8 +81,6 @@ def extract_commit(commit: str, directory: Path) -> str:
     if not shutil.which("git") or subprocess.run(command, capture_output=True, check=False).returncode:
         pytest.skip(f"this copy of the repository does not have the commit {commit}")
     subprocess.run(["tar", "-xf", archive], cwd=directory, check=True)
-    if not (directory / "checker/raftproof").exists():
-        (directory / "checker/raftproof.py").write_text(OLD_MAIN)
     return os.pathsep.join(str(directory / package) for package in packages)
 
 
@@ -105,9 +97,8 @@ def running_commit(commit: str, directory: Path) -> Iterator[Running]:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("commit", COMPATIBLE)
 @pytest.mark.parametrize("leader_first", [True, False])
-def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, leader_first: bool, commit: str) -> None:
+def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, leader_first: bool) -> None:
     written: dict[str, str] = {}
 
     def write(*servers: int) -> None:
@@ -116,7 +107,7 @@ def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, leader_first: bool, com
             written[key] = "x"
         assert all(cluster.client(server).all_keys() == written for server in servers)
 
-    with running_commit(commit, tmp_path) as cluster:
+    with running_commit(BASELINE, tmp_path) as cluster:
         write(0, 1, 2)
         cluster_id = cluster.client(0).status()["header"]["cluster_id"]
         cluster.client(0).call("cluster/member/add", {"peerURLs": ["http://127.0.0.1:1"]})
@@ -129,8 +120,6 @@ def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, leader_first: bool, com
             cluster.servers[server].log.unlink()
             cluster.restart(server)
             cluster.wait_for_log(server, '"serving"')
-            if commit == COMPATIBLE[0]:  # without the file `committed`, it has waited for the leader
-                known = len(written)
             assert cluster.client(server).get(f"k{known - 1}", serializable=True) == "x"
             write(0, 1, 2)
         assert {cluster.client(server).status()["header"]["cluster_id"] for server in range(3)} == {cluster_id}
@@ -145,27 +134,10 @@ def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, leader_first: bool, com
 
 
 @pytest.mark.thorough
-def test_an_incompatible_server_is_named_and_the_upgraded_majority_serves(tmp_path: Path) -> None:
-    with running_commit(INCOMPATIBLE, tmp_path) as cluster:
-        old = cluster.leader()
-        cluster.client(old).put("name", "x")
-        upgraded = {0, 1, 2} - {old}
-        for server in upgraded:
-            cluster.terminate(server)
-            cluster.servers[server].log.unlink()
-            cluster.restart(server)
-            cluster.wait_for_log(server, f"{cluster.servers[old].name} has the incompatible version 0")
-        for server in upgraded:
-            cluster.wait_for_log(server, '"serving"')
-            cluster.client(server).put("after", "x")
-            assert cluster.client(server).get("name") == "x"
-
-
-@pytest.mark.thorough
 def test_a_rolling_upgrade_of_the_sqlite_example_keeps_serving(tmp_path: Path) -> None:
-    old_path = extract_commit(COMPATIBLE[-1], tmp_path)
+    old_path = extract_commit(BASELINE, tmp_path)
     example = "examples/replicated_sqlite.py"
-    old = subprocess.check_output(["git", "-C", ROOT, "show", f"{COMPATIBLE[-1]}:{example}"], text=True)
+    old = subprocess.check_output(["git", "-C", ROOT, "show", f"{BASELINE}:{example}"], text=True)
     prelude = f"{PATIENT}; n.Limits.__new__.__defaults__ = n.Limits(snapshot_entries=10, catch_up_entries=2)"
     with starting(old, tmp_path, prelude) as start:
         with pytest.MonkeyPatch.context() as patch:

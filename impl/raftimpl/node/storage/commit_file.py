@@ -39,10 +39,10 @@ class CommitFile:
     def __init__(self, files: Files, path: Path, last_index: int) -> None:
         self._files = files
         self._path = path
-        self._file: File | None = None  # None until the first write in the directory of an earlier version
+        self._file: File | None = None  # if the file is missing, the first write creates it
         self.is_dirty = False
         self.recovered = read_index(files, path)
-        """The index when the file was opened; None in the directory of an earlier version."""
+        """The index when the file was opened; None if it was missing, because an operator deleted a damaged file."""
         if (self.recovered or 0) > last_index:
             description = f"{path} has index {self.recovered}, but the log ends at {last_index}: it is an old copy"
             raise DamageError(description, LOST_STATE_ADVICE)

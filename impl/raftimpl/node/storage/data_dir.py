@@ -74,9 +74,6 @@ NAMES = (LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS, MACHI
 LOST_AND_FOUND = "lost+found"
 """A new file system has this directory in its root, which operators use as the data directory."""
 
-EARLIER_EPOCHS = "openings"
-"""The name of the file `epochs` in directories of earlier versions."""
-
 # The last index and term in the snapshot with which a restored cluster begins.
 RESTORED_INDEX = 1
 RESTORED_TERM = 1
@@ -121,7 +118,7 @@ class Members(
 class Owner(Value, frozen=True, omit_defaults=True, rename={"initial_size": "founders"}):
     """The content of the file `identity`: the format version, the ids in hexadecimal, and the rest of `Members`.
 
-    Directories of earlier versions have no members.
+    The members are optional, so that a file in another format is reported as such and not as damaged.
     """
 
     format: int
@@ -171,8 +168,6 @@ class DataDir:
         self.divergence = files.read_json(path / DIVERGED, ReplicaDivergence) if DIVERGED in names else None
         self.forced_from = files.read_json(path / FORCING, int) if FORCING in names else None
         """The generation before an unfinished `force_new_cluster`; None if there is no such attempt."""
-        if EPOCHS not in names and EARLIER_EPOCHS in names:
-            files.rename(path / EARLIER_EPOCHS, path / EPOCHS)
         epochs = files.read_json(path / EPOCHS, Epochs)
         self._peer_epochs = files.read_json(path / PEERS, dict[int, int])
         self._log = wal.WriteAheadLog(files, path / WAL, path / SYNCED, identity)
@@ -524,7 +519,7 @@ def is_new_directory(path: Path, system: SystemCalls) -> bool:
 
 
 def recorded_members(path: Path, system: SystemCalls = SYSTEM_CALLS) -> Members | None:
-    """Return the members in the file `identity`; None for a new directory, and for one of an earlier version.
+    """Return the members in the file `identity`; None for a new directory.
 
     Also None if the file cannot be read: `DataDir.create_or_open` will report that.
     """

@@ -95,9 +95,7 @@ class Inspection:
         return wal.Identity(int(owner.cluster, 16), int(owner.member, 16))
 
     def _read_epochs(self) -> data_dir.Epochs:
-        is_earlier = data_dir.EPOCHS not in self._names and data_dir.EARLIER_EPOCHS in self._names
-        name = data_dir.EARLIER_EPOCHS if is_earlier else data_dir.EPOCHS
-        return self._files.read_json(self.path / name, data_dir.Epochs)
+        return self._files.read_json(self.path / data_dir.EPOCHS, data_dir.Epochs)
 
     def _read_log(self, min_records: int) -> None:
         """Read the log as a server does. If that fails, search it for valid records."""

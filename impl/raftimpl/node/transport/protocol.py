@@ -89,14 +89,10 @@ class Handshake(
 
 
 class VersionedHandshake(msgspec.Struct, frozen=True):
-    """The fields that identify the sender of a handshake of any version.
-
-    Servers without `token` are older than version 1 as it is now, but also call themselves 1.
-    """
+    """The fields that identify the sender of a handshake of any version."""
 
     version: int
     sender: int = -1
-    token: int | None = None
 
 
 class HandshakeAnswer(msgspec.Struct, frozen=True):
@@ -171,10 +167,10 @@ def read_handshake(encoded: bytes | bytearray, names: Mapping[int, str]) -> Hand
     """Return a handshake of this version; `names` are those of the servers. Raises PeerError for anything else."""
     try:
         found = decode_version(encoded)
-        version = 0 if found.version == 1 and found.token is None else found.version
-        if version != VERSION:
+        if found.version != VERSION:
+            sender = names.get(found.sender, "a server")
             raise PeerError(
-                f"{names.get(found.sender, 'a server')} has the incompatible version {version} of the peer protocol:"
+                f"{sender} has the incompatible version {found.version} of the peer protocol:"
                 f" expected {VERSION}; run the same version of raftproof on all servers"
             )
         return decode_handshake(encoded)

@@ -278,7 +278,7 @@ class TcpTransport:
     async def measure_read(self, to: int) -> float | None:
         """Ask a server for the seconds that a linearizable read takes there; None if it does not answer in time."""
         timeout_s = 2 * MAX_READ_ELECTION_TIMEOUTS * self.driver.timing.election_timeout  # half of it to connect
-        # Earlier versions do not know this question. They take it for one about a lease, to which learners say None.
+        # The receiver looks at `measures_read` only in a handshake that asks a question.
         return await self._ask_seconds(to, timeout_s, measures_read=True, question=0)
 
     async def _ask_seconds(self, to: int, timeout_s: float, **purpose: Any) -> float | None:

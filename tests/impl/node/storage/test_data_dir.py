@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from raftimpl.core.types import DurableState, Entry, InvariantViolationError, MalformedInputError, Persist, Snapshot
 from raftimpl.node.driver.interfaces import Disk
 from raftimpl.node.errors import DiskError, MissingSnapshotError
-from raftimpl.node.storage.data_dir import EARLIER_EPOCHS, EPOCHS, MAX_EPOCHS, DataDir, Epochs
+from raftimpl.node.storage.data_dir import MAX_EPOCHS, DataDir, Epochs
 from raftimpl.node.storage.files import Files
 from raftproof.torture.simulated.file_system import MemoryFileSystem
 from tests.impl.node.replicas import load_replica
@@ -141,12 +141,6 @@ def opened_often(path: Path) -> int:
     directory = opened(path)
     directory.close()
     return directory.incarnation - 1
-
-
-def test_a_directory_of_an_earlier_version_keeps_its_epochs(tmp_path: Path) -> None:
-    opened_often(tmp_path / "s1")
-    (tmp_path / "s1" / EPOCHS).rename(tmp_path / "s1" / EARLIER_EPOCHS)
-    assert opened_often(tmp_path / "s1") == 1
 
 
 def test_the_oldest_epochs_are_removed() -> None:
