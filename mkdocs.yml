@@ -99,6 +99,7 @@ nav:
       - Dependencies: design/dependencies.md
   - Findings:
       - Results: findings/README.md
+      - Our own core: findings/core.md
       - Solutions of the MIT lab: findings/lab.md
       - dragonboat: findings/dragonboat.md
       - openraft: findings/openraft.md
