@@ -112,12 +112,8 @@ def server_options(name: str, data_dir: Path, client_port: int, peer_ports: Mapp
     }
 
 
-def server_names(directory: Path, servers: int) -> list[str]:
-    """Return s0, s1, ... In a directory of an earlier version, which counted from 1, the servers keep their names."""
-    # The log of s0 stays even if the user deletes its data, to try a recovery.
-    is_old = (directory / "s1").is_dir() and not any(directory.glob("s0*"))
-    first = 1 if is_old else 0
-    return [f"s{number}" for number in range(first, first + servers)]
+def server_names(servers: int) -> list[str]:
+    return [f"s{number}" for number in range(servers)]
 
 
 @contextmanager
@@ -146,8 +142,8 @@ def require_same_cluster(directory: Path, servers: int) -> None:
     The id of a cluster is a hash of the names of its initial members. So the id in the data shows their number.
     """
     token = ServerOptions().initial_cluster_token
-    sizes_by_id = {f"{id_of(token, *server_names(directory, size)):x}": size for size in range(1, MAX_SERVERS + 1)}
-    for name in server_names(directory, servers):
+    sizes_by_id = {f"{id_of(token, *server_names(size)):x}": size for size in range(1, MAX_SERVERS + 1)}
+    for name in server_names(servers):
         try:
             owner = Files().read_json(directory / name / IDENTITY, Owner)
         except DiskError:
@@ -162,7 +158,7 @@ def require_same_cluster(directory: Path, servers: int) -> None:
 
 def start_cluster(directory: Path, ports: Sequence[Ports], more_options: Sequence[str] = ()) -> list[ServerProcess]:
     """Start the servers s0, s1, ... Each has its data and its log in the directory."""
-    ports_by_name = dict(zip(server_names(directory, len(ports)), ports, strict=True))
+    ports_by_name = dict(zip(server_names(len(ports)), ports, strict=True))
     peer_ports = {name: own.peer for name, own in ports_by_name.items()}
     servers = []
     for name, own in ports_by_name.items():

@@ -183,6 +183,3 @@ AVAILABILITY = RaftProperty(
 
 CATALOGUE = {value.name: value for value in tuple(globals().values()) if isinstance(value, RaftProperty)}
 """All properties above, by name."""
-
-FORMER_NAMES = {"Progress": LIVENESS.name, "One Vote a Term": ONE_VOTE_PER_TERM.name}
-"""The current name for each name of an earlier version. Saved files and `--property` may still use the old one."""

@@ -5,7 +5,6 @@ commands need not repeat them. Each has the name, the type and the default of a 
 """
 
 from collections.abc import Callable, Collection, Mapping
-from contextlib import suppress
 from dataclasses import Field, fields
 from inspect import Parameter, Signature, signature
 from typing import Annotated, Any
@@ -100,12 +99,9 @@ def parse_bounds(bound_options: Mapping[str, Any], **more: Any) -> Bounds:
 
 def parse_network(name: str) -> Network:
     """Return the network of a name. Raises UsageError."""
-    names = [network.value for network in Network]
-    if name not in names:
-        # By its letters, the old name "ordered" is closest to "unordered", which is its opposite.
-        with suppress(ValueError):
-            raise UsageError(f"unknown network {name!r}: did you mean {Network(name.lower()).value!r}?")
-    return Network(one_of("network", name, names))
+    if name.lower() == "ordered":  # Stateright's name; the closest spelling, "unordered", means the opposite
+        raise UsageError(f"unknown network {name!r}: did you mean 'fifo'?")
+    return Network(one_of("network", name, [network.value for network in Network]))
 
 
 def named_bounds(context: typer.Context) -> set[str]:

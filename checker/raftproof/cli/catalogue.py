@@ -105,7 +105,6 @@ OTHER_WORDS = {
     "adapter": "judge adapter",
     "lab": "judge lab",
     "threads": "judge threads",
-    "lockstep": "judge adapter",
     "restore": "snapshot restore",
     "inspect": "data inspect",
     "salvage": "data salvage",

@@ -21,9 +21,6 @@ from raftproof.version import __version__
 
 HELP_OPTIONS = ["-h", "--help"]
 
-OLD_OPTIONS = {"--entries": "--writes", "--partitions": "--cases", "--torn-steps": "--crash-points"}
-"""Earlier names of options. They still work, because scripts and the commands in saved reports have them."""
-
 MAX_ERROR_LENGTH = 1000
 """Characters of an error message, which may quote a whole file or argument."""
 
@@ -115,7 +112,6 @@ def find_command(group: str | None, word: str) -> Command:
 
 def run_command(command: Command, arguments: list[str]) -> int:
     parser = parser_of(command)
-    arguments = [with_new_name(argument) for argument in arguments]
     if command.name == "serve":
         from raftproof.cli.serve import translate_arguments
 
@@ -131,11 +127,6 @@ def run_command(command: Command, arguments: list[str]) -> int:
     if code == INTERRUPTED_IN_TYPER:
         raise KeyboardInterrupt
     return int(code or SUCCESS)
-
-
-def with_new_name(argument: str) -> str:
-    name, equals, value = argument.partition("=")
-    return OLD_OPTIONS.get(name, name) + equals + value
 
 
 class CommandParser(TyperCommand):

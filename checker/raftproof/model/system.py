@@ -29,12 +29,6 @@ class Network(enum.StrEnum):
     UNORDERED = "unordered"
     FIFO = "fifo"
 
-    @classmethod
-    def _missing_(cls, value: object) -> "Network | None":
-        """Read the names in files and adapters of earlier versions."""
-        old = {"lossy-duplicating": "duplicating", "any": "duplicating", "at-most-once": "unordered", "ordered": "fifo"}
-        return cls(old[value]) if isinstance(value, str) and value in old else None
-
 
 class Envelope(NamedTuple):
     """A message in flight from `sender` to `to`."""

@@ -224,7 +224,6 @@ class Bounds:
     @staticmethod
     def from_dict(plain: dict[str, Any]) -> "Bounds":
         """Return the bounds from the result of `to_dict`. Raises UsageError if they are invalid."""
-        plain = {OLD_NAMES.get(name, name): value for name, value in plain.items()}
         missing = ALWAYS_SAVED - plain.keys()
         unknown = plain.keys() - {field.name for field in fields(Bounds)}
         differing = missing | unknown
@@ -235,9 +234,6 @@ class Bounds:
         except msgspec.ValidationError as error:
             raise UsageError(f"invalid bounds of a Raft model: {error}") from error
 
-
-OLD_NAMES = {"entries": "writes", "torn_steps": "crash_points"}
-"""The names of bounds in older files."""
 
 ALWAYS_SAVED = {
     "servers",

@@ -6,21 +6,18 @@ from collections.abc import Collection, Iterable, Sequence
 from raftproof.errors import UsageError, unknown_name
 from raftproof.model import Property, PropertyKind
 from raftproof.raft.suite import SUITE, Exploration
-from raftspec.properties import FORMER_NAMES
 
 
 def property_name(given: str, known: Collection[str], advice: str) -> str:
     """Return the known name that equals `given`, ignoring case, and with hyphens or underscores for spaces.
 
-    A former name is accepted, too. Raises UsageError if there is none. Its text has the `advice` if no
-    name is similar.
+    Raises UsageError if no name matches. The message includes the `advice` if no known name is similar.
 
     >>> property_name("leader-completeness", ["Election Safety", "Leader Completeness"], "")
     'Leader Completeness'
     """
-    current = next((new for old, new in FORMER_NAMES.items() if words_of(old) == words_of(given)), given)
     for name in known:
-        if words_of(name) == words_of(current):
+        if words_of(name) == words_of(given):
             return name
     raise unknown_name("property", given, known, advice)
 

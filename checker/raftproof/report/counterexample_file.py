@@ -29,7 +29,6 @@ from raftproof.report.document import SCHEMA, counterexample_document
 from raftproof.report.narration.raft import RaftNarrator
 from raftproof.report.narration.records import Narration
 from raftproof.wording import counted
-from raftspec.properties import FORMER_NAMES
 
 
 class RecordedEvent(msgspec.Struct, frozen=True):
@@ -95,7 +94,7 @@ def _recorded_input(event: Event) -> ModelInput:
 
 def load(path: Path) -> Recorded:
     """Read a counterexample file. Raises FormatError, naming the file and the error."""
-    content = read_file(path).replace(b'"QuorumTimeout"', b'"CheckQuorum"')  # the name in earlier versions
+    content = read_file(path)
     try:
         read = msgspec.json.decode(content, type=Recorded)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
@@ -107,7 +106,7 @@ def load(path: Path) -> Recorded:
             f"holds a {read.kind!r} of {read.model!r} in schema {read.schema!r}, "
             f"not a counterexample of raft in {SCHEMA!r}",
         )
-    return msgspec.structs.replace(read, property=FORMER_NAMES.get(read.property, read.property))
+    return read
 
 
 def variant_of(read: Recorded, rules: str | None) -> str | None:

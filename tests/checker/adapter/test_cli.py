@@ -12,7 +12,6 @@ import msgspec
 import pytest
 
 from raftproof.adapter import replay_schedule
-from raftproof.adapter.findings.saved import FORMER_FORMAT, read_schedule
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.cli.main import main
 from raftproof.oracle.trace.api import judge_trace
@@ -89,15 +88,14 @@ def test_a_schedule_that_is_not_possible_says_nothing() -> None:
     assert "requests were not possible" in judgement.inconclusive_reason
 
 
-def test_a_schedule_of_the_former_format_is_replayed() -> None:
-    file = ROOT / "tests/data/schedules/former-format.json"
-    assert read_schedule(file).format == FORMER_FORMAT
+def test_a_committed_schedule_is_replayed() -> None:
+    file = ROOT / "tests/data/schedules/two-leaders.json"
     assert replay_schedule(mutant("half-rounded-down"), file).violation.rule == "Election Safety"
     assert replay_schedule(ReferenceAdapter(), file).is_accepted
 
 
-NO_SUCH_SERVER = """{"format": "raftproof/schedule/1", "servers": ["1"], "network": "any", "seed": 1, "rule": "",
-"reason": "", "peer": "", "trace": [], "header": {"format": "raftproof/trace/1", "servers": ["1"]},
+NO_SUCH_SERVER = """{"format": "raftproof/schedule/1", "servers": ["1"], "network": "duplicating", "seed": 1,
+"rule": "", "reason": "", "peer": "", "trace": [], "header": {"format": "raftproof/trace/1", "servers": ["1"]},
 "events": [{"number": 8, "do": "timeout", "server": "2"}]}"""
 
 BAD_FILES = {

@@ -1,4 +1,4 @@
-"""Networks have one spelling; traces, schedules and adapters with the older spellings stay valid."""
+"""Traces, schedules and adapters use the same names for networks."""
 
 import json
 from collections.abc import Mapping
@@ -18,9 +18,7 @@ from raftproof.oracle.steps import FORMAT
 from raftproof.oracle.trace.api import judge_trace
 from raftproof.oracle.trace.network import NETWORKS
 from tests.checker.adapter.adapters import Ask, Changed, two_leaders
-from tests.checker.adapter.test_schemas import OLD_NETWORKS, PACKAGE
-
-SPELLINGS = [*((network.value, network) for network in Network), *OLD_NETWORKS.items()]
+from tests.checker.adapter.test_schemas import PACKAGE
 
 START = {
     "server": "a",
@@ -29,9 +27,9 @@ START = {
 }
 
 
-@pytest.mark.parametrize(("spelling", "network"), SPELLINGS)
-def test_a_trace_is_valid_and_read(spelling: str, network: Network, tmp_path: Path) -> None:
-    header = {"format": FORMAT, "servers": ["a"], "network": spelling}
+@pytest.mark.parametrize("network", Network)
+def test_a_trace_is_valid_and_read(network: Network, tmp_path: Path) -> None:
+    header = {"format": FORMAT, "servers": ["a"], "network": network.value}
     schema = json.loads((PACKAGE / "oracle/trace/trace.schema.json").read_text(encoding="utf-8"))
     jsonschema.Draft202012Validator(schema).validate(header)
     file = tmp_path / "trace.jsonl"
@@ -41,27 +39,23 @@ def test_a_trace_is_valid_and_read(spelling: str, network: Network, tmp_path: Pa
     assert NETWORKS[network].meaning in judgement.assumptions
 
 
-@pytest.mark.parametrize(("spelling", "network"), SPELLINGS)
-def test_an_adapter_is_understood(spelling: str, network: Network) -> None:
+@pytest.mark.parametrize("network", Network)
+def test_an_adapter_is_understood(network: Network) -> None:
     def change(request: Mapping[str, Any], ask: Ask) -> Any:
         response = ask(request)
-        response["header"]["network"] = spelling
+        response["header"]["network"] = network.value
         return response
 
     assert AdapterCluster(Changed(change), ClusterSetup()).network is network
 
 
-@pytest.mark.parametrize(("spelling", "network"), OLD_NETWORKS.items())
-def test_a_saved_schedule_is_read(spelling: str, network: Network, tmp_path: Path) -> None:
+@pytest.mark.parametrize("network", [Network.DUPLICATING, Network.UNORDERED])
+def test_a_saved_schedule_is_read(network: Network, tmp_path: Path) -> None:
     file = tmp_path / "schedule.json"
     write_schedule(two_leaders(network), file)
     saved = json.loads(file.read_text(encoding="utf-8"))
     assert (saved["network"], saved["peer"]) == (network.value, "half-rounded-up")
-    saved["network"] = spelling
-    saved["header"]["network"] = spelling
-    file.write_text(json.dumps(saved), encoding="utf-8")
-    schedule = read_schedule(file)
-    assert (schedule.network, schedule.header.network) == (network, network)
+    assert read_schedule(file).network is network
 
 
 def test_an_unknown_network_is_a_usage_error() -> None:

@@ -26,12 +26,9 @@ SCHEMAS: dict[str, tuple[str, tuple[type, ...]]] = {
 }
 
 
-OLD_NETWORKS = {"any": Network.DUPLICATING, "at-most-once": Network.UNORDERED}
-"""The spellings in traces, schedules and adapters of earlier versions."""
-
 NETWORK_DESCRIPTION = (
     'Messages may be lost, duplicated and reordered ("duplicating"), lost and reordered ("unordered"), or only lost '
-    '("fifo"). "any" and "at-most-once" are older spellings of the first two.'
+    '("fifo").'
 )
 
 
@@ -52,7 +49,7 @@ def line_schema(title: str, kinds: tuple[type, ...]) -> dict[str, Any]:
         if "description" in definition:  # a docstring; versions of msgspec differ in its indentation
             definition["description"] = cleandoc(definition["description"])
     if "Network" in definitions:
-        definitions["Network"] |= {"description": NETWORK_DESCRIPTION, "enum": [*Network, *OLD_NETWORKS]}
+        definitions["Network"] |= {"description": NETWORK_DESCRIPTION, "enum": [*Network]}
     schema = "https://json-schema.org/draft/2020-12/schema"
     return {"$schema": schema, "title": title, "anyOf": list(references), "$defs": with_texts(definitions)}
 

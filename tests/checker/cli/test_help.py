@@ -77,6 +77,7 @@ def test_the_examples_use_options_that_exist(name: str, capsys: Capture) -> None
         ("check --property log-match", "unknown property 'log-match': did you mean 'Log Matching'?"),
         ("simulate --property 'election safty'", "unknown property 'election safty': did you mean 'Election Safety'?"),
         ("check --mode referense", "unknown mode 'referense': did you mean 'reference'?"),
+        ("check --network ordered", "unknown network 'ordered': did you mean 'fifo'?"),
         ("check --network FIFO", "unknown network 'FIFO': did you mean 'fifo'?"),
         ("judge trace x --network unorderd", "unknown network 'unorderd': did you mean 'unordered'?"),
         ("judge trace x --allow Timeouts", "unknown guard or action 'Timeouts': did you mean 'Timeout'?"),
@@ -95,9 +96,3 @@ def test_a_property_may_have_any_case_and_hyphens(name: str, capsys: Capture) ->
     assert main([*BROKEN, "--mode", "reference", "--property", name]) == 1
     assert "✗ Election Safety" in capsys.readouterr().out
     assert run(["check", "--list", "--property", name], capsys) == run(["check", "--list"], capsys)
-
-
-@pytest.mark.parametrize(("old", "new"), [("ordered", "fifo"), ("any", "duplicating"), ("at-most-once", "unordered")])
-def test_an_old_name_of_a_network_gets_its_new_one(old: str, new: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["check", "--network", old]) == 2
-    assert capsys.readouterr().err == f"raftproof: unknown network {old!r}: did you mean {new!r}?\n"

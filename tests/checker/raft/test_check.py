@@ -192,9 +192,6 @@ def test_bounds_survive_json() -> None:
     assert Bounds.from_dict(bounds.to_dict()) == bounds
     before_changes = {name: bound for name, bound in bounds.to_dict().items() if name in ALWAYS_SAVED}
     assert Bounds.from_dict(before_changes) == bounds
-    before_changes["torn_steps"] = before_changes.pop("crash_points")
-    before_changes["entries"] = before_changes.pop("writes")
-    assert Bounds.from_dict(before_changes) == bounds
     for broken in ({}, {**bounds.to_dict(), "network": "tcp"}, {**bounds.to_dict(), "colour": "red"}):
         with pytest.raises(UsageError, match="invalid bounds of a Raft model"):
             Bounds.from_dict(broken)

@@ -245,7 +245,7 @@ def test_a_system_of_ones_own(page: Page) -> None:
     [
         ("trace", "explorer {data}/traces/cases/29-restart-forgets-vote.jsonl --html {out}.html", "breaks"),
         ("etcd", "explorer {data}/traces/cases/00-base.ndjson --html {out}.html", "The trace is accepted"),
-        ("schedule", "explorer {data}/schedules/former-format.json --html {out}.html", "breaks"),
+        ("schedule", "explorer {data}/schedules/two-leaders.json --html {out}.html", "breaks"),
     ],
 )
 def test_recordings_have_the_same_look(page: Page, name: str, command: str, title: str, tmp_path: Path) -> None:

@@ -112,11 +112,3 @@ def test_data_of_a_cluster_of_another_size_is_refused(
     )
     assert sorted(tmp_path.iterdir()) == before
     launcher.require_same_cluster(tmp_path, 2)
-
-
-def test_the_servers_in_a_directory_of_an_earlier_version_keep_their_names(tmp_path: Path) -> None:
-    assert launcher.server_names(tmp_path, 2) == ["s0", "s1"]
-    (tmp_path / "s1").mkdir()
-    assert launcher.server_names(tmp_path, 2) == ["s1", "s2"]
-    (tmp_path / "s0.log").touch()
-    assert launcher.server_names(tmp_path, 2) == ["s0", "s1"]

@@ -12,10 +12,8 @@ from raftproof.files import read_file, write_file
 from raftproof.judgement import Violation
 from raftproof.model import Network
 from raftproof.oracle.steps import TraceHeader, TraceStep
-from raftspec.properties import FORMER_NAMES
 
 FORMAT = "raftproof/schedule/1"
-FORMER_FORMAT = "raftproof/lockstep/1"
 
 NEEDED_FIELDS = {"change": ("member", "to"), "transfer": ("member",)}
 
@@ -101,7 +99,7 @@ def read_schedule(path: Path) -> SavedSchedule:
         saved = msgspec.json.decode(read_file(path), type=SavedSchedule)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise FormatError(str(path), 0, f"invalid schedule: {error}") from error
-    if saved.format not in (FORMAT, FORMER_FORMAT):
+    if saved.format != FORMAT:
         raise FormatError(str(path), 0, f"the format is {saved.format!r}, expected {FORMAT!r}")
     known = (*saved.servers, *saved.spares, None)
     for event in saved.events:
@@ -112,4 +110,4 @@ def read_schedule(path: Path) -> SavedSchedule:
         for name in NEEDED_FIELDS.get(event.do, ()):
             if getattr(event, name) is None:
                 raise FormatError(str(path), 0, f"event {event.number} is a {event.do}: expected its `{name}`")
-    return msgspec.structs.replace(saved, rule=FORMER_NAMES.get(saved.rule, saved.rule))
+    return saved

@@ -140,12 +140,11 @@ NEEDED = {
 """The same for the guards that the proof needs."""
 
 
-FORMER_NAMES = {
-    "HandleRequestVote.vote": ("wrong-vote-after-a-request", "vote-changes-without-a-request"),
-    "HandleAppendEntries.log": ("wrong-log-after-entries", "log-changes-without-entries"),
-    "send-entries-in-another-term": (),
+EFFECT_NAMES = {
+    "HandleRequestVote.vote": "wrong-vote-after-a-request",
+    "HandleAppendEntries.log": "wrong-log-after-entries",
 }
-"""Names that `--allow` still accepts, and the guards that they waive."""
+"""Descriptive names for two effects, to distinguish them from the guards of `UNCHANGED` about the same values."""
 
 
 def all_guards() -> Iterator[Guard]:
@@ -157,7 +156,7 @@ def all_guards() -> Iterator[Guard]:
     effects += [(action, value) for value, action in RULE_OF.items()]
     for action, value in effects:
         name = f"{action}.{'log' if value == 'last index' else value.replace(' ', '-')}"
-        yield Guard(FORMER_NAMES[name][0] if name in FORMER_NAMES else name, action, value, True)
+        yield Guard(EFFECT_NAMES.get(name, name), action, value, True)
 
 
 GUARDS = {guard.name: guard for guard in all_guards()}
@@ -182,8 +181,6 @@ def allowed_guards(names: Collection[str]) -> frozenset[str]:
     for name in names:
         if name in GUARDS:
             allowed.add(name)
-        elif name in FORMER_NAMES:
-            allowed.update(FORMER_NAMES[name])
         elif name in ACTIONS or name in HARMLESS:
             allowed.update(HARMLESS.get(name, ()))
         else:

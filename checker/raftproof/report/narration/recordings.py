@@ -34,6 +34,7 @@ from raftproof.report.narration.records import (
 )
 from raftproof.report.narration.sentences import add_sentence, message_text
 from raftproof.wording import listed
+from raftspec.properties import NO_PANIC
 
 MAX_STEPS = 300
 """A narration has the last steps of a trace."""
@@ -52,9 +53,6 @@ VERDICTS = {
     "inconclusive": "The trace is inconclusive",
     "deviates": "The trace deviates from Raft",
 }
-
-PANIC_RULES = ("No Panic", "No Stop")
-"""The second is the name in older files."""
 
 RecordedStep = trace.TraceStep | EtcdEvent
 RecordedMessage = trace.Message | EtcdMessage
@@ -263,7 +261,7 @@ def narrate_schedule(saved: SavedSchedule) -> Narration:
         add_failed_request(narration, saved)
     elif saved.down is not None:
         add_standstill(narration, saved)
-    elif saved.rule in PANIC_RULES:
+    elif saved.rule == NO_PANIC.name:
         narration.explanation = saved.reason
     else:
         add_violation(narration, saved.rule, saved.reason)

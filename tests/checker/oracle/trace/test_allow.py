@@ -252,11 +252,6 @@ def test_a_guard_counts_once_in_a_step(tmp_path: Path) -> None:
     assert [(one.guard, one.count) for one in judgement.deviations] == [("claim-more-as-committed", 1)]
 
 
-def test_former_names_are_still_allowed(tmp_path: Path) -> None:
-    records, _ = STEPS["a follower forgets its vote"]
-    assert judged(tmp_path, records, allow=["HandleRequestVote.vote", "send-entries-in-another-term"]).is_accepted
-
-
 def test_names_are_checked_in_python_too(tmp_path: Path) -> None:
     with pytest.raises(
         UsageError, match=r"unknown guard or action 'no-up-to-date': did you mean 'no-up-to-date-check'"

@@ -283,7 +283,7 @@ def test_the_harm_is_named_and_the_difference_listed(tmp_path: Path) -> None:
 
 def test_a_state_that_is_unknown_after_a_difference_is_inconclusive(tmp_path: Path) -> None:
     records = [header(), *COMMITMENT, step("b", "other", state(1, "a", "follower", 1, 3))]
-    judgement = judged(tmp_path, records, allow=["HandleAppendEntries.log"])
+    judgement = judged(tmp_path, records, allow=["log-changes-without-entries"])
     assert judgement.verdict == "inconclusive"
     assert "the log of b is unknown: it ends at 3, not at 1" in judgement.inconclusive_reason
 
