@@ -52,11 +52,44 @@ class WorkerLostError(ChildProcessError):
     """The worker of a task died in every attempt."""
 
 
+class ErrorParts(NamedTuple):
+    """An exception that pickle cannot copy, usually because its constructor takes other arguments than its message."""
+
+    cls: type[Exception]
+    arguments: tuple[Any, ...]
+    attributes: dict[str, Any]
+
+    def rebuild(self) -> Exception:
+        error = self.cls.__new__(self.cls)
+        error.args = self.arguments
+        vars(error).update(self.attributes)
+        return error
+
+
+def pack_error(error: Exception) -> Exception | ErrorParts:
+    """Prepare an exception for pickling, so that the caller can catch the same type with any number of workers."""
+    if can_pickle(error) and str(pickle.loads(pickle.dumps(error))) == str(error):
+        return error
+    # The caller cannot import a class that is defined inside a function, so it gets the nearest base class.
+    cls = next(base for base in type(error).__mro__ if issubclass(base, Exception) and can_pickle(base))
+    arguments = error.args if can_pickle(error.args) else (str(error),)
+    attributes = {name: value for name, value in vars(error).items() if can_pickle(value)}
+    return ErrorParts(cls, arguments, attributes)
+
+
+def can_pickle(value: object) -> bool:
+    try:
+        pickle.loads(pickle.dumps(value))
+    except Exception:
+        return False
+    return True
+
+
 class TaskOutcome(NamedTuple):
     """The answer of a worker. An exception travels as a value, so that it differs from the loss of the worker."""
 
     result: Any = None
-    error: Exception | None = None
+    error: Exception | ErrorParts | None = None
 
 
 class Tasks:
@@ -129,7 +162,7 @@ def result_of(future: Future[TaskOutcome]) -> Any:
     except Exception as lost:
         raise WorkerLostError(f"a task failed on its workers: {str(lost).strip().splitlines()[-1]}") from lost
     if error:
-        raise error
+        raise error.rebuild() if isinstance(error, ErrorParts) else error
     return result
 
 
@@ -140,10 +173,10 @@ def call(code: Callable[[], str], expected: str, function: Callable[[T], R], ite
             raise UsageError(f"the worker on {socket.gethostname()} has another version of raftproof or of the rules")
         return TaskOutcome(result=function(item))
     except RaftproofError as error:
-        return TaskOutcome(error=RaftproofError(str(error)))  # not all subclasses can be unpickled
+        return TaskOutcome(error=pack_error(error))
     except Exception as error:
         error.add_note(f"in a worker: {traceback.format_exc()}")
-        return TaskOutcome(error=error)
+        return TaskOutcome(error=pack_error(error))
     except SystemExit as error:
         # Without this, the worker would end, and its task would be repeated as if it had lacked memory.
         frame, _ = list(traceback.walk_tb(error.__traceback__))[-1]

@@ -1,6 +1,7 @@
 """Tasks in other processes."""
 
 import os
+import pickle
 import sys
 import tempfile
 import time
@@ -9,8 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.errors import RaftproofError
-from raftproof.tasks import LocalTasks, call
+from raftproof.budget import OUT_OF_MEMORY, MemoryLimitError
+from raftproof.errors import FormatError, ModelError, RaftproofError, UsageError
+from raftproof.files import read_file
+from raftproof.tasks import ErrorParts, LocalTasks, call, pack_error, tasks_on
 
 
 def test_a_worker_refuses_other_code() -> None:
@@ -73,3 +76,45 @@ def test_system_exit_in_a_task_is_an_error_with_its_line(status: int) -> None:
     line = give_up.__code__.co_firstlineno + 1
     with pytest.raises(RaftproofError, match=rf"raised SystemExit\({status}\) at .*test_tasks.py:{line}: "):
         list(LocalTasks(1).completed(give_up, [status], 1))
+
+
+@pytest.mark.parametrize("workers", [1, 2])
+def test_the_number_of_workers_does_not_change_the_exception_type(workers: int, tmp_path: Path) -> None:
+    with pytest.raises(UsageError, match="cannot read"), tasks_on(workers) as tasks:
+        list(tasks.map(read_file, [tmp_path / "missing", tmp_path / "missing too"]))
+
+
+class PortError(UsageError):
+    """Pickle would pass the finished message to this constructor, which would then repeat the prefix."""
+
+    def __init__(self, port: int) -> None:
+        super().__init__(f"invalid port {port}")
+        self.port = port
+
+
+def send_from_a_worker(error: Exception) -> Exception:
+    packed: Exception | ErrorParts = pickle.loads(pickle.dumps(pack_error(error)))
+    return packed.rebuild() if isinstance(packed, ErrorParts) else packed
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        PortError(7),
+        FormatError("file", 3, "bad"),
+        MemoryLimitError(OUT_OF_MEMORY),
+        FileNotFoundError(2, "missing", "file"),
+    ],
+)
+def test_an_exception_keeps_its_type_message_and_attributes(error: Exception) -> None:
+    received = send_from_a_worker(error)
+    assert (type(received), str(received), vars(received)) == (type(error), str(error), vars(error))
+
+
+def test_an_exception_of_a_local_class_arrives_as_its_base_class() -> None:
+    class LocalError(ModelError):
+        pass
+
+    error = LocalError(lambda: None)
+    received = send_from_a_worker(error)
+    assert (type(received), str(received)) == (ModelError, str(error))
