@@ -83,6 +83,9 @@ if TYPE_CHECKING:
     )
     from raftproof.report import assert_holds, describe
     from raftproof.report.web import explorer, html_report
+    from raftproof.threads.api import judge_threads, replay_threads
+    from raftproof.threads.lab import CourseJudgement, judge_lab, replay_lab, run_course_tests
+    from raftproof.threads.verdict import ThreadsJudgement
 
 __all__ = [
     "DEFER",
@@ -92,6 +95,7 @@ __all__ = [
     "AdapterJudgement",
     "Clock",
     "Counterexample",
+    "CourseJudgement",
     "Deliver",
     "Deployment",
     "Faults",
@@ -112,6 +116,7 @@ __all__ = [
     "Simulation",
     "Step",
     "System",
+    "ThreadsJudgement",
     "TooManyStatesError",
     "UsageError",
     "Verdict",
@@ -131,6 +136,8 @@ __all__ = [
     "html_report",
     "judge_adapter",
     "judge_history",
+    "judge_lab",
+    "judge_threads",
     "judge_trace",
     "leads_to",
     "no_deadlock",
@@ -141,7 +148,10 @@ __all__ = [
     "prove_raft",
     "read_zones",
     "recoverable",
+    "replay_lab",
     "replay_schedule",
+    "replay_threads",
+    "run_course_tests",
     "scripted",
     "shared_variables",
     "simulate",
@@ -150,7 +160,19 @@ __all__ = [
     "state_graph",
 ]
 
-_PACKAGES = ("model", "engine", "report", "judgement", "history", "oracle.trace.api", "adapter", "prove", "report.web")
+_PACKAGES = (
+    "model",
+    "engine",
+    "report",
+    "judgement",
+    "history",
+    "oracle.trace.api",
+    "adapter",
+    "threads.api",
+    "threads.lab",
+    "prove",
+    "report.web",
+)
 """Where to look for a public name; the packages that are slow to import come last."""
 
 

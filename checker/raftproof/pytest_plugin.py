@@ -1,8 +1,11 @@
-"""A pytest plugin: the fixture `judge` lets a test fail if a recorded history or trace is not allowed.
+"""A pytest plugin: the fixture `judge` runs any of the judges, and fails the test unless that judge accepts.
 
     def test_the_store(judge):
         judge.history("history.jsonl", format="json", model="etcd")
         judge.trace("trace.ndjson", format="etcd")
+        judge.adapter("./adapter", effort=0.1)
+        judge.threads("simulation", runs=100)
+        judge.lab("src/raft1", part="B")
 
 The fixture `torture_machine` runs a state machine of your own in a simulated cluster.
 
@@ -11,7 +14,7 @@ Every run of pytest imports this module, so it imports the judges only when a te
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import pytest
 
@@ -19,13 +22,17 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from pathlib import Path
 
+    from raftproof import AdapterJudgement, CourseJudgement, ThreadsJudgement
+    from raftproof.adapter.api import AdapterOrCommand
     from raftproof.history import ClientEvent
     from raftproof.judgement import Judgement
     from raftproof.torture.state_machine import MachineResult
 
+J = TypeVar("J", bound="Judgement")
+
 
 class Judge:
-    """Judges histories and traces. On a reject, a deviation or an invalid file, the test fails with the report.
+    """Runs the judges from a test. On a reject, a deviation or an invalid file, the test fails with the report.
 
     It fails on an inconclusive answer, too, unless `allow_inconclusive`.
     """
@@ -38,7 +45,7 @@ class Judge:
         Args:
             source: A file, or the events themselves.
             allow_inconclusive: Whether the test continues after an inconclusive answer.
-            **options: Those of `raftproof.judge_history`.
+            **options: Keyword arguments for `raftproof.judge_history`.
 
         Returns:
             The judgement, unless the test fails.
@@ -54,7 +61,7 @@ class Judge:
         Args:
             file: The trace.
             allow_inconclusive: Whether the test continues after an inconclusive answer.
-            **options: Those of `raftproof.judge_trace`.
+            **options: Keyword arguments for `raftproof.judge_trace`.
 
         Returns:
             The judgement, unless the test fails.
@@ -64,8 +71,74 @@ class Judge:
 
         return judged(lambda: judge_trace(file, **options), allow_inconclusive)
 
+    def adapter(
+        self, command: AdapterOrCommand, *, allow_inconclusive: bool = False, **options: Any
+    ) -> AdapterJudgement:
+        """Drive a Raft library through faults, using its adapter.
 
-def judged(judge: Callable[[], Judgement], allow_inconclusive: bool) -> Judgement:
+        Args:
+            command: The command that starts the adapter, or an adapter in this process.
+            allow_inconclusive: Whether the test continues after an inconclusive answer.
+            **options: Keyword arguments for `raftproof.judge_adapter`.
+
+        Returns:
+            The judgement, unless the test fails.
+        """
+        __tracebackhide__ = True
+        from raftproof import judge_adapter
+
+        return judged(lambda: judge_adapter(command, **options), allow_inconclusive)
+
+    def threads(self, folder: str | Path, *, allow_inconclusive: bool = False, **options: Any) -> ThreadsJudgement:
+        """Run a Go Raft with goroutines through seeded faults.
+
+        Args:
+            folder: A main package that calls simulation.Main.
+            allow_inconclusive: Whether the test continues after an inconclusive answer.
+            **options: Keyword arguments for `raftproof.judge_threads`.
+
+        Returns:
+            The judgement, unless the test fails.
+        """
+        __tracebackhide__ = True
+        from raftproof import judge_threads
+
+        return judged(lambda: judge_threads(folder, **options), allow_inconclusive)
+
+    def lab(self, folder: str | Path, *, allow_inconclusive: bool = False, **options: Any) -> ThreadsJudgement:
+        """Run a solution of the MIT 6.824 / 6.5840 Raft lab through seeded faults.
+
+        Args:
+            folder: The folder that contains raft.go, or the root of the course.
+            allow_inconclusive: Whether the test continues after an inconclusive answer.
+            **options: Keyword arguments for `raftproof.judge_lab`.
+
+        Returns:
+            The judgement, unless the test fails.
+        """
+        __tracebackhide__ = True
+        from raftproof import judge_lab
+
+        return judged(lambda: judge_lab(folder, **options), allow_inconclusive)
+
+    def course(self, folder: str | Path, *, allow_inconclusive: bool = False, **options: Any) -> CourseJudgement:
+        """Run the 6.824 / 6.5840 course's own tests with many seeds.
+
+        Args:
+            folder: The folder that contains raft.go, or the root of the course.
+            allow_inconclusive: Whether the test continues after an inconclusive answer.
+            **options: Keyword arguments for `raftproof.run_course_tests`.
+
+        Returns:
+            The judgement, unless the test fails.
+        """
+        __tracebackhide__ = True
+        from raftproof import run_course_tests
+
+        return judged(lambda: run_course_tests(folder, **options), allow_inconclusive)
+
+
+def judged(judge: Callable[[], J], allow_inconclusive: bool) -> J:
     """Return a judgement, or let the test fail with the report."""
     __tracebackhide__ = True
     from raftproof.errors import RaftproofError
@@ -82,7 +155,7 @@ def judged(judge: Callable[[], Judgement], allow_inconclusive: bool) -> Judgemen
 
 @pytest.fixture(name="judge", scope="session")
 def judge_fixture() -> Judge:
-    """Judge histories and traces: `judge.history(file, format=..., model=...)`."""
+    """Run a judge: `judge.history`, `judge.trace`, `judge.adapter`, `judge.threads`, `judge.lab` or `judge.course`."""
     return Judge()
 
 

@@ -15,7 +15,8 @@ from raftproof.cli.check.levels import LevelResult
 from raftproof.cli.check.levels_report import level_words
 from raftproof.cli.exits import EXIT_CODES, INCONCLUSIVE, SUCCESS, VIOLATED
 from raftproof.cli.progress import status_on_stderr
-from raftproof.engine import PropertyResult, check
+from raftproof.engine import PropertyResult
+from raftproof.engine.checking import run_check
 from raftproof.model import PropertyKind
 from raftproof.prove import TheoremResult, prove_quorums, prove_raft, verdict_of
 from raftproof.raft import Bounds, raft_properties, raft_system
@@ -109,7 +110,7 @@ def check_cluster() -> Section:
     lines = []
     for bounds in CLUSTERS:
         system = replace(raft_system(bounds), audit=needs_full_audit(None))
-        result = check(system, raft_properties(bounds), relaxed=by_terms(system, bounds))
+        result = run_check(system, raft_properties(bounds), relaxed=by_terms(system, bounds))
         applying = {checked.name for checked in result.properties if checked.kind is PropertyKind.ALWAYS}
         applying -= {idle.name for idle in ABOUT_EXCLUDED}
         size = f"{len(applying)} properties, {result.states:,} states ({result.seconds:.1f} s)"

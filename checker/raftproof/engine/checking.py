@@ -57,11 +57,6 @@ def check(
     workers: int | None = None,
     progress: Callable[[SearchProgress], None] | None = None,
     bounds: dict[str, Any] | None = None,
-    fingerprints: bool = False,
-    measure_coverage: Callable[[list[tuple[int, Value, Value]]], Covered] | None = None,
-    tour: Tour | None = None,
-    relaxed: System | None = None,
-    falls_back: bool = True,
 ) -> Result:
     """Explore every behaviour of a system and check the properties.
 
@@ -84,12 +79,6 @@ def check(
         workers: Threads of the modes "subsumption" and "bfs". The default is one per core.
         progress: Called a few times per second.
         bounds: A description of the model's own limits, which is copied to the result.
-        fingerprints: Compute `Result.fingerprints`.
-        measure_coverage: Gets the explored steps as (pid, state, input), and returns `Result.covered`.
-        tour: Explore only this behaviour, and each single step that leaves it. The result has the mode "tour".
-        relaxed: A system with a clock, which abstraction mode explores first. The caller guarantees that it violates a
-            property whenever `system` does. A counterexample is still a behaviour of `system`.
-        falls_back: Explore again in another way if the first search gives up. Otherwise the verdict is "inconclusive".
 
     Returns:
         The verdict and the statistics. After a limit, Ctrl-C or a lack of memory, the verdict is "inconclusive".
@@ -108,12 +97,53 @@ def check(
         >>> result.verdict, result.counterexample.length
         ('violated', 3)
     """
+    return run_check(
+        system,
+        properties,
+        mode=mode,
+        symmetry=symmetry,
+        workers=workers,
+        progress=progress,
+        bounds=bounds,
+        max_states=max_states,
+        max_depth=max_depth,
+        max_seconds=max_seconds,
+        max_memory=max_memory,
+    )
+
+
+def run_check(
+    system: System,
+    properties: Sequence[Property],
+    *,
+    mode: Mode | None = None,
+    symmetry: bool = True,
+    workers: int | None = None,
+    progress: Callable[[SearchProgress], None] | None = None,
+    bounds: dict[str, Any] | None = None,
+    fingerprints: bool = False,
+    measure_coverage: Callable[[list[tuple[int, Value, Value]]], Covered] | None = None,
+    tour: Tour | None = None,
+    relaxed: System | None = None,
+    falls_back: bool = True,
+    **limits: Any,
+) -> Result:
+    """Implement `check`, with further parameters that are not public because some can make a verdict unsound.
+
+    - `fingerprints`: compute `Result.fingerprints`.
+    - `measure_coverage` receives the explored steps as (pid, state, input), and returns `Result.covered`.
+    - `tour`: explore only this behaviour, and each single step that leaves it.
+    - `relaxed` is a system with a clock, which abstraction mode explores first. The caller guarantees that it violates
+      a property whenever `system` does. A counterexample is still a behaviour of `system`.
+    - `falls_back`: explore again in another way if the first search gives up, instead of returning "inconclusive".
+    - `limits` are the fields of `SearchLimits`.
+    """
     if not isinstance(symmetry, bool) or (workers is not None and workers < 1):
         raise UsageError(f"symmetry must be True or False and workers at least 1, not {symmetry!r} and {workers!r}")
     properties = _with_reachability(properties)
     if mode is not None and mode not in MODES:
         raise unknown_name("mode", mode, MODES)
-    options = SearchOptions(SearchLimits(max_states, max_depth, max_seconds, max_memory), progress, symmetry, workers)
+    options = SearchOptions(SearchLimits(**limits), progress, symmetry, workers)
     attempts = (
         [SearchAttempt("tour", system, options)] if tour else attempts_for(system, properties, mode, options, relaxed)
     )

@@ -10,9 +10,9 @@ from itertools import product
 from typing import Any, NamedTuple
 
 from raftproof.budget import INTERRUPTED, Budget, Limit, LimitError, LimitKind, SearchLimits
-from raftproof.engine import Mode, PropertyResult, Result, check
+from raftproof.engine import Mode, PropertyResult, Result
 from raftproof.engine.case_split import Case
-from raftproof.engine.checking import verdict_of
+from raftproof.engine.checking import run_check, verdict_of
 from raftproof.engine.symmetry import AsymmetryError
 from raftproof.errors import UsageError
 from raftproof.model import FORBID, LabelledConstraint, PropertyKind, Step, System, Value
@@ -201,7 +201,7 @@ class RaftCheck:
         def search(symmetry: bool) -> Result:
             system = self.system(case)  # new rules each time, because a search may have changed their attributes
             relaxed = by_terms(system, self.bounds, case) if self.goes_by_terms else None
-            return check(system, chosen, symmetry=symmetry, relaxed=relaxed, **options)
+            return run_check(system, chosen, symmetry=symmetry, relaxed=relaxed, **options)
 
         with suppress(AsymmetryError):  # own rules may treat the servers differently
             return search(self.symmetry)

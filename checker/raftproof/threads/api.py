@@ -1,4 +1,4 @@
-"""`judge_threads` and `replay_threads`, and their common part with the judge of the lab."""
+"""`judge_threads` and `replay_threads`, and the implementation that they share with the lab judge."""
 
 import time
 from collections.abc import Callable, Collection, Iterator
@@ -43,7 +43,6 @@ def judge_threads(
     max_seconds: float | None = None,
     workers: int | None = None,
     progress: Progress = lambda _: None,
-    build: Builder = build_simulation,
 ) -> ThreadsJudgement:
     """Run a Go Raft with goroutines through seeded faults, and return its findings, each repeated and shrunk.
 
@@ -53,14 +52,13 @@ def judge_threads(
         folder: A main package that calls simulation.Main; see docs/guides/threads.md.
         effort: A factor for the budget, which counts the work of the runs and not seconds.
         runs: The number of runs, in place of the budget.
-        seed: That of the first run. The others follow it.
+        seed: Seed for the first run; later runs use `seed + 1`, `seed + 2`, and so on.
         servers: The only size of a cluster. By default, there are 3, 4 or 5 servers.
         without: Some of "writes", "crashes", "snapshots", "pauses", "late-requests", "held-replies" and "transfers".
         fail_fast: Stop after the first round of runs with a violation.
         max_seconds: Stop after this time. Without a finding, the verdict is then inconclusive.
         workers: The number of processes. By default, one for each core.
         progress: Called with a line about the suite.
-        build: `raftproof.threads.lab.build_lab` for a solution of the 6.824 / 6.5840 lab, which needs no main package.
 
     Returns:
         The judgement. It is inconclusive if there is no finding, but a run has not repeated or has reached a limit.
@@ -69,7 +67,41 @@ def judge_threads(
         BuildError: The folder does not compile.
         ToolchainError: Go is missing, or not a supported release.
         UsageError: An argument is invalid.
+
+    Examples:
+        >>> judge_threads("adapters/templates/go_threads", runs=20).verdict  # doctest: +SKIP
+        'accept'
     """
+    return judge_program(
+        build_simulation,
+        folder,
+        effort=effort,
+        runs=runs,
+        seed=seed,
+        servers=servers,
+        without=without,
+        fail_fast=fail_fast,
+        max_seconds=max_seconds,
+        workers=workers,
+        progress=progress,
+    )
+
+
+def judge_program(
+    build: Builder,
+    folder: str | Path,
+    *,
+    effort: float,
+    runs: int | None,
+    seed: int,
+    servers: int | None,
+    without: Collection[str],
+    fail_fast: bool,
+    max_seconds: float | None,
+    workers: int | None,
+    progress: Progress,
+) -> ThreadsJudgement:
+    """Implement `judge_threads` and `judge_lab`, which differ in how they build the folder."""
     require_valid_suite(effort, runs, seed, max_seconds, workers)
     if servers is not None and not 2 <= servers <= MAX_SERVERS:
         raise UsageError(f"invalid servers {servers}: expected 2 to {MAX_SERVERS}")
@@ -108,15 +140,14 @@ def built(folder: Path, build: Builder, progress: Progress) -> Iterator[Program]
 
 
 def replay_threads(
-    folder: str | Path, schedule: Path, *, progress: Progress = lambda _: None, build: Builder = build_simulation
+    folder: str | Path, schedule: str | Path, *, progress: Progress = lambda _: None
 ) -> ThreadsJudgement:
     """Repeat a saved schedule. Debug output may be added to the code; other changes may lead to another run.
 
     Args:
-        folder: As for `judge_threads`.
+        folder: A main package that calls simulation.Main.
         schedule: A file that `--save` has written.
         progress: Called with a line about the build.
-        build: As for `judge_threads`.
 
     Returns:
         The judgement, with the `log` of the run. Without a violation it is inconclusive: one run shows no repair.
@@ -125,7 +156,16 @@ def replay_threads(
         FormatError: The file is invalid.
         BuildError: The folder does not compile.
         ToolchainError: Go is missing, or not a supported release.
+
+    Examples:
+        >>> replay_threads("my_raft", "found/finding-1-election-safety.json").verdict  # doctest: +SKIP
+        'reject'
     """
+    return replay_program(build_simulation, folder, schedule, progress)
+
+
+def replay_program(build: Builder, folder: str | Path, schedule: str | Path, progress: Progress) -> ThreadsJudgement:
+    """Implement `replay_threads` and `replay_lab`, which differ in how they build the folder."""
     saved = read_saved_run(Path(schedule))
     with built(Path(folder), build, progress) as program:
         started = time.monotonic()

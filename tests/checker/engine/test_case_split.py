@@ -10,9 +10,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftproof import FORBID, Property, Result, Step, System, check
+from raftproof import FORBID, Property, Result, Step, System
 from raftproof.budget import INTERRUPTED, OUT_OF_MEMORY, Limit, LimitKind, SearchLimits
 from raftproof.engine.case_split import Case, CaseSplit
+from raftproof.engine.checking import run_check
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.subsumption.search import SubsumptionSearch
 from raftproof.raft import MUTANTS, Bounds, raft_properties
@@ -59,7 +60,9 @@ class RandomCheck:
         return [(*case, parity) for parity in (0, 1) if len(case) < 2]
 
     def check(self, case: Case, **options: Any) -> Result:
-        return check(replace(self.system, constraint=ParityBudget(case)), self.properties, mode=self.mode, **options)
+        return run_check(
+            replace(self.system, constraint=ParityBudget(case)), self.properties, mode=self.mode, **options
+        )
 
 
 @dataclass

@@ -4,8 +4,9 @@ from typing import Any
 
 import pytest
 
-from raftproof import Network, Process, Result, Send, Step, System, always, check
+from raftproof import Network, Process, Result, Send, Step, System, always
 from raftproof.engine import Event
+from raftproof.engine.checking import run_check
 from raftproof.engine.tour import Tour
 from raftproof.errors import UsageError
 from raftproof.model import Deliver
@@ -33,7 +34,7 @@ EVENTS = (Event(0, "a"), Event(0, "a"), Event(1, "s"), Event(0, "a"))
 def toured(forbidden: str, events: tuple[Event, ...] = EVENTS, **options: Any) -> Result:
     system = System([Letters(), Letters()], network=options.pop("network", Network.DUPLICATING))
     tour = Tour(lambda _: events, is_choice=lambda input: input == "?")
-    return check(system, [always("Allowed", lambda word: word != forbidden)], tour=tour, **options)
+    return run_check(system, [always("Allowed", lambda word: word != forbidden)], tour=tour, **options)
 
 
 @pytest.mark.parametrize(

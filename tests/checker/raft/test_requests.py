@@ -11,6 +11,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof import check
 from raftproof.cli.main import main
+from raftproof.engine.checking import run_check
 from raftproof.raft import Bounds, raft_system
 from raftproof.raft.coverage.tours import TOURS
 from raftproof.raft.mutants import MUTANTS
@@ -143,7 +144,9 @@ def test_all_properties_judge_redundant_and_forwarded_changes(variant: type[Raft
 @pytest.mark.parametrize("variant", [CommitsRedundantChangeAlone, IgnoresForwardedChange])
 def test_a_tour_contains_redundant_and_forwarded_changes(variant: type[Raft]) -> None:
     tour = TOURS["busy leader"]
-    assert check(raft_system(tour.bounds, variant), safety(tour.bounds), tour=tour.for_engine()).verdict == "violated"
+    assert (
+        run_check(raft_system(tour.bounds, variant), safety(tour.bounds), tour=tour.for_engine()).verdict == "violated"
+    )
 
 
 def test_an_extra_request_does_not_hide_a_stale_read() -> None:

@@ -8,9 +8,10 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
-from raftproof import Result, check
+from raftproof import Result
 from raftproof.engine.abstraction.search import AbstractionSearch
 from raftproof.engine.case_split import WHOLE, Case
+from raftproof.engine.checking import run_check
 from raftproof.engine.counterexamples import execute, first_violation
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.semantics import Semantics
@@ -59,7 +60,7 @@ FEATURES = {
 def test_raft_holds_by_terms_under_all_permutations(feature: str) -> None:
     bounds = with_fields(NO_WRITE, **FEATURES[feature])
     system = with_fields(raft_system(bounds), audit=True)
-    result = check(system, raft_properties(bounds), relaxed=by_terms(system, bounds))
+    result = run_check(system, raft_properties(bounds), relaxed=by_terms(system, bounds))
     assert (result.verdict, result.by_rounds, result.clock_failure) == ("holds", True, None)
 
 

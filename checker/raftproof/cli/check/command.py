@@ -10,7 +10,6 @@ from typing import Annotated, Any, NamedTuple
 
 import typer
 
-from raftproof import engine
 from raftproof.budget import SearchLimits, default_memory
 from raftproof.cli import options as o
 from raftproof.cli.bounds import named_bounds, parse_bounds, refuse_for_model, with_bounds
@@ -25,6 +24,7 @@ from raftproof.cli.exits import EXIT_CODES, SUCCESS
 from raftproof.cli.output import STDOUT, print_report, print_text, write_json
 from raftproof.cli.progress import progress_on_stderr
 from raftproof.engine import MODES, Mode, Result, TooManyStatesError, state_graph
+from raftproof.engine.checking import run_check
 from raftproof.engine.subsumption.search import refuse_unless_valid
 from raftproof.errors import UsageError
 from raftproof.files import require_directory, require_writable, write_file
@@ -188,7 +188,7 @@ def check_model(context: typer.Context, argument: str, settings: Sequence[str], 
     model = load_model(argument, settings)
     limits = replace(options.limits, max_memory=options.limits.max_memory or default_memory())
     with blaming(model), redirect_stdout(sys.stderr), progress_on_stderr("check") as progress:
-        result = engine.check(
+        result = run_check(
             model.system,
             select_properties(model.properties, options.only),
             mode=options.mode,

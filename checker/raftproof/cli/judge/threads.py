@@ -19,15 +19,15 @@ from raftproof.report.findings.course import course_report
 from raftproof.report.findings.threads import threads_report
 from raftproof.report.labels import printable
 from raftproof.report.narration.threads import log_lines
-from raftproof.threads.api import Builder, Progress, judge_threads, replay_threads
+from raftproof.threads.api import Builder, Progress, judge_program, replay_program
 from raftproof.threads.generator import INGREDIENTS
 from raftproof.threads.lab import build_lab
+from raftproof.threads.lab.api import faults_beyond
 from raftproof.threads.lab.course import run_course_tests
 from raftproof.threads.program import build_simulation
 
 COURSE = o.OptionGroup("The course's own tests instead")
 
-WITHOUT_BY_PART = {"A": ["writes", "crashes", "snapshots"], "B": ["crashes", "snapshots"], "C": ["snapshots"], "D": []}
 
 LAB_FOLDER = typer.Argument(metavar="FOLDER", help="The folder with raft.go, or the root of the course.")
 MAIN_FOLDER = typer.Argument(
@@ -94,7 +94,7 @@ def lab(
     prepare(context, save, replay, json, junit, is_log_valid=is_single or not log)
     if test is not None and not course:
         raise UsageError("--test selects among the course's tests: give --course")
-    omitted = [*WITHOUT_BY_PART[o.one_of("part", part.upper(), WITHOUT_BY_PART)], *(without or ())]
+    omitted = [*faults_beyond(part), *(without or ())]
     search: dict[str, Any] = {"effort": effort, "runs": runs, "seed": seed, "fail_fast": fail_fast}
     search |= {"max_seconds": max_seconds, "workers": workers}
     if not course:
@@ -176,9 +176,9 @@ def simulate(
 ) -> FindingsReport:
     with progress_line(name) as progress:
         if replay is None:
-            judgement = judge_threads(folder, build=build, progress=progress, **search)
+            judgement = judge_program(build, folder, progress=progress, **search)
         else:
-            judgement = replay_threads(folder, replay, build=build, progress=progress)
+            judgement = replay_program(build, folder, replay, progress)
     if log:
         print_log(log_lines(judgement.log), json)
     return threads_report(judgement, ["raftproof", "judge", name, str(folder)], is_lab=name == "lab")

@@ -125,9 +125,30 @@ def run_course_tests(
     workers: int | None = None,
     progress: Progress = lambda _: None,
 ) -> CourseJudgement:
-    """Run the course's tests whose names match the regular expression `tests`, each with `runs` seeds.
+    """Run the 6.824 / 6.5840 course's own tests in virtual time, so that a seed reproduces each failure.
 
-    The other arguments and the errors are those of `judge_threads`.
+    Args:
+        folder: The folder that contains raft.go, or the root of the course.
+        tests: A regular expression that selects tests by name. By default, all tests run.
+        effort: A factor for the budget, which counts simulated work rather than seconds.
+        runs: The number of seeds for each test, in place of the budget.
+        seed: Seed for the first run of each test; later runs use `seed + 1`, `seed + 2`, and so on.
+        fail_fast: Stop at the first failed test.
+        max_seconds: Stop after this time. Without a failure, the verdict is then inconclusive.
+        workers: The number of processes. By default, one for each core.
+        progress: Called with a status line after each run.
+
+    Returns:
+        The judgement, with one finding for each distinct failure of a test.
+
+    Raises:
+        BuildError: The solution does not compile.
+        ToolchainError: Go is missing, or not a supported release.
+        UsageError: An argument is invalid, or the folder does not contain the lab.
+
+    Examples:
+        >>> run_course_tests("src/raft1", tests="Figure8", runs=200).verdict  # doctest: +SKIP
+        'accept'
     """
     require_valid_suite(effort, runs, seed, max_seconds, workers)
     lab = find_lab(Path(folder))

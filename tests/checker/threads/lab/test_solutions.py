@@ -5,18 +5,15 @@ import re
 import shlex
 import shutil
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.threads.api import judge_threads
 from raftproof.threads.generator import INGREDIENTS, schedule_for
-from raftproof.threads.lab import build_lab
+from raftproof.threads.lab import build_lab, judge_lab
 from raftproof.threads.lab.course import run_course_tests
 from raftproof.threads.reproductions import detailed_run
 from raftproof.threads.suite import SHORT_TIMELINE
-from raftproof.threads.verdict import ThreadsJudgement
 from tests.checker.threads.lab.bugs import BUGS, LAB, lab_with
 from tests.support.toolchains import supported_go
 
@@ -28,10 +25,6 @@ Capture = pytest.CaptureFixture[str]
 @pytest.fixture(autouse=True)
 def go() -> None:
     supported_go()
-
-
-def judge_lab(folder: Path, **options: Any) -> ThreadsJudgement:
-    return judge_threads(folder, build=build_lab, **options)
 
 
 def files_in(folder: Path) -> dict[Path, bytes]:

@@ -1,0 +1,98 @@
+"""`judge_lab` and `replay_lab`."""
+
+from collections.abc import Collection
+from pathlib import Path
+
+from raftproof.errors import unknown_name
+from raftproof.threads.api import Progress, judge_program, replay_program
+from raftproof.threads.lab.folder import build_lab
+from raftproof.threads.verdict import ThreadsJudgement
+
+WITHOUT_BY_PART = {"A": ["writes", "crashes", "snapshots"], "B": ["crashes", "snapshots"], "C": ["snapshots"], "D": []}
+
+
+def faults_beyond(part: str) -> list[str]:
+    """Return the kinds of faults that a solution need not handle until a later part. Raises UsageError."""
+    if part.upper() not in WITHOUT_BY_PART:
+        raise unknown_name("part", part.upper(), WITHOUT_BY_PART)
+    return WITHOUT_BY_PART[part.upper()]
+
+
+def judge_lab(
+    folder: str | Path,
+    *,
+    part: str = "D",
+    effort: float = 1.0,
+    runs: int | None = None,
+    seed: int = 1,
+    servers: int | None = None,
+    without: Collection[str] = (),
+    fail_fast: bool = False,
+    max_seconds: float | None = None,
+    workers: int | None = None,
+    progress: Progress = lambda _: None,
+) -> ThreadsJudgement:
+    """Run an unchanged solution of the MIT 6.824 / 6.5840 Raft lab through seeded faults, and return its findings.
+
+    Args:
+        folder: The folder that contains raft.go, or the root of the course.
+        part: The last part of the lab to test: "A" elections, "B" log, "C" persistence, or "D" snapshots.
+        effort: A factor for the budget, which counts simulated work rather than seconds.
+        runs: The number of runs, in place of the budget.
+        seed: Seed for the first run; later runs use `seed + 1`, `seed + 2`, and so on.
+        servers: The cluster size. By default, clusters of 3, 4 and 5 servers are tested.
+        without: The kinds of faults to skip, such as "pauses". `judge_threads` lists all kinds.
+        fail_fast: Stop after the first round of runs with a violation.
+        max_seconds: Stop after this time. Without a finding, the verdict is then inconclusive.
+        workers: The number of processes. By default, one for each core.
+        progress: Called with a status line while the suite runs.
+
+    Returns:
+        The judgement. Without a finding, it is inconclusive if a run was not reproducible or reached a limit.
+
+    Raises:
+        BuildError: The solution does not compile.
+        ToolchainError: Go is missing, or not a supported release.
+        UsageError: An argument is invalid, or the folder does not contain the lab.
+
+    Examples:
+        >>> judge_lab("src/raft1", part="B", runs=100).verdict  # doctest: +SKIP
+        'accept'
+    """
+    return judge_program(
+        build_lab,
+        folder,
+        effort=effort,
+        runs=runs,
+        seed=seed,
+        servers=servers,
+        without=[*faults_beyond(part), *without],
+        fail_fast=fail_fast,
+        max_seconds=max_seconds,
+        workers=workers,
+        progress=progress,
+    )
+
+
+def replay_lab(folder: str | Path, schedule: str | Path, *, progress: Progress = lambda _: None) -> ThreadsJudgement:
+    """Replay a saved schedule on a lab solution. Any code change other than debug output may lead to a different run.
+
+    Args:
+        folder: The folder that contains raft.go, or the root of the course.
+        schedule: A file written by `raftproof judge lab --save`.
+        progress: Called with a status line while the solution is built.
+
+    Returns:
+        The judgement, including the run's `log`. Without a violation it is inconclusive, because a single run cannot
+        show that a bug is fixed.
+
+    Raises:
+        BuildError: The solution does not compile.
+        FormatError: The schedule is invalid.
+        ToolchainError: Go is missing, or not a supported release.
+
+    Examples:
+        >>> replay_lab("src/raft1", "found/finding-1-election-safety.json").verdict  # doctest: +SKIP
+        'reject'
+    """
+    return replay_program(build_lab, folder, schedule, progress)
