@@ -23,3 +23,8 @@ def listed(items: Sequence[str], last: str = "and") -> str:
 def sentence(clause: str) -> str:
     """Return a clause with a capital letter and a full stop."""
     return clause and f"{clause[0].upper()}{clause[1:]}."
+
+
+def printable(text: str) -> str:
+    """Return text with escapes for unprintable characters, some of which XML does not allow."""
+    return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)

@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING
 
 from raftproof.engine import Event, GlobalState
 from raftproof.model import Network
-from raftproof.report.labels import Labels, event_text, printable
-from raftproof.wording import counted
+from raftproof.report.labels import Labels, event_text
+from raftproof.wording import counted, printable
 
 if TYPE_CHECKING:
     import networkx as nx

@@ -91,11 +91,6 @@ def event_text(labels: Labels, event: Event) -> str:
     return f"{labels.process(event.pid)} {input_text(labels, event)}".lstrip()
 
 
-def printable(text: str) -> str:
-    """Return text with escapes for unprintable characters, some of which XML does not allow."""
-    return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)
-
-
 def fields_of(value: Any) -> dict[str, Any] | None:
     """Return the fields of a Struct, named tuple or dataclass, None for any other value."""
     if isinstance(value, msgspec.Struct):

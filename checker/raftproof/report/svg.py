@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from html import escape
 
 from raftproof.report.drawing import PALETTE, Diagram, Theme, definitions, term_class
-from raftproof.report.labels import printable
 from raftproof.report.narration.records import NarratedStep, Narration, Place, ShownState
+from raftproof.wording import printable
 
 # Sizes in pixels
 LANE_WIDTH = 56

@@ -165,7 +165,7 @@ def test_a_dead_cluster_does_not_pass_ci(tmp_path: Path, text: str) -> None:
     for picture in ("a.svg", "a.html"):
         assert main(["judge", "history", str(dead), f"--picture={tmp_path / picture}"]) == 3
     assert main(["judge", "history", str(good), str(dead), f"--junit={junit}"]) == 3
-    assert [each.get("type") for each in ElementTree.parse(junit).findall("*/*")] == ["inconclusive"]
+    assert [each.get("type") for each in ElementTree.parse(junit).findall(".//testcase/*")] == ["inconclusive"]
     with pytest.raises(pytest.fail.Exception, match="INCONCLUSIVE"):
         Judge().history(dead)
 

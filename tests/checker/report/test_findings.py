@@ -16,7 +16,7 @@ from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.replay import Schedule
 from raftproof.cli.output import write_document
 from raftproof.report.findings.adapters import adapter_report
-from raftproof.report.findings.documents import junit_xml, report_document
+from raftproof.report.findings.documents import junit_report, report_document
 from raftproof.report.findings.page import report_page, save_report
 from raftproof.report.findings.text import report_text
 from tests.checker.adapter.adapters import Ask, Changed, mutant, replayed, responding, sampled, schedule_of, two_leaders
@@ -61,7 +61,7 @@ def test_the_text_has_no_control_characters_of_a_library() -> None:
 def test_junit_has_a_test_for_the_verdict_and_for_each_finding(
     judge: Callable[[], AdapterJudgement], failures: int, errors: int
 ) -> None:
-    (suite,) = ElementTree.fromstring(junit_xml(adapter_report(judge())))
+    (suite,) = ElementTree.fromstring(junit_report(adapter_report(judge())))
     assert (len(suite.findall("*/failure")), len(suite.findall("*/error"))) == (failures, errors)
     assert [suite.get(name) for name in ("tests", "failures", "errors")] == [
         str(len(suite)),

@@ -11,7 +11,7 @@ import pytest
 from raftproof.findings.merging import merge_findings
 from raftproof.findings.symptoms import REPLAY
 from raftproof.report.findings.content import FindingsReport
-from raftproof.report.findings.documents import junit_xml, report_document
+from raftproof.report.findings.documents import junit_report, report_document
 from raftproof.report.findings.page import save_report
 from raftproof.report.findings.text import report_text
 from raftproof.report.findings.threads import threads_report
@@ -56,7 +56,7 @@ def test_the_files_have_the_cause_and_the_schedule(tmp_path: Path) -> None:
     (found,) = json.loads(msgspec.json.encode(report_document(report)["details"]))["findings"][0]["reproductions"]
     (cause,) = found["causes"]
     assert "s0 commits entry 1" in found["events"][cause["event"] - 1]
-    assert ElementTree.fromstring(junit_xml(report))[0].get("failures") == "2"
+    assert ElementTree.fromstring(junit_report(report))[0].get("failures") == "2"
 
 
 def test_unreadable_fields_lose_the_cause_but_not_the_story() -> None:

@@ -11,7 +11,7 @@ from raftproof.cli.output import print_text, write_document
 from raftproof.errors import UsageError
 from raftproof.files import require_writable, write_file
 from raftproof.report.findings.content import PAGE_NAME, FindingsReport
-from raftproof.report.findings.documents import junit_xml, report_document
+from raftproof.report.findings.documents import junit_report, report_document
 from raftproof.report.findings.page import save_report
 from raftproof.report.findings.text import report_text
 
@@ -61,6 +61,6 @@ def print_reports(report: FindingsReport, save: Path | None, json: str | None, j
     print_text(report_text(report, save), json)
     write_document("judge", report_document(report), json)
     if junit:
-        write_file(junit, junit_xml(report))
+        write_file(junit, junit_report(report))
     if save:
         save_report(report, save)

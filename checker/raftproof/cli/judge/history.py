@@ -160,4 +160,4 @@ def judge_several(
 
 def write_junit(reports: Sequence[history_report.FileReport], path: Path | None) -> None:
     if path:
-        write_file(path, history_report.junit_xml(reports))
+        write_file(path, history_report.junit_report(reports))

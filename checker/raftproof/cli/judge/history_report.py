@@ -3,10 +3,10 @@
 from collections import Counter
 from collections.abc import Sequence
 from typing import Any, NamedTuple
-from xml.etree.ElementTree import Element, SubElement, indent, tostring
 
 from raftproof.errors import FormatError
 from raftproof.judgement import Judgement, document_of
+from raftproof.junit import JunitCase, junit_xml
 
 UNREADABLE = "unreadable"
 """Takes the place of a verdict if a file is invalid. The other files are still judged."""
@@ -50,19 +50,18 @@ def summary_line(reports: Sequence[FileReport]) -> str:
     return f"{len(reports)} histories: {listed}{advice}"
 
 
-def junit_xml(reports: Sequence[FileReport]) -> str:
+def junit_report(reports: Sequence[FileReport]) -> str:
     """Return a test for each file: a failure if it is rejected, an error if it is inconclusive or unreadable."""
-    suite = Element("testsuite", name="raftproof judge history", tests=str(len(reports)))
-    for report in reports:
-        case = SubElement(suite, "testcase", classname="history", name=report.document["subject"])
-        case.set("time", str(report.document["seconds"]))
-        if report.verdict != "accept":
-            tag = "failure" if report.verdict == "reject" else "error"
-            problem = SubElement(case, tag, type=report.verdict, message=report.headline)
-            problem.text = report.text
-    suite.set("failures", str(len(suite.findall("*/failure"))))
-    suite.set("errors", str(len(suite.findall("*/error"))))
-    indent(suite)
-    xml = tostring(suite, encoding="unicode") + "\n"
-    # A history may have control characters, which XML does not allow, not even escaped.
-    return "".join(character if character.isprintable() or character == "\n" else "?" for character in xml)
+    cases = [
+        JunitCase(
+            group="history",
+            name=report.document["subject"],
+            outcome={"accept": "", "reject": "failure"}.get(report.verdict, "error"),
+            message=report.headline,
+            text=report.text,
+            verdict=report.verdict,
+            seconds=report.document["seconds"],
+        )
+        for report in reports
+    ]
+    return junit_xml("raftproof judge history", sum(report.document["seconds"] for report in reports), cases)

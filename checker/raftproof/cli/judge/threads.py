@@ -17,7 +17,6 @@ from raftproof.errors import UsageError
 from raftproof.report.findings.content import FindingsReport
 from raftproof.report.findings.course import course_report
 from raftproof.report.findings.threads import threads_report
-from raftproof.report.labels import printable
 from raftproof.report.narration.threads import log_lines
 from raftproof.threads.api import Builder, Progress, judge_program, replay_program
 from raftproof.threads.generator import INGREDIENTS
@@ -25,6 +24,7 @@ from raftproof.threads.lab import build_lab
 from raftproof.threads.lab.api import faults_beyond
 from raftproof.threads.lab.course import run_course_tests
 from raftproof.threads.program import build_simulation
+from raftproof.wording import printable
 
 COURSE = o.OptionGroup("The course's own tests instead")
 

@@ -12,13 +12,13 @@ from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.findings.merging import Finding
 from raftproof.findings.symptoms import REPLAY
+from raftproof.junit import JunitCase
 from raftproof.oracle.errors import MalformedStepError
 from raftproof.oracle.trace.details import queue_model_lines
 from raftproof.oracle.trace.guards import GUARDS
 from raftproof.report.findings.content import (
     CoverageSection,
     FindingsReport,
-    JunitCase,
     ListedStep,
     ReportRow,
     ShownReproduction,

@@ -12,6 +12,7 @@ import msgspec
 
 from raftproof.findings.judgement import SuiteJudgement
 from raftproof.findings.merging import AnyReproduction, Finding, R
+from raftproof.junit import JunitCase
 from raftproof.report.narration.records import Narration
 
 PAGE_NAME = "report.html"
@@ -102,16 +103,6 @@ def shown_findings(findings: Sequence[Finding[R]], show: Callable[[R], ShownRepr
         ShownFinding(number, {f"{number}{s}": show(r) for s, r in zip(suffixes, each.reproductions, strict=False)})
         for number, each in enumerate(findings, 1)
     ]
-
-
-class JunitCase(NamedTuple):
-    """A test in JUnit XML. `outcome` is "failure", "error", "skipped", or "" if it has passed."""
-
-    group: str
-    name: str
-    outcome: str = ""
-    message: str = ""
-    text: str = ""
 
 
 @dataclass(frozen=True)

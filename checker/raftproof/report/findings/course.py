@@ -4,10 +4,10 @@ import shlex
 from collections.abc import Sequence
 from functools import partial
 
+from raftproof.junit import JunitCase
 from raftproof.report.findings.content import (
     CoverageSection,
     FindingsReport,
-    JunitCase,
     ReportRow,
     ShownReproduction,
     left_out_sections,

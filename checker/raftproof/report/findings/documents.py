@@ -2,12 +2,11 @@
 
 from collections.abc import Iterator
 from typing import Any
-from xml.etree import ElementTree
 
 from raftproof.judgement import document_of
-from raftproof.report.findings.content import FindingsReport, JunitCase, ShownReproduction
+from raftproof.junit import JunitCase, junit_xml
+from raftproof.report.findings.content import FindingsReport, ShownReproduction
 from raftproof.report.findings.text import finding_lines
-from raftproof.report.labels import printable
 
 
 def report_document(report: FindingsReport) -> dict[str, Any]:
@@ -58,19 +57,6 @@ def cases_of(report: FindingsReport) -> Iterator[JunitCase]:
     yield from (JunitCase("left_out", text.partition(": ")[0], "skipped", text) for text in judgement.left_out)
 
 
-def junit_xml(report: FindingsReport) -> str:
+def junit_report(report: FindingsReport) -> str:
     """Return a test for the verdict, for each finding, and for each part that has run or was left out."""
-    judgement = report.judgement
-    suite = ElementTree.Element("testsuite", name=printable(judgement.subject), time=f"{judgement.seconds:.3f}")
-    for group, name, outcome, message, text in cases_of(report):
-        case = ElementTree.SubElement(suite, "testcase", classname=f"raftproof.{group}", name=printable(name))
-        if outcome:
-            element = ElementTree.SubElement(case, outcome, message=printable(message))
-            element.text = "\n".join(map(printable, text.splitlines()))
-    suite.set("tests", str(len(suite)))
-    for attribute, tag in (("failures", "failure"), ("errors", "error"), ("skipped", "skipped")):
-        suite.set(attribute, str(len(suite.findall(f"testcase/{tag}"))))
-    root = ElementTree.Element("testsuites")
-    root.append(suite)
-    ElementTree.indent(root)
-    return ElementTree.tostring(root, encoding="unicode", xml_declaration=True) + "\n"
+    return junit_xml(report.judgement.subject, report.judgement.seconds, cases_of(report))

@@ -14,10 +14,9 @@ from raftproof.report.findings.content import (
     ShownFinding,
     ShownReproduction,
 )
-from raftproof.report.labels import printable
 from raftproof.report.svg import svg
 from raftproof.report.web.page import colour_rules, static_file
-from raftproof.wording import sentence
+from raftproof.wording import printable, sentence
 
 
 def save_report(report: FindingsReport, directory: Path) -> None:

@@ -5,8 +5,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from raftproof.report.findings.content import PAGE_NAME, FindingsReport, ReportRow, ShownFinding, ShownReproduction
-from raftproof.report.labels import printable
 from raftproof.report.wrapping import wrapped
+from raftproof.wording import printable
 
 INDENT = "   "
 

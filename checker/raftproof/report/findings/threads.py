@@ -5,10 +5,10 @@ from functools import partial
 
 from raftproof.findings.merging import Finding
 from raftproof.findings.symptoms import REPLAY
+from raftproof.junit import JunitCase
 from raftproof.report.findings.content import (
     CoverageSection,
     FindingsReport,
-    JunitCase,
     ListedStep,
     ReportRow,
     ShownReproduction,

@@ -152,7 +152,11 @@ def test_many_files_in_one_call(tmp_path: Path, capsys: pytest.CaptureFixture[st
     for more, code in ([good], 0), ([good, "--max-configurations=1"], 3), ([absent], 2), ([absent, bad], 1):
         assert main(["judge", "history", *map(str, [good, *more]), f"--junit={junit}"]) == code
     assert "3 histories: 1 reject, 1 unreadable, 1 accept" in capsys.readouterr().out
-    assert [[each.tag for each in case] for case in ElementTree.parse(junit).getroot()] == [[], ["error"], ["failure"]]
+    assert [[each.tag for each in case] for case in ElementTree.parse(junit).iter("testcase")] == [
+        [],
+        ["error"],
+        ["failure"],
+    ]
     main(["judge", "history", str(good), str(bad), "--json=-"])
     assert [each["verdict"] for each in json.loads(capsys.readouterr().out)["histories"]] == ["accept", "reject"]
 
