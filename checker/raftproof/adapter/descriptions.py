@@ -37,7 +37,7 @@ def describe_input(event: ClusterEvent, message: Message | None) -> str:
     """Return an event as the rest of a sentence that begins with its server."""
     text = EVENT_WORDS.get(event.do, f"receives the request {event.do}")
     if message is not None:
-        text += f" {message}".removesuffix(f" to {message.to}")
+        text += f" {message.content_text()} from {message.sender}"
     elif event.do in ("propose", "read"):
         text += f" {event.value}"
     elif event.do == "change":

@@ -164,6 +164,10 @@ class AdapterError(RaftproofError):
 class UnsupportedSetupError(AdapterError):
     """Raised when an adapter declines to begin a run with some setup."""
 
+    def __init__(self, adapter: str, setup: str, explanation: str) -> None:
+        self.reason = f"cannot begin a run with {setup}: {explanation}"
+        super().__init__(f"{adapter} {self.reason}")
+
 
 class StoppedError(Exception):
     """Raised when an adapter ends, or closes its output, during a run. The text says which."""
@@ -222,12 +226,12 @@ def begin_run(adapter: Adapter, setup: ClusterSetup) -> AdapterResponse:
     except StoppedError as error:
         raise AdapterError(str(error)) from error
     if response.unsupported is not None:
-        raise UnsupportedSetupError(f"{adapter.name} cannot begin a run with {setup}: {response.unsupported}")
+        raise UnsupportedSetupError(adapter.name, str(setup), response.unsupported)
     if response.header is None:
         raise AdapterError(f"{adapter.name} cannot begin a run with {setup}: {response.error}")
     for option, words in (("pre_vote", "PreVote"), ("pending_writes", "pending writes")):
         if getattr(setup.options, option) and option not in response.can:
-            raise UnsupportedSetupError(f'{adapter.name} cannot begin a run with {words}: expected "{option}" in "can"')
+            raise UnsupportedSetupError(adapter.name, words, f'expected "{option}" in "can"')
     if response.header.pending_writes != setup.options.pending_writes:
         raise AdapterError(f'{adapter.name}: invalid response to begin: expected "pending_writes" as in the request')
     return response

@@ -76,6 +76,8 @@ class Standstill(NamedTuple):
     start: int
     loop: range
     """The events that repeat from then on."""
+    unmet_goal: str
+    """What failed to happen, such as "server 2 does not catch up"."""
 
 
 class PendingWrite(NamedTuple):
@@ -354,7 +356,8 @@ class Recovery:
     def _standstill(self, unmet: UnmetGoal) -> Standstill:
         cluster = self._cluster
         rule = properties.AVAILABILITY if unmet.goal in ("election", "commit") else properties.LIVENESS
-        reason = PROBLEMS[unmet.goal].format(unmet.server)
+        unmet_goal = PROBLEMS[unmet.goal].format(unmet.server)
+        reason = unmet_goal
         if unmet.goal == "transfer":
             loop = range(len(cluster.executed), len(cluster.executed))
         else:
@@ -362,7 +365,7 @@ class Recovery:
             reason += f" in {counted(len(self._round_starts) - 1, 'round')} without faults"
         without = f" without {listed(self._down)}" if self._down else ""
         cluster.violation = Violation(f"the recovery{without}", "no more faults", rule.name, reason)
-        return Standstill(unmet.goal, self._down, self._start, loop)
+        return Standstill(unmet.goal, self._down, self._start, loop, unmet_goal)
 
 
 def last_position(log: Sequence[msg.TracedEntry]) -> tuple[int, int]:

@@ -15,7 +15,7 @@ from raftproof.adapter.suite.activity import NEEDED_REQUESTS
 from raftproof.adapter.suite.batches import BatchResult
 from raftproof.adapter.suite.parts import ExplorationPart, RandomPart
 from raftproof.adapter.suite.rounds import METHODS, AdapterSuite
-from raftproof.findings.judgement import SuiteJudgement
+from raftproof.findings.judgement import SkippedPart, SuiteJudgement
 from raftproof.findings.symptoms import VIOLATIONS, DeviationKind
 from raftproof.judgement import Deviation
 from raftproof.oracle.trace.validator import TraceValidator
@@ -25,7 +25,9 @@ from raftproof.wording import counted, listed
 ENOUGH_STEPS = 30_000
 """In this number of steps of random runs with three servers or more, every activity occurs many times."""
 
-ALWAYS_LEFT_OUT = "as for every library: the lengths of timeouts, the limits of messages, and races within a server"
+ALWAYS_LEFT_OUT = SkippedPart(
+    "as for every library", "the lengths of timeouts, the limits of messages, and races within a server"
+)
 
 
 class SampledPart(NamedTuple):
@@ -78,6 +80,10 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
     counts: Counter[DeviationKind] = sum((result.deviations for result in results), Counter())
     errors = [finding.main.violation.reason for finding in findings if finding.kind == "adapter"]
     errors += [f"{result.part}: {result.error}" for result in results if result.error]
+    examples: dict[str, Deviation] = {}
+    for result in results:
+        for guard, example in result.examples.items():
+            examples.setdefault(guard, example)  # the report says "first in ...", so keep the earliest
     judgement = AdapterJudgement(
         subject=suite.capabilities.library,
         checked=sum(result.steps for result in results),
@@ -86,16 +92,14 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         assumptions=suite.capabilities.assumptions,
         violation=next((finding.main.violation for finding in findings if finding.kind in VIOLATIONS), None),
         seconds=seconds,
-        deviations=deviations_of(
-            {g: e for r in reversed(results) for g, e in r.examples.items()}, counts, plan.baseline
-        ),
+        deviations=deviations_of(examples, counts, plan.baseline),
         command=command,
         capabilities=suite.capabilities,
         findings=findings,
         questions=tuple(suite.questions),
         explorations=tuple(result.exploration for result in results if result.exploration),
         sampled=sampled_parts(results),
-        left_out=tuple(dict.fromkeys(left_out(suite))),
+        skipped=tuple(dict.fromkeys(left_out(suite))),
         statistics=dict(sum((result.statistics for result in results), Counter())),
         queue_steps=sum((result.queue_steps for result in results), Counter()),
         deviation_counts=dict(counts),
@@ -131,7 +135,7 @@ def sampled_parts(results: Sequence[BatchResult]) -> tuple[SampledPart, ...]:
 
 
 def doubts(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
-    """Yield the reasons for which the lack of a violation says too little."""
+    """Yield the reasons why a clean run is inconclusive."""
     if suite.early_end:
         yield suite.early_end
     yield from judgement.adapter_errors
@@ -174,33 +178,35 @@ def never_happened(suite: AdapterSuite) -> list[str]:
     return [name for name, do in NEEDED_REQUESTS.items() if do not in lacking and name not in happened]
 
 
-def left_out(suite: AdapterSuite) -> Iterator[str]:
+def left_out(suite: AdapterSuite) -> Iterator[SkippedPart]:
     yield from left_out_by_options(suite)
     can = suite.capabilities.can
     if lacking := [name for name in WANTED if name not in can]:
-        yield f"all that needs {listed(lacking, 'or')}: the adapter lacks {'it' if len(lacking) == 1 else 'them'}"
+        yield SkippedPart(
+            f"all that needs {listed(lacking, 'or')}", f"the adapter lacks {'it' if len(lacking) == 1 else 'them'}"
+        )
     if "run" not in can:
-        yield 'explorations: the adapter has no state hash ("run")'
+        yield SkippedPart("explorations", 'the adapter has no state hash ("run")')
     for result in suite.results:
-        yield from (f"the request {do}: {reason}" for do, reason in result.unsupported.items())
+        yield from (SkippedPart(f"the request {do}", reason) for do, reason in result.unsupported.items())
         if result.left_out or result.error:
-            yield f"{'the rest of ' if result.runs else ''}{result.part}: {result.left_out or result.error}"
+            yield SkippedPart(f"{'the rest of ' if result.runs else ''}{result.part}", result.left_out or result.error)
     explored = {result.part.exploration.name for result in suite.results if isinstance(result.part, ExplorationPart)}
     unexplored = [each.name for each in suite.explorations if each.name not in explored]
     if unexplored and not suite.early_end:
-        yield f"explorations that need more --effort, or --exploration NAME: {', '.join(unexplored)}"
+        yield SkippedPart("explorations that need more --effort, or --exploration NAME", ", ".join(unexplored))
     if any(isinstance(result.part, RandomPart) for result in suite.results) and (missing := never_happened(suite)):
-        yield f"never happened: {', '.join(missing)}"
+        yield SkippedPart("never happened", ", ".join(missing))
     yield ALWAYS_LEFT_OUT
 
 
-def left_out_by_options(suite: AdapterSuite) -> Iterator[str]:
+def left_out_by_options(suite: AdapterSuite) -> Iterator[SkippedPart]:
     plan = suite.plan
     if suite.early_end:
-        yield f"the rest of the suite: {suite.early_end}"
+        yield SkippedPart("the rest of the suite", suite.early_end)
     if plan.single is not None:
-        yield "scripts, random runs and all other explorations: bounds select one exploration"
+        yield SkippedPart("scripts, random runs and all other explorations", "bounds select one exploration")
     elif skipped := [method for method in METHODS if method not in plan.methods]:
-        yield f"{listed(skipped)}: not among --only"
+        yield SkippedPart(listed(skipped), "not among --only")
     if plan.servers is not None:
-        yield f"clusters that do not begin with {counted(plan.servers, 'server')}"
+        yield SkippedPart(f"clusters that do not begin with {counted(plan.servers, 'server')}")

@@ -55,6 +55,12 @@ FAULT_TOLERANCE = (
     "2k servers survive k-1 failures",
 )
 
+SUBJECTS = {
+    "check": "every behaviour of our code on a faulty network",
+    "prove": "the quorum rules and the specification, for every cluster size",
+    "judge": "a faulty Raft in another process, whose leader commits entries of earlier terms",
+}
+
 NEXT_COMMANDS = """\
 Next, after `source .venv/bin/activate` in a clone:
   raftproof check            the whole suite: also reads, snapshots, membership changes and liveness
@@ -88,16 +94,16 @@ def demo(workers: o.WorkersOption = None) -> int:
       raftproof demo
     """
     uses: dict[str, Callable[[], Section]] = {
-        "check: every behaviour of our code on a faulty network": check_cluster,
-        "prove: the quorum rules and the specification, for every cluster size": prove_theorems,
-        "judge: a faulty Raft in another process, whose leader commits entries of earlier terms": judge_faulty_raft,
+        "check": check_cluster,
+        "prove": prove_theorems,
+        "judge": judge_faulty_raft,
     }
     exit_codes = []
     with tasks_on(workers) as tasks:
         sections = tasks.map(call, uses.values())
-        for title in uses:
-            typer.echo(title)
-            with status_on_stderr(title.partition(":")[0]) as status:
+        for use in uses:
+            typer.echo(f"{use}: {SUBJECTS[use]}")
+            with status_on_stderr(use) as status:
                 status.show("working ...")
                 section = next(sections)
             typer.echo("\n".join(section.lines) + "\n")

@@ -302,6 +302,7 @@ def combined(cases: Sequence[Result | None], stop: Limit, seconds: float, noun: 
         main,
         verdict=verdict,
         mode=" and ".join(sorted({result.mode for result in results})),
+        has_tour=any(result.has_tour for result in results),
         complete=complete,
         limit=limit,
         states=sum(result.states for result in results),

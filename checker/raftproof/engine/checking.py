@@ -319,6 +319,7 @@ def _result(engine: Engine, mode: str, bounds: dict[str, Any]) -> Result:
         stuck=engine.stuck if complete else None,
         warning=warning,
         is_inert=is_inert,
+        has_tour=isinstance(engine, TourSearch),
         fairness=fairness_text(system),
         unused=_unused(engine, mode) if complete and system.audit else None,
     )

@@ -196,6 +196,9 @@ class Result:
     unused: tuple[Unused, ...] | None = None
     """The inputs and messages without any effect. None if not `complete`, or without `System.audit`."""
 
+    has_tour: bool = False
+    """Whether a part of the search followed a tour, instead of all behaviours."""
+
     by_rounds: bool = False
     """Whether the result comes from a search that used `System.clock`."""
 
@@ -206,11 +209,6 @@ class Result:
     def arcs(self) -> frozenset[Arc]:
         """The code of the model that a complete exploration has executed, if that was measured."""
         return frozenset(each for each in self.covered if not isinstance(each, str))
-
-    @property
-    def has_tour(self) -> bool:
-        """Whether a part of the search followed a tour, instead of all behaviours."""
-        return "tour" in self.mode.split()
 
     def has_reached(self, kind: LimitKind) -> bool:
         """Return whether a limit of this kind has ended the search."""

@@ -3,11 +3,21 @@
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Generic
+from typing import Generic, NamedTuple
 
 from raftproof.findings.merging import Finding, R
 from raftproof.judgement import Judgement
 from raftproof.wording import counted, listed
+
+
+class SkippedPart(NamedTuple):
+    """Something that a judge did not test. `detail` usually gives the reason."""
+
+    name: str
+    detail: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.name}: {self.detail}" if self.detail else self.name
 
 
 @dataclass(frozen=True)
@@ -16,13 +26,18 @@ class SuiteJudgement(Judgement, Generic[R]):
 
     Attributes:
         findings: One for each cause, the most severe first.
-        left_out: The things that were not tested, each with its reason.
+        skipped: The things that were not tested, each with its reason.
         statistics: How often servers were elected, restarted and so on.
     """
 
     findings: tuple[Finding[R], ...] = ()
-    left_out: tuple[str, ...] = ()
+    skipped: tuple[SkippedPart, ...] = ()
     statistics: Mapping[str, int] = field(default_factory=dict)
+
+    @property
+    def left_out(self) -> tuple[str, ...]:
+        """The skipped parts as text, the way reports list them."""
+        return tuple(map(str, self.skipped))
 
     @property
     def summary(self) -> str:

@@ -34,6 +34,8 @@ class AnyReproduction(Protocol):
     def length(self) -> int: ...
     @property
     def is_repeated(self) -> bool: ...
+    @property
+    def unmet_goal(self) -> str: ...
 
 
 R = TypeVar("R", bound=AnyReproduction)
@@ -70,7 +72,7 @@ class Finding(Generic[R]):
         if self.kind == "adapter":
             return "no response in time" if self.rule == TIMELY_RESPONSES else "a response does not fit the protocol"
         if self.kind == "standstill":
-            return f"standstill: {self.main.violation.reason.rpartition(' in ')[0] or self.main.violation.reason}"
+            return f"standstill: {self.main.unmet_goal}"
         return "the library fails" if self.kind == "panic" else f"{self.rule} is violated"
 
 

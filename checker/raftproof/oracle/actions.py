@@ -182,8 +182,11 @@ ACTIONS = {action.name: action for action in WITHOUT_GHOSTS.actions}
 # The functions that compiled actions call
 
 
-def false_guard(action: str, guard: str) -> StepViolation:
-    return StepViolation(action, f'the guard "{guard}" is false', guard)
+class GuardViolation(StepViolation):
+    """Raised when one of an action's guards in the specification is false."""
+
+    def __init__(self, action: str, guard: str) -> None:
+        super().__init__(action, f'the guard "{guard}" is false', guard)
 
 
 def wrong_content(function: str, contained: Any, expected: Any, index: int | None = None) -> StepViolation:
@@ -220,7 +223,7 @@ class CompiledActions(dict[str, CompiledAction]):
     """The actions by name. Each is compiled on first use."""
 
     def __missing__(self, name: str) -> CompiledAction:
-        helpers = (Fact, replace, false_guard, wrong_content, with_votes, with_matches, with_entries)
+        helpers = (Fact, replace, GuardViolation, wrong_content, with_votes, with_matches, with_entries)
         names: dict[str, Any] = {helper.__name__: helper for helper in helpers}
         exec(compile(source_of(ACTIONS[name]), f"<action {name}>", "exec"), names)
         self[name] = names[name]

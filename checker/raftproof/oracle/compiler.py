@@ -9,9 +9,9 @@ def Apply(cluster, n, server, received, m, arguments, deviate):
     log = server.log
     i = arguments['i']
     if not (server.applied < i):
-        deviate(false_guard('Apply', 'it has not applied them'))
+        deviate(GuardViolation('Apply', 'it has not applied them'))
     if not (i <= server.commit_index):
-        deviate(false_guard('Apply', 'it knows them to be committed'))
+        deviate(GuardViolation('Apply', 'it knows them to be committed'))
     return replace(server, applied=i), ()
 
 This is about ten times as fast as `raftspec.logic.evaluator`, against which the tests compare it.
@@ -123,7 +123,7 @@ class ActionCompiler:
         # Every false guard is reported, so that one that is waived hides no other.
         for guard, formula in self._action.guard.items():
             yield f"if not {self._value(formula, self._parameters)}:"
-            yield f"    deviate(false_guard({name!r}, {guard!r}))"
+            yield f"    deviate(GuardViolation({name!r}, {guard!r}))"
         facts = []
         for function, assignment in self._updates.items():
             if assignment.function.kind is not FunctionKind.MESSAGE:

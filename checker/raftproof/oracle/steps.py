@@ -90,6 +90,10 @@ class MessageBase(
     id: str | int | None = None
 
     def __str__(self) -> str:
+        return f"{self.content_text()} from {self.sender} to {self.to}"
+
+    def content_text(self) -> str:
+        """Return the message's type and fields, without the sender and the receiver."""
         fields = {"term": self.term} | msgspec.structs.asdict(self)
         if isinstance(self, AppendEntries):
             fields["entries"] = [entry.term for entry in self.entries]
@@ -99,7 +103,7 @@ class MessageBase(
         if isinstance(self, AppendEntriesResponse) and not (self.success or self.index):
             hidden.add("index")
         shown = ", ".join(f"{name} {value}" for name, value in fields.items() if name not in hidden)
-        return f"{type(self).__name__}({shown}) from {self.sender} to {self.to}"
+        return f"{type(self).__name__}({shown})"
 
 
 class RequestVote(MessageBase, frozen=True, tag=True):

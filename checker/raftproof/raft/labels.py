@@ -69,7 +69,7 @@ class RaftLabels:
         """Return a value as short text; message fields with default values are left out."""
         match value:
             case core.Entry():
-                return self._entry(value)
+                return f"{value.term}:{self.entry_content(value)}"
             case core.Configuration():
                 return self._members(value)
             case core.Change(server, to):
@@ -95,11 +95,12 @@ class RaftLabels:
             case _:
                 return str(value)
 
-    def _entry(self, entry: core.Entry) -> str:
+    def entry_content(self, entry: core.Entry) -> str:
+        """Return an entry's command and configuration as short text."""
         if entry.configuration is None:
-            return f"{entry.term}:{command_text(entry.command)}"
+            return command_text(entry.command)
         command = f"{command_text(entry.command)} " if entry.command else ""
-        return f"{entry.term}:{command}{self._members(entry.configuration)}"
+        return f"{command}{self._members(entry.configuration)}"
 
     def _members(self, configuration: core.Configuration) -> str:
         """Return the members as short text, such as {0, 1, 3; outgoing 0, 1, 2; learners 4}."""

@@ -59,9 +59,13 @@ def variant_options(name: str | None) -> list[str]:
 
 def variant_text(name: str | None) -> str:
     """Return a variant as the end of a list, such as ", mutant forget-log"."""
+    return f", {describe_variant(name)}" if name else ""
+
+
+def describe_variant(name: str) -> str:
+    """Return a variant in words, such as "mutant forget-log"."""
     mutant, rules = split_name(name)
-    text = f", mutant {mutant}" if mutant else ""
-    return f"{text}, rules {rules}" if rules else text
+    return ", ".join(f"{kind} {value}" for kind, value in (("mutant", mutant), ("rules", rules)) if value)
 
 
 def variant_named(name: str | None) -> type[Raft]:

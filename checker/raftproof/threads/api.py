@@ -9,6 +9,7 @@ from tempfile import TemporaryDirectory
 
 from raftproof.errors import UsageError, unknown_name
 from raftproof.findings.budget import SuiteProgress, require_valid_budget
+from raftproof.findings.judgement import SkippedPart
 from raftproof.findings.merging import merge_findings
 from raftproof.findings.symptoms import REPLAY
 from raftproof.tasks import require_valid_workers, tasks_on
@@ -117,9 +118,11 @@ def judge_program(
         plan = ThreadsPlan(ingredients, seed, runs, effort, servers, fail_fast, deadline, "indexes" in library.features)
         suite = ThreadsSuite(program, plan, progress)
         suite.run(tasks)
-    left_out = [*program.left_out, *([f"{listed(sorted(without))}: by the options"] if without else [])]
+    left_out = list(program.left_out)
+    if without:
+        left_out.append(SkippedPart(listed(sorted(without)), "by the options"))
     if servers is not None:
-        left_out.append(f"clusters that do not have {servers} servers")
+        left_out.append(SkippedPart(f"clusters that do not have {servers} servers"))
     return judgement_of(suite, library.text or str(folder), left_out, time.monotonic() - started)
 
 
@@ -170,8 +173,8 @@ def replay_program(build: Builder, folder: str | Path, schedule: str | Path, pro
     with built(Path(folder), build, progress) as program:
         started = time.monotonic()
         run = detailed_run(program, saved.schedule)
-    left_out = ("all other schedules: after a change of the code, judge it without --replay",)
-    judgement = ThreadsJudgement(f"{folder}, replayed", 1, "runs", AGAINST, ASSUMPTIONS, left_out=left_out)
+    skipped = (SkippedPart("all other schedules", "after a change of the code, judge it without --replay"),)
+    judgement = ThreadsJudgement(f"{folder}, replayed", 1, "runs", AGAINST, ASSUMPTIONS, skipped=skipped)
     if run is None:
         return replace(judgement, inconclusive_reason=NOT_REPEATED)
     findings = tuple(merge_findings(reproduction_of(run, each, REPLAY) for each in violations_in(run)))

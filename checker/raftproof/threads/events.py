@@ -106,5 +106,5 @@ def server_name(server: int) -> str:
     return f"s{server}"
 
 
-def command_name(command: int) -> str:
-    return f"x{command - FIRST_COMMAND + 1}" if command >= FIRST_COMMAND else "a no-op"
+def command_name(command: int, no_op: str = "a no-op") -> str:
+    return f"x{command - FIRST_COMMAND + 1}" if command >= FIRST_COMMAND else no_op

@@ -37,6 +37,10 @@ class RunViolation(NamedTuple):
     witnesses: tuple[int, ...]
     servers: tuple[int, ...] = ()
     """For a standstill: the servers that do not recover."""
+    unmet_goal: str = ""
+    """For a standstill: what failed to happen, such as "no leader is elected"."""
+    place: str = ""
+    """For a panic: the file and line, if they are known."""
 
     @property
     def position(self) -> int:
@@ -119,7 +123,7 @@ class RunMonitor:
         place = last.place if last.kind == "failure" else ""
         who = f"{server_name(last.server)} fails{place and f' at {place}'}" if last.kind == "failure" else "it fails"
         symptom = Symptom("panic", properties.NO_PANIC.name, place or without_values(self._run.failure))
-        return RunViolation(symptom, f"{who}: {self._run.failure}", (len(self._events) - 1,))
+        return RunViolation(symptom, f"{who}: {self._run.failure}", (len(self._events) - 1,), place=place)
 
     # Elections
 
@@ -268,4 +272,4 @@ class RunMonitor:
         violated = properties.AVAILABILITY if recovery.servers and goal != DEADLOCK else properties.LIVENESS
         reason = f"{text} in {(event.time - recovery.time) // SECOND} s without faults"
         symptom = Symptom("standstill", violated.name, goal)
-        yield RunViolation(symptom, reason, (self._recovery, position), tuple(locked or behind))
+        yield RunViolation(symptom, reason, (self._recovery, position), tuple(locked or behind), unmet_goal=text)

@@ -8,6 +8,7 @@ from typing import NamedTuple
 import msgspec
 
 from raftproof.errors import UsageError
+from raftproof.findings.judgement import SkippedPart
 from raftproof.threads.events import DETAILS, RECORD, RunEvent, events_in
 from raftproof.threads.goruntime.overlay import Overlay
 from raftproof.threads.goruntime.process import ProcessResult, run_program
@@ -64,7 +65,7 @@ class Program(NamedTuple):
     """
 
     command: tuple[str, ...]
-    left_out: tuple[str, ...] = ()
+    left_out: tuple[SkippedPart, ...] = ()
     folders: tuple[str, ...] = ()
 
     def run(self, schedule: FaultSchedule) -> SimulatedRun:

@@ -119,6 +119,10 @@ class RunReproduction:
         return Violation(f"event {self.length}", self.found_by, self.symptom.rule, self.found.reason)
 
     @property
+    def unmet_goal(self) -> str:
+        return self.found.unmet_goal
+
+    @property
     def guards(self) -> frozenset[str]:
         return frozenset(cause.deviation.guard for cause in self.causes)
 

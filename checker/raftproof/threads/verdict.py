@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from raftproof.findings.judgement import SuiteJudgement
+from raftproof.findings.judgement import SkippedPart, SuiteJudgement
 from raftproof.findings.merging import merge_findings
 from raftproof.findings.symptoms import Symptom
 from raftproof.threads.monitor import BEHIND, NO_COMMIT
@@ -20,8 +20,8 @@ ASSUMPTIONS = (
     f"a majority recovers within {RECOVERY_TIME // SECOND} s of virtual time",
 )
 
-ALWAYS_LEFT_OUT = (
-    "races between plain reads and writes, with no lock, channel or sleep between them: use `go test -race`"
+ALWAYS_LEFT_OUT = SkippedPart(
+    "races between plain reads and writes, with no lock, channel or sleep between them", "use `go test -race`"
 )
 
 
@@ -44,7 +44,7 @@ class ThreadsJudgement(SuiteJudgement[RunReproduction]):
     log: bytes = b""
 
 
-def judgement_of(suite: ThreadsSuite, subject: str, left_out: list[str], seconds: float) -> ThreadsJudgement:
+def judgement_of(suite: ThreadsSuite, subject: str, left_out: list[SkippedPart], seconds: float) -> ThreadsJudgement:
     totals = suite.totals
     findings = tuple(merge_findings(distinct([each for found in suite.reproductions.values() for each in found])))
     return ThreadsJudgement(
@@ -54,10 +54,10 @@ def judgement_of(suite: ThreadsSuite, subject: str, left_out: list[str], seconds
         against=AGAINST,
         assumptions=ASSUMPTIONS,
         violation=findings[0].main.violation if findings else None,
-        inconclusive_reason=next(doubts(suite), ""),
+        inconclusive_reason=str(next(doubts(suite), "")),
         seconds=seconds,
         findings=findings,
-        left_out=(*left_out, *doubts(suite), *not_observed(suite), ALWAYS_LEFT_OUT),
+        skipped=(*left_out, *doubts(suite), *not_observed(suite), ALWAYS_LEFT_OUT),
         statistics=dict(sorted(totals.statistics.items())),
         sampled=dict(sorted(totals.runs.items(), key=lambda part: (-part[1], part[0]))),
         occurrences={symptom: len(candidates) for symptom, candidates in suite.candidates().items()},
@@ -79,32 +79,32 @@ def distinct(reproductions: Sequence[RunReproduction]) -> Iterator[RunReproducti
     return (found for found in reproductions if not any(is_implied(found, other) for other in reproductions))
 
 
-def doubts(suite: ThreadsSuite) -> Iterator[str]:
-    """Yield the reasons for which the lack of a violation says too little."""
+def doubts(suite: ThreadsSuite) -> Iterator[SkippedPart]:
+    """Yield the reasons why a clean run is inconclusive."""
     if suite.early_end:
-        yield f"the rest of the suite: {suite.early_end}"
+        yield SkippedPart("the rest of the suite", suite.early_end)
     for symptom, found in suite.reproductions.items():
         if not found:
-            yield f"{symptom.rule} was violated, but {NOT_REPEATED}"
+            yield SkippedPart(f"{symptom.rule} was violated, but {NOT_REPEATED}")
     seen = suite.totals.statistics
     if suite.plan.tells_indexes and seen["commits"] and not seen["told indexes"]:
-        yield "commands were applied, but no server has ever said that it accepts one"
+        yield SkippedPart("commands were applied, but no server has ever said that it accepts one")
     seeds: dict[str, list[int]] = {}
     for seed, reason in sorted(suite.totals.doubts.items()):
         seeds.setdefault(reason, []).append(seed)
     for reason, (first, *others) in seeds.items():
         more = f" and {counted(len(others), 'other')}" if others else ""
-        yield f"seed {first}{more}: {reason}"
+        yield SkippedPart(f"seed {first}{more}", reason)
 
 
-def not_observed(suite: ThreadsSuite) -> Iterator[str]:
+def not_observed(suite: ThreadsSuite) -> Iterator[SkippedPart]:
     """Yield the properties that could not be checked in this library."""
     seen = suite.totals.statistics
     if seen["elections"] and not seen["votes"]:
-        yield "One Vote per Term: no reply was recognized as a vote"
+        yield SkippedPart("One Vote per Term", "no reply was recognized as a vote")
     if seen["commits"] and "crashes" not in suite.plan.ingredients:
-        yield "Acknowledged Writes Are Never Lost: without crashes, the disks do not count"
+        yield SkippedPart("Acknowledged Writes Are Never Lost", "without crashes, the disks do not count")
     elif seen["commits"] and not seen["commits found on disks"]:
-        yield "Acknowledged Writes Are Never Lost: no command was recognized on a disk"
+        yield SkippedPart("Acknowledged Writes Are Never Lost", "no command was recognized on a disk")
     if "snapshots" in suite.plan.ingredients and not seen["restored snapshots"]:
-        yield "the transfer of snapshots: no server has restored one from another"
+        yield SkippedPart("the transfer of snapshots", "no server has restored one from another")

@@ -133,3 +133,8 @@ def test_the_suite_has_one_finding_for_each_bug(bugs: tuple[str, ...]) -> None:
     judgement = sampled(with_bugs(*bugs), 20_000)
     kinds = [finding.kind for finding in judgement.findings if finding.kind != "deviation" or finding.is_unsafe]
     assert kinds == ["safety"] * len(bugs), str(judgement)
+
+
+def test_the_title_of_a_liveness_violation_does_not_depend_on_its_reason() -> None:
+    (finding,) = merge_findings([replace(found("standstill", "Liveness"), unmet_goal="1 stays in joint consensus")])
+    assert finding.title == "standstill: 1 stays in joint consensus"

@@ -50,6 +50,7 @@ def test_a_violation_on_the_tour_or_one_step_off_it_is_found_and_shrunk(word: st
 def test_other_behaviours_are_not_explored(word: str) -> None:
     result = toured(word)
     assert (result.verdict, result.mode, result.depth) == ("holds", "tour", len(EVENTS))
+    assert result.has_tour
 
 
 def test_an_exception_in_a_detour_is_a_violation() -> None:

@@ -15,6 +15,7 @@ from raftproof.adapter.protocol import ClusterEvent, ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.adapter.replay import Schedule
 from raftproof.cli.output import write_document
+from raftproof.findings.judgement import SkippedPart
 from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.documents import junit_report, report_document
 from raftproof.report.findings.page import report_page, save_report
@@ -34,7 +35,7 @@ def hostile() -> AdapterJudgement:
     """Return the judgement of a library that has markup in its name, its command and the text of its panic."""
     adapter = responding("timeout", {"error": HOSTILE})
     adapter.name = HOSTILE
-    return replace(replayed(adapter, ONE_TIMEOUT), command=HOSTILE, left_out=(HOSTILE,))
+    return replace(replayed(adapter, ONE_TIMEOUT), command=HOSTILE, skipped=(SkippedPart(HOSTILE),))
 
 
 def test_the_page_escapes_the_texts_of_a_library() -> None:
@@ -117,3 +118,10 @@ def test_entries_that_differ_only_in_their_data_look_different(prefix: str) -> N
     first, second, _ = (line.partition(" log ")[2] for line in judgement.findings[0].main.end)
     assert first != second
     assert first in report_text(adapter_report(judgement)).partition("At the end")[2]
+
+
+def test_junit_names_do_not_depend_on_punctuation() -> None:
+    skipped = (SkippedPart("script: figure-8", "unsupported: crash"),)
+    judgement = AdapterJudgement("library", 0, "steps", "Raft", skipped=skipped)
+    root = ElementTree.fromstring(junit_report(adapter_report(judgement)))
+    assert [case.get("name") for case in root.findall(".//testcase[skipped]")] == ["script: figure-8"]

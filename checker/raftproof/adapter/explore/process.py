@@ -114,7 +114,12 @@ class ValidatedInput(NamedTuple):
 
 
 class ViolationError(Exception):
-    """A step violates a property of a single server. The text begins with its name."""
+    """A step violates a property of a single server."""
+
+    def __init__(self, violated: str, reason: str) -> None:
+        super().__init__(f"{violated}: {reason}")
+        self.violated = violated
+        self.reason = reason
 
 
 class EndlessStateError(Exception):
@@ -266,7 +271,7 @@ class LibrarySteps:
             return DEFER
         state, report, error = outcome
         if state is None or report is None:
-            raise ViolationError(f"{properties.NO_PANIC.name}: {error}")
+            raise ViolationError(properties.NO_PANIC.name, str(error))
         was = node.state.view.node
         if self._is_beyond_terms(was.server, report) or (
             not self.bounds.forwarding and only_forwards(move, was, report)
@@ -314,9 +319,9 @@ class LibrarySteps:
         except StepViolation as refusal:
             is_property = refusal.action in properties.CATALOGUE
             name = refusal.action if is_property else properties.REFINES_THE_SPECIFICATION.name
-            raise ViolationError(f"{name}: {refusal.reason}") from None
+            raise ViolationError(name, refusal.reason) from None
         except UnknownStateError as error:
-            raise ViolationError(f"{properties.REFINES_THE_SPECIFICATION.name}: {error}") from None
+            raise ViolationError(properties.REFINES_THE_SPECIFICATION.name, str(error)) from None
         label = label_of(move, report.steps, self.library.views_after(view, report), context)
         return ValidatedInput(
             self._monitors.setdefault(monitor, monitor), contents, () if label == NOTHING else (label,)

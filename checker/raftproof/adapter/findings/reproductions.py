@@ -40,6 +40,7 @@ class Reproduction:
         found_by: The part of the suite.
         original_length: The number of events before shrinking; None if it was not shrunk.
         is_repeated: False if the same requests did not show the fault again.
+        unmet_goal: For a liveness violation, what failed to happen, such as "server 2 does not catch up".
     """
 
     symptom: Symptom
@@ -54,6 +55,7 @@ class Reproduction:
     found_by: str
     original_length: int | None = None
     is_repeated: bool = True
+    unmet_goal: str = ""
 
     @property
     def length(self) -> int:
@@ -176,6 +178,7 @@ def reproduction_of(run: FinishedRun, symptom: Symptom, found_by: str) -> Reprod
         repeating_types(FinishedRun(cluster, standstill)),
         tuple(map(partial(server_in_words, cluster, shown), cluster.servers)),
         found_by,
+        unmet_goal=standstill.unmet_goal if standstill else "",
     )
 
 

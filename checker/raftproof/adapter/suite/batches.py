@@ -188,7 +188,7 @@ class BatchRunner:
             self._run_part()
             self._search_for_violations()
         except UnsupportedSetupError as error:
-            result.left_out = str(error).removeprefix(f"{self._adapter.name} ")
+            result.left_out = error.reason
         except END_OF_RUN as error:
             result.error = str(error)
             result.is_silent = isinstance(error, NoResponseError)

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.deviations import is_deviation
-from raftproof.raft.rules import variant_text
+from raftproof.raft.rules import describe_variant
 from raftproof.report import counterexample_file
 from raftproof.report.steps_text import counterexample_text
 from raftproof.report.wrapping import wrapped, wrapped_list
@@ -18,7 +18,7 @@ def replay_report(file: Path, rules: str | None) -> tuple[Verdict, str]:
     replayed = counterexample_file.replay(saved, rules)
     bounds = Bounds.from_dict(saved.bounds)
     variant = counterexample_file.variant_of(saved, rules)
-    code = variant_text(variant).removeprefix(", ") or "the implementation"
+    code = describe_variant(variant) if variant else "the implementation"
     lines = [f"Executed {file}", *wrapped_list(f"on {code}: {bounds.in_words()}.".split(", "), ",", "  ")]
     events = len(saved.events)
     if replayed.impossible is not None:

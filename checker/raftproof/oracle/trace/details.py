@@ -22,7 +22,8 @@ class TraceDetails(Details):
     def lines(self) -> Iterator[str]:
         yield f"servers: {self.servers}"
         yield f"actions: {counts_text(self.actions) or 'none'}"
-        yield from queue_model_lines(self.steps_within_queue_model, self.steps_beyond_queue_model)
+        for label, text in queue_model_rows(self.steps_within_queue_model, self.steps_beyond_queue_model):
+            yield f"{label}: {text}"
 
 
 @dataclass(frozen=True)
@@ -37,13 +38,14 @@ class EtcdTraceDetails(Details):
         yield f"events: {counts_text(self.events)}"
 
 
-def queue_model_lines(within: int, beyond: int) -> Iterator[str]:
+def queue_model_rows(within: int, beyond: int) -> Iterator[tuple[str, str]]:
     """Name the model or the properties that judged the steps with pending writes."""
     if within or beyond:
-        yield f"by the queue model, which is proved: {counted(within, 'step')} in which only entries may be pending"
+        yield "by the queue model, which is proved", f"{counted(within, 'step')} in which only entries may be pending"
         yield (
-            f"by the safety properties: {counted(beyond, 'step')} with a pending term or vote, "
-            "with a message that has waited since an earlier term, or after a failed write"
+            "by the safety properties",
+            f"{counted(beyond, 'step')} with a pending term or vote, "
+            "with a message that has waited since an earlier term, or after a failed write",
         )
 
 

@@ -89,6 +89,7 @@ class StepReplay:
     given: core.Input | core.DurableState | None
     result: Any = None
     error: str = ""
+    error_type: type[BaseException] | None = None
     place: SourceLine = field(default_factory=SourceLine)
     calls: list[RuleCall] = field(default_factory=list)
     rules: Raft | None = None
@@ -141,7 +142,7 @@ def refutation(seen: SymbolicStep, goals: list[Goal]) -> Refutation | None:
 def own_causes(seen: SymbolicStep, goals: list[Goal], broken: Goal, replay: StepReplay) -> tuple[str, ...]:
     """Return the own fields on which a broken goal depends, or else the classes that might have been others."""
     fields = seen.own_fields.influencing(goal.formula for goal in goals if goal is broken or goal.kind == "exception")
-    lacks_field = replay.error.startswith(("AttributeError", "TypeError"))
+    lacks_field = replay.error_type in (AttributeError, TypeError)
     classes = [cls for cls in seen.own_fields.choices if lacks_field or core_class(cls) is not cls]
     return tuple(fields or (f"the class {cls.__name__}" for cls in classes))
 
@@ -290,6 +291,7 @@ def replayed(seen: SymbolicStep, example: PathExample) -> StepReplay | None:
         if replay.rules is None and seen.own_options:  # no caller can pass these values
             return None
         frame, line = list(walk_tb(error.__traceback__))[-1]
+        replay.error_type = type(error)
         replay.error = f"{type(error).__name__}: {error}"
         replay.place = SourceLine(frame.f_code.co_filename, line, frame.f_code.co_qualname)
     finally:

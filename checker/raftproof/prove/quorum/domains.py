@@ -74,8 +74,10 @@ class Loss(NamedTuple):
         return self._replace(**{f"{level}s": self.of(level) - 1})
 
     def __str__(self) -> str:
-        words = [f"a {level}" if self.of(level) == 1 else f"{self.of(level)} {level}s" for level in LEVELS]
-        return listed([word for word in words if not word.startswith("0")] or ["nothing"])
+        words = [
+            f"a {level}" if self.of(level) == 1 else f"{self.of(level)} {level}s" for level in LEVELS if self.of(level)
+        ]
+        return listed(words or ["nothing"])
 
 
 def read_loss(loss: Loss | str) -> Loss:

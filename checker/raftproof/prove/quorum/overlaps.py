@@ -48,9 +48,13 @@ class Overlap(NamedTuple):
 
     @property
     def name(self) -> str:
+        return f"{self.subject} share a server"
+
+    @property
+    def subject(self) -> str:
         if self.first == self.second:
-            return f"Any two {self.noun(self.first)}s share a server"
-        return f"Any {self.noun(self.first)} and any {self.noun(self.second)} share a server"
+            return f"Any two {self.noun(self.first)}s"
+        return f"Any {self.noun(self.first)} and any {self.noun(self.second)}"
 
     def noun(self, kind: QuorumKind) -> str:
         return "quorum" if self.is_general else f"{kind} quorum"

@@ -233,7 +233,7 @@ def requirement(overlap: Overlap, sizes: Mapping[QuorumKind, QuorumSizes], fault
     wanted = Requirement(overlap.name, meaning, overlap.source, first, second)
     if faulty is None:
         return wanted
-    name = overlap.name.replace("a server", "a correct server")
+    name = f"{overlap.subject} share a correct server"
     meaning = f"For every n >= 1, {sets} share more than {faulty.text} servers."
     return replace(wanted, name=name, meaning=meaning, source="Malkhi, Reiter, Byzantine Quorum Systems", faulty=faulty)
 

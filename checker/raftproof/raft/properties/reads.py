@@ -13,7 +13,7 @@ from typing import Any
 
 from raftimpl.core import types as core
 from raftproof.flexible_quorums import FlexibleQuorums
-from raftproof.oracle.actions import ACTIONS, WITHOUT_GHOSTS, StepViolation
+from raftproof.oracle.actions import ACTIONS, WITHOUT_GHOSTS, GuardViolation, StepViolation
 from raftspec.logic.evaluator import FormulaEvaluator, Universe
 from raftspec.universe import Entry, VoterSets, cluster
 
@@ -165,4 +165,4 @@ class ReadValidator:
             ACTIONS[name], state | messages, {"n": n, **arguments}
         )
         if guard is not None:
-            raise StepViolation(name, f'the guard "{guard}" is false', guard)
+            raise GuardViolation(name, guard)

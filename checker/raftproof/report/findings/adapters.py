@@ -14,7 +14,7 @@ from raftproof.findings.merging import Finding
 from raftproof.findings.symptoms import REPLAY
 from raftproof.junit import JunitCase
 from raftproof.oracle.errors import MalformedStepError
-from raftproof.oracle.trace.details import queue_model_lines
+from raftproof.oracle.trace.details import queue_model_rows
 from raftproof.oracle.trace.guards import GUARDS
 from raftproof.report.findings.content import (
     CoverageSection,
@@ -220,8 +220,8 @@ def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
             for name, runs, recoveries, requests in judgement.sampled
         ]
         yield CoverageSection("Sampled", facts, statistics_remark(judgement))
-    if lines := list(queue_model_lines(judgement.queue_steps[True], judgement.queue_steps[False])):
-        yield CoverageSection("Pending writes were judged", [ReportRow(*line.split(": ", 1)) for line in lines])
+    if rows := list(queue_model_rows(judgement.queue_steps[True], judgement.queue_steps[False])):
+        yield CoverageSection("Pending writes were judged", [ReportRow(label, text) for label, text in rows])
     if judgement.baseline:
         yield CoverageSection("Accepted deviations", list(baseline_facts(judgement)))
     yield from left_out_sections(judgement)

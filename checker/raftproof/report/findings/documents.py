@@ -54,7 +54,7 @@ def cases_of(report: FindingsReport) -> Iterator[JunitCase]:
         outcome = "error" if finding.kind == "adapter" else "failure"
         yield JunitCase("findings", name, outcome, finding.main.reason, "\n".join(finding_lines(finding)))
     yield from report.checks
-    yield from (JunitCase("left_out", text.partition(": ")[0], "skipped", text) for text in judgement.left_out)
+    yield from (JunitCase("left_out", part.name, "skipped", str(part)) for part in judgement.skipped)
 
 
 def junit_report(report: FindingsReport) -> str:

@@ -17,9 +17,9 @@ from raftproof.report.findings.content import (
     statistics_remark,
 )
 from raftproof.report.narration.threads import TimelineNarrator, shown_state
-from raftproof.threads.events import server_name
+from raftproof.threads.events import command_name, server_name
 from raftproof.threads.moments import ObservedState
-from raftproof.threads.reproductions import RunReproduction
+from raftproof.threads.reproductions import FEATURES, RunReproduction
 from raftproof.threads.verdict import ThreadsJudgement
 from raftproof.wording import counted, listed
 from raftspec.properties import CATALOGUE
@@ -82,7 +82,7 @@ def shown_reproduction(found: RunReproduction, judgement: ThreadsJudgement, is_l
 def title_of(found: RunReproduction) -> str:
     symptom = found.symptom
     if symptom.kind == "panic":
-        return f"a server fails at {symptom.detail}" if ".go:" in symptom.detail else "a server fails"
+        return f"a server fails at {found.found.place}" if found.found.place else "a server fails"
     return (
         f"standstill: {symptom.detail}"
         if symptom.kind == "standstill"
@@ -130,14 +130,15 @@ def advice_rows(found: RunReproduction, judgement: ThreadsJudgement) -> Iterator
     seen = judgement.statistics
     if seen.get("elections") and not seen.get("commits"):
         yield ReportRow("advice", "no run has applied a command; if you have done only the elections, give --part A")
-    elif seen.get("commits") and not seen.get("commits found on disks") and "a restart" in found.needs:
+    elif seen.get("commits") and not seen.get("commits found on disks") and FEATURES["crash"] in found.needs:
         yield ReportRow("advice", "no command was found in the persister; if you do not persist yet, give --part B")
 
 
 def server_text(server: int, view: ObservedState, is_readable: bool) -> str:
     state = shown_state(view)
     cut = ["..."] if state.offset > view.offset else []
-    log = "[" + ", ".join([*cut, *(f"{entry.term}:{entry.command.removeprefix('a ')}" for entry in state.log)]) + "]"
+    entries = [f"{entry.term}:{command_name(entry.command, no_op='no-op')}" for entry in view.log[state.offset :]]
+    log = "[" + ", ".join([*cut, *entries]) + "]"
     earlier = f" after a snapshot up to entry {view.offset}" if view.offset else ""
     known = f"commit {state.commit}, log" if is_readable else "applied"
     return f"{server_name(server)}: {state.role}, term {state.term}, {known} {log}{earlier}"

@@ -81,10 +81,11 @@ class LibraryNarrator(Narrator):
                 add_sentence(told, self.state(node), steps[0])
             told.text += "".join(f"; it answers read {answer.read}" for step in steps for answer in step.answers)
             told.notes += self._deviation(node, input, outcome.report) if transition.error is None else []
-        prefix = f"{ViolationError.__name__}: "
-        if transition.error is not None and transition.error.startswith(prefix):
-            name, _, reason = transition.error.removeprefix(prefix).partition(": ")
-            told.notes = [Note(name, f"This step breaks {name}", reason)]
+        if transition.error is not None:
+            try:  # a transition stores only the exception's text, so repeat the step to get the exception itself
+                self._steps.step(node, input)
+            except ViolationError as error:
+                told.notes = [Note(error.violated, f"This step breaks {error.violated}", error.reason)]
 
     def _deviation(self, node: LibraryNode, input: Any, report: ReportedSteps) -> list[Note]:
         content = cast(LibraryMessage, input.message).content if isinstance(input, Deliver) else None

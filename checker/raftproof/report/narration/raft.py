@@ -4,7 +4,6 @@ A property often breaks many steps after the mistake. The mistake is the first s
 allow, so the narrator judges every step against the specification, whichever property was checked.
 """
 
-import re
 from collections.abc import Sequence
 from typing import Any, cast
 
@@ -16,6 +15,7 @@ from raftproof.engine import Counterexample, GlobalState
 from raftproof.errors import ModelError
 from raftproof.flexible_quorums import flexible_quorums
 from raftproof.model import Property, Step, always_step
+from raftproof.oracle.actions import GuardViolation
 from raftproof.oracle.steps import Message, TraceStep
 from raftproof.raft import Bounds, RaftLabels, raft_properties
 from raftproof.raft.process import Crash, ExtraRequest, ModelNode, NondeterministicChoice, core_input
@@ -38,9 +38,6 @@ from raftproof.report.narration.sentences import add_sentence, message_text
 from raftspec.proof import RAFT
 
 LABELS = RaftLabels()
-
-FALSE_GUARD = re.compile(r'(?P<action>\w+) is violated: the guard "(?P<guard>.*)" is false')
-"""The most common text of a violated action. It reads faster as a requirement."""
 
 
 class RaftNarrator(Narrator):
@@ -102,6 +99,9 @@ class RaftNarrator(Narrator):
         input: Any = transition.event.input
         step: Any = transition.step
         told.actions = [f"{name} ({RAFT.action(name).source})" for name in self._refinement.actions(node, input, step)]
+        forbidden = next((note for note in told.notes if note.property == NAME), None)
+        if forbidden and isinstance(violation := self._refinement.violation(node, input, step), GuardViolation):
+            forbidden.text = f"{violation.action} requires that {violation.guard}."
         if isinstance(input, Crash):
             told.kind = "crash"
         elif node.crash_after is not None:
@@ -122,7 +122,7 @@ class RaftNarrator(Narrator):
     def add_evidence(self, note: Note, state: GlobalState, earlier: Sequence[NarratedStep]) -> None:
         if note.property == NAME:
             note.title = "Raft forbids this"
-            note.text = FALSE_GUARD.sub(r"\g<action> requires that \g<guard>", note.text) + "."
+            note.text += "."
         elif note.property in EVIDENCE:
             context = FaultContext(
                 cast(Sequence[ModelNode], state.processes), cast(HistoryVariables, state.ghost), earlier
@@ -160,7 +160,7 @@ def values_of(shown: ShownState) -> dict[str, Any]:
 
 
 def shown_entry(entry: core.Entry) -> ShownEntry:
-    command = LABELS.value(entry).partition(":")[2]
+    command = LABELS.entry_content(entry)
     return ShownEntry(entry.term, command.replace(", ", ","))
 
 

@@ -67,7 +67,8 @@ def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep) 
         if has_led and isinstance(step.message, trace.AppendEntriesResponse) and step.message.success:
             told.text = f"commits {entries} after an acknowledgement from {step.message.sender}"
         else:
-            told.text += f" and {'commits' if commits else 'applies'} {entries}"
+            effect = f"{'commits' if commits else 'applies'} {entries}"
+            told.text = f"{told.text} and {effect}" if told.text else effect
     if step.message and before.role != "follower" and after.role == "follower":
         told.text += "; it steps down"
     told.is_key = is_elected or commits or step.event == "propose" or told.kind == "crash"

@@ -32,6 +32,14 @@ def duration_text(microseconds: int) -> str:
     return f"{microseconds / MILLISECOND:.{1 if microseconds < 10 * MILLISECOND else 0}f} ms"
 
 
+def is_vote_unknown(moment: ServerMoment) -> bool:
+    """Return whether a server answers a current vote request with a reply that could not be decoded."""
+    request = moment.message
+    if not isinstance(request, trace.RequestVote | trace.PreVote) or request.term < moment.before.term:
+        return False
+    return any(isinstance(sent, trace.Other) for sent in moment.sends)
+
+
 def shown_state(view: ObservedState) -> ShownState:
     offset = max(view.offset, len(view.log) - MAX_ENTRIES)
     log = tuple(ShownEntry(entry.term, command_name(entry.command)) for entry in view.log[offset:])
@@ -106,11 +114,11 @@ class TimelineNarrator:
             told.message = self._add_message(moment.message, moment.sent_at)
             if moment.count > 1 and isinstance(moment.message, trace.AppendEntries):
                 told.text = f"stores {entries_text(len(before.log) + 1, len(after.log))} from {moment.message.sender}"
-            elif any(isinstance(each, trace.Other) for each in moment.sends) and told.text.startswith("does not"):
-                told.text = f"gets {message_text(moment.message)} from {moment.message.sender}"  # the answer is unknown
+            elif is_vote_unknown(moment):
+                told.text = f"gets {message_text(moment.message)} from {moment.message.sender}"
         if learns and moment.input != "start" and moment.count == 1:
             told.text += f"; its commit index is {after.commit}"
-        told.text = told.text.removeprefix(" and ") + self._lateness(moment)
+        told.text += self._lateness(moment)
 
     def _lateness(self, moment: ServerMoment) -> str:
         if not moment.message:

@@ -14,7 +14,7 @@ import msgspec
 from raftproof.errors import UsageError
 from raftproof.findings.budget import SuiteProgress
 from raftproof.findings.causes import DeviatingStep
-from raftproof.findings.judgement import SuiteJudgement
+from raftproof.findings.judgement import SkippedPart, SuiteJudgement
 from raftproof.findings.merging import Finding
 from raftproof.findings.symptoms import Symptom, without_values
 from raftproof.judgement import Violation
@@ -90,6 +90,7 @@ class CourseFailure:
     repeating = frozenset[str]()
     length = 0
     is_repeated = True
+    unmet_goal = ""
 
     @property
     def symptom(self) -> Symptom:
@@ -287,10 +288,9 @@ def judgement_of(subject: str, results: Sequence[CourseRun], early_end: str, sec
     findings = tuple(
         Finding(CourseFailure(own[0].test, own[0].message, tuple(run.seed for run in own))) for own in failures.values()
     )
-    doubts = [f"the rest of the runs: {early_end}"] if early_end else []
-    doubts += [
-        f"{test} with {counted(len(s), 'seed')}, first {s[0]}: {doubt}" for (test, doubt), s in undecided.items()
-    ]
+    doubts = [SkippedPart("the rest of the runs", early_end)] if early_end else []
+    for (test, doubt), seeds in undecided.items():
+        doubts.append(SkippedPart(f"{test} with {counted(len(seeds), 'seed')}, first {seeds[0]}", doubt))
     return CourseJudgement(
         subject=subject,
         checked=len(results),
@@ -298,10 +298,10 @@ def judgement_of(subject: str, results: Sequence[CourseRun], early_end: str, sec
         against="the course's own tests",
         assumptions=("computation takes almost no time",),
         violation=findings[0].main.violation if findings else None,
-        inconclusive_reason=doubts[0] if doubts else "",
+        inconclusive_reason=str(doubts[0]) if doubts else "",
         seconds=seconds,
         findings=findings,
-        left_out=tuple(doubts),
+        skipped=tuple(doubts),
         runs=dict(runs),
         log=results[0].output if len(results) == 1 else b"",
     )

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from raftproof.errors import UsageError
 from raftproof.files import read_file
+from raftproof.findings.judgement import SkippedPart
 from raftproof.threads.goruntime.overlay import Overlay
 from raftproof.threads.program import Program, folders_in, require_folder, simulation_overlay
 
@@ -146,7 +147,8 @@ def build_lab(folder: Path, directory: Path) -> Program:
         uses_snapshot=json.dumps(not lack),
         uses_conditional=json.dumps(bool(conditional)),
     )
-    return Program(lab.build(overlay, entry, directory), (f"snapshots: {lack}",) if lack else (), folders_in(lab.path))
+    skipped = (SkippedPart("snapshots", lack),) if lack else ()
+    return Program(lab.build(overlay, entry, directory), skipped, folders_in(lab.path))
 
 
 def intercept_calls(overlay: Overlay, network: Path) -> None:

@@ -167,7 +167,7 @@ const focusOption = (rows) => () => {
 async function search(event) {
   event.preventDefault();
   play(false);
-  const progress = el("span", { "aria-hidden": true });
+  const progress = el("span", { id: "search-progress", "aria-hidden": true });
   const timer = setInterval(async () => progress.replaceChildren(await (await fetch("progress")).text()), 500);
   fill("answer", "Searching… ", progress);
   answeredAt = location.hash;
@@ -176,7 +176,7 @@ async function search(event) {
   const found = await ask({ address: addressOf(page.steps), condition, ...outage() });
   clearInterval(timer);
   if (progress.isConnected) fill("answer", found?.text ?? "The search was stopped.");
-  byId("stop").hidden = !byId("answer").textContent?.startsWith("Searching");
+  byId("stop").hidden = !document.getElementById("search-progress"); // a newer search may be running
   if (found?.address) location.hash = answeredAt = `#${found.address}`;
 }
 
