@@ -19,8 +19,8 @@ def evaluated(text: str) -> None:
 OPTIONS: dict[str, tuple[Callable[[str], object], tuple[bytes, ...]]] = {
     "rule": (evaluated, (b"n // 2 + 1", b"max(1, (2*n) % 3) if n > 3 and not n == 5 else -n + 7")),
     "memory": (options.parse_memory, (b"500M", b"1.5GiB", b"2k")),
-    "candidates": (options.parse_candidates, (b"2:1,3:0",)),
-    "cut": (options.parse_cut, (b"0-1,0-2",)),
+    "candidates": (lambda text: options.parse_candidates(text, ["s0", "s1"]), (b"2:s1,3:0",)),
+    "cut": (lambda text: options.parse_cut(text, ["s0", "s1", "s2"]), (b"s0-s1,0-2",)),
     "weights": (options.parse_weights, (b"3,1,1,1",)),
 }
 

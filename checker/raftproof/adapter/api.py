@@ -65,7 +65,7 @@ def judge_adapter(
         servers: The only number of initial members. By default, there are clusters of 1 to 7.
         only: Some of the methods "self-check", "scripts", "random" and "explorations". By default, all.
         explore: The bounds or the name of one exploration, which then runs alone and without a budget. Its network is
-            replaced by `network`.
+            replaced by `network`. `Bounds` refers to servers by index, so index 0 is the adapter's server "1".
         max_states: The limit of that exploration.
         network: The faults that messages may have. By default, the network that the adapter names.
         baseline: A file with accepted deviations.

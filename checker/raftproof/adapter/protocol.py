@@ -44,6 +44,11 @@ def single_entries(can: Collection[str]) -> ClusterOptions:
     return ClusterOptions(batch=1 if "batch" in can else None)
 
 
+def server_names(count: int) -> tuple[str, ...]:
+    """Return the names of an adapter's servers, which the protocol, the reports and the options all use."""
+    return tuple(str(number) for number in range(1, count + 1))
+
+
 class ClusterSetup(NamedTuple):
     """The start of a run: the initial members, the `spares` that can join later, and the seed for the library."""
 
@@ -60,7 +65,7 @@ class ClusterSetup(NamedTuple):
 
     def resized(self, members: int, spares: int = 0) -> "ClusterSetup":
         """Return the setup with these numbers of servers, which are named from "1" on."""
-        names = tuple(str(number) for number in range(1, members + spares + 1))
+        names = server_names(members + spares)
         return self._replace(members=names[:members], spares=names[members:])
 
     def request(self) -> dict[str, Any]:

@@ -4,14 +4,24 @@ Typer reads options from the signature of a function. `with_bounds` adds them to
 commands need not repeat them. Each has the name, the type and the default of a field of `Bounds`.
 """
 
-from collections.abc import Callable, Collection, Mapping
-from dataclasses import Field, fields
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import Field, fields, replace
 from inspect import Parameter, Signature, signature
 from typing import Annotated, Any
 
 import typer
 
-from raftproof.cli.options import CLUSTER, CRASHES, EVENTS, FEATURES, NETWORK, SETTINGS, one_of
+from raftproof.cli.options import (
+    CLUSTER,
+    CRASHES,
+    EVENTS,
+    FEATURES,
+    NETWORK,
+    SETTINGS,
+    one_of,
+    parse_candidates,
+    parse_cut,
+)
 from raftproof.errors import UsageError
 from raftproof.model import Network
 from raftproof.raft.bounds import Bounds
@@ -95,6 +105,11 @@ def parse_bounds(bound_options: Mapping[str, Any], **more: Any) -> Bounds:
     if "network" in values:
         values["network"] = parse_network(values["network"])
     return Bounds(**values)
+
+
+def restrict_bounds(bounds: Bounds, candidates: str | None, cut: str | None, names: Sequence[str]) -> Bounds:
+    """Add --candidates and --cut to the bounds. `names` lists the servers as the command's report names them."""
+    return replace(bounds, candidates=parse_candidates(candidates, names), cut=parse_cut(cut, names))
 
 
 def parse_network(name: str) -> Network:

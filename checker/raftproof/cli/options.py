@@ -1,7 +1,7 @@
 """The options that several commands share, and functions that parse and validate the values of options."""
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from random import SystemRandom
@@ -108,34 +108,49 @@ def parse_memory(text: str | None) -> int | None:
     return int(float(size["number"]) * BYTES_BY_UNIT[size["unit"].upper()])
 
 
-def parse_candidates(text: str | None) -> dict[int, int]:
-    """Return the server that may start elections, by term."""
-    pairs = parse_list("--candidates", text, r"(\d{1,3})\s*:\s*(\d{1,3})", "2:1,3:0") if text else []
+def parse_candidates(text: str | None, names: Sequence[str]) -> dict[int, int]:
+    """Return the index of the server that may start elections, by term. `names` lists the cluster's servers."""
+    example = f"1:{names[0]},2:{names[-1]}"
+    pairs = parse_list("--candidates", text, r"(\d{1,3})\s*:\s*(\w{1,9})", example) if text else []
     candidates: dict[int, int] = {}
     for term, server in pairs:
-        if term in candidates:
+        if int(term) in candidates:
             raise UsageError(f"invalid --candidates {text!r}: a term occurs twice")
-        candidates[term] = server
+        candidates[int(term)] = parse_server("--candidates", server, names)
     return candidates
 
 
-def parse_cut(text: str | None) -> tuple[tuple[int, int], ...]:
-    pairs = parse_list("--cut", text, r"(\d{1,3})\s*-\s*(\d{1,3})", "0-1,0-2") if text else []
-    return tuple((one, other) for one, other in pairs)
+def parse_cut(text: str | None, names: Sequence[str]) -> tuple[tuple[int, int], ...]:
+    """Return pairs of server indexes. `names` lists the cluster's servers."""
+    example = ",".join(f"{names[0]}-{other}" for other in names[1:3]) or "SERVER-SERVER"
+    pairs = parse_list("--cut", text, r"(\w{1,9})\s*-\s*(\w{1,9})", example) if text else []
+    links = tuple((parse_server("--cut", one, names), parse_server("--cut", other, names)) for one, other in pairs)
+    for one, other in links:
+        if one == other:
+            raise UsageError(f"invalid --cut {names[one]}-{names[other]}: expected two different servers")
+    return links
+
+
+def parse_server(option: str, name: str, names: Sequence[str]) -> int:
+    """Return the index of a server, given the name that reports print. "s2" may be abbreviated to "2"."""
+    for spelling in (name, f"s{name}"):
+        if spelling in names:
+            return names.index(spelling)
+    raise UsageError(f"invalid server {name} in {option}: expected {names[0]} to {names[-1]}")
 
 
 def parse_weights(text: str) -> tuple[int, ...]:
-    return tuple(weight for (weight,) in parse_list("--weights", text, r"(\d{1,9})", "3,1,1,1"))
+    return tuple(int(weight) for (weight,) in parse_list("--weights", text, r"(\d{1,9})", "3,1,1,1"))
 
 
-def parse_list(option: str, text: str, pattern: str, example: str) -> list[tuple[int, ...]]:
-    """Return the numbers in each item of a comma-separated list. Raises UsageError if an item does not match."""
+def parse_list(option: str, text: str, pattern: str, example: str) -> list[tuple[str, ...]]:
+    """Return the pattern's groups for each item of a comma-separated list. Raises UsageError for an invalid item."""
     items = []
     for item in text.split(","):
-        numbers = re.fullmatch(rf"\s*{pattern}\s*", item, re.ASCII)
-        if not numbers:
+        match = re.fullmatch(rf"\s*{pattern}\s*", item, re.ASCII)
+        if not match:
             raise UsageError(f"invalid {option} {text!r}: expected a list such as {example}")
-        items.append(tuple(map(int, numbers.groups())))
+        items.append(match.groups())
     return items
 
 

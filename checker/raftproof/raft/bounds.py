@@ -13,7 +13,7 @@ To add a bound:
 """
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, fields
 from typing import Any
 
@@ -134,8 +134,13 @@ class Bounds:
         except Exception as error:
             raise UsageError(f"cannot create {variant.__name__} for {self.as_options()}: {error!r}") from error
 
-    def in_words(self, by_terms: bool = False) -> str:
-        """Return the bounds in words, as shown with the verdict. A search `by_terms` does not count some events."""
+    def in_words(
+        self, by_terms: bool = False, name: Callable[[int], str] = "s{}".format, with_batch: bool = True
+    ) -> str:
+        """Return the bounds in words, as shown with the verdict. A search `by_terms` does not count some events.
+
+        `name` converts a server's index to its name, and `with_batch` includes the limit of entries per message.
+        """
 
         def events(count: int, one: str, many: str) -> str:
             return f"any number of {many}" if by_terms and count else counted(count, one, many)
@@ -167,11 +172,11 @@ class Bounds:
             f"election quorums of {self.election_rule}" if self.election_rule else "",
             f"commit quorums of {self.commit_rule}" if self.commit_rule else "",
             "clients ask any server" if self.forwarding else "",
-            f"at most {counted(self.batch, 'entry', 'entries')} per message",
+            f"at most {counted(self.batch, 'entry', 'entries')} per message" if with_batch else "",
             f"at most {counted(self.batch_bytes, 'byte')} per message" if self.batch_bytes < MAX_APPEND_BYTES else "",
             f"{self.network.value} network ({losses})",
-            *(f"only s{server} starts elections for term {term}" for term, server in self.candidates.items()),
-            *(f"s{a} and s{b} cannot talk" for a, b in self.cut),
+            *(f"only {name(server)} starts elections for term {term}" for term, server in self.candidates.items()),
+            *(f"{name(a)} and {name(b)} cannot talk" for a, b in self.cut),
         ]
         return ", ".join(part for part in parts if part)
 
@@ -280,9 +285,9 @@ def option_text(name: str, value: Any) -> str:
         case bool():
             return f"--{name}" if value else f"--no-{name}"
         case dict():
-            return f"--{name} " + ",".join(f"{term}:{server}" for term, server in value.items())
+            return f"--{name} " + ",".join(f"{term}:s{server}" for term, server in value.items())
         case tuple():
-            return f"--{name} " + ",".join(f"{one}-{other}" for one, other in value)
+            return f"--{name} " + ",".join(f"s{one}-s{other}" for one, other in value)
         case Network():
             return f"--{name} {value.value}"
     return f"--{name} {shlex.quote(str(value))}"

@@ -1,10 +1,10 @@
 """The part of some bounds, or of the suite, that an adapter can follow."""
 
-import re
 from dataclasses import replace
 
 from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.explore.system import NEEDED_EVERYWHERE
+from raftproof.adapter.protocol import server_names
 from raftproof.errors import UsageError
 from raftproof.model import Network
 from raftproof.raft.bounds import Bounds
@@ -67,6 +67,6 @@ def fitted(exploration: Exploration, capabilities: Capabilities) -> Exploration 
 
 
 def in_words(bounds: Bounds, capabilities: Capabilities) -> str:
-    """The options count servers from 0, but an adapter names them from 1."""
-    words = re.sub(r"\bs(\d+)\b", lambda found: f"server {int(found[1]) + 1}", bounds.in_words())
-    return words if "batch" in capabilities.can else re.sub(r"at most \d+ entr\w+ per message, ", "", words)
+    """Describe the bounds with the adapter's server names, and omit a batch limit that the adapter ignores."""
+    names = server_names(bounds.all_servers)
+    return bounds.in_words(name=lambda server: f"server {names[server]}", with_batch="batch" in capabilities.can)

@@ -12,7 +12,7 @@ import typer
 
 from raftproof.budget import SearchLimits, default_memory
 from raftproof.cli import options as o
-from raftproof.cli.bounds import named_bounds, parse_bounds, refuse_for_model, with_bounds
+from raftproof.cli.bounds import named_bounds, parse_bounds, refuse_for_model, restrict_bounds, with_bounds
 from raftproof.cli.check.levels import LevelResult, plan_levels, run_levels
 from raftproof.cli.check.levels_report import level_line, levels_report, levels_title
 from raftproof.cli.check.models import arcs_in, model_report
@@ -53,7 +53,7 @@ FOR_MODELS = {"model", "settings", "only", "mode", "symmetry", "workers", "json"
 
 SEARCH = o.OptionGroup("Search")
 
-CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other.")
+CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other, such as s0-s1.")
 MODE = SEARCH.option(
     "MODE",
     "abstraction: explore similar states as one, and use subsumption if a property may be violated. "
@@ -152,7 +152,8 @@ def check(
       raftproof check --servers 2 --terms 1 --graph states.dot
       raftproof check --terms 3 --crashes 1 --max-memory 10G --checkpoint cases
     """
-    bounds = parse_bounds(bound_options, candidates=o.parse_candidates(candidates), cut=o.parse_cut(cut))
+    bounds = parse_bounds(bound_options)
+    bounds = restrict_bounds(bounds, candidates, cut, [f"s{server}" for server in range(bounds.all_servers)])
     variant = variant_name(mutant, rules)
     variant_named(variant)  # refuse an unknown mutant before any worker starts
     options = CheckOptions(

@@ -11,10 +11,11 @@ from raftproof.adapter.api import judge_adapter, replay_schedule
 from raftproof.adapter.explore.bounds import OF_OUR_CORE
 from raftproof.adapter.findings.baseline import extend_baseline, read_baseline
 from raftproof.adapter.process import RESPONSE_TIMEOUT_S
+from raftproof.adapter.protocol import server_names
 from raftproof.adapter.suite.rounds import METHODS
 from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.cli import options as o
-from raftproof.cli.bounds import parse_bounds, parse_network, with_bounds
+from raftproof.cli.bounds import parse_bounds, parse_network, restrict_bounds, with_bounds
 from raftproof.cli.exits import EXIT_CODES, USAGE_ERROR
 from raftproof.cli.judge import findings as f
 from raftproof.cli.judge.findings import SUITE
@@ -44,7 +45,7 @@ WRITE_BASELINE = JUDGING.option(
 )
 EXPLORATION = SINGLE.option("NAME", "Run this exploration of the suite to its end; the report has the names.")
 MAX_STATES = SINGLE.option("N", "Stop after this number of states.")
-CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other, counted from 0.")
+CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other, such as 1-2.")
 TIMEOUT = o.LIMITS.option("SECONDS", "Timeout for one response of the adapter. Time without a CPU does not count.")
 
 
@@ -108,8 +109,8 @@ def adapter(
     f.keep_findings_on_sigterm()
     explore: Bounds | str | None = exploration
     if has_bounds:
-        links = {"candidates": o.parse_candidates(candidates), "cut": o.parse_cut(cut)}
-        explore = parse_bounds(bound_options, servers=3 if servers is None else servers, **links)
+        bounds = parse_bounds(bound_options, servers=3 if servers is None else servers)
+        explore = restrict_bounds(bounds, candidates, cut, server_names(bounds.all_servers))
     if replay is not None:
         judgement = replay_schedule(program, replay, baseline=baseline, allow=allow or (), timeout=timeout)
     else:
