@@ -15,6 +15,7 @@ from raftproof.history.models.etcd import Etcd
 from raftproof.history.models.transactions import ListAppend, MultiRegister, ReadWriteRegister
 from raftproof.history.values import text_of
 from raftproof.lines import Lines
+from raftproof.saved_files import FileKind, parse_signature, wrong_kind
 
 
 @dataclass(frozen=True)
@@ -82,13 +83,9 @@ def require_names(form: str | None, model: object) -> None:
 
 def require_no_trace(lines: Lines) -> None:
     """Raise FormatError if the first line is that of a trace, which is easily mistaken for a history."""
-    line = lines.peek().strip()
-    if not line.startswith("{") or re.search(r'[":]process\b', line):
-        return
-    if re.search(r'"format"\s*:\s*"raftproof/trace/', line):
-        raise lines.error("this is a trace of servers, not a history of clients: use raftproof judge trace")
-    if re.search(r'"tag"\s*:\s*"trace"', line):
-        raise lines.error("this is a trace of etcd, not a history of clients: use raftproof judge trace --format etcd")
+    kind = parse_signature(lines.peek()).file_kind
+    if kind is FileKind.TRACE or kind is FileKind.ETCD_TRACE:
+        raise wrong_kind(lines.name, kind, FileKind.HISTORY.description)
 
 
 def format_of(lines: Lines) -> str:

@@ -29,6 +29,7 @@ from raftproof.history.models.base import Model, SingleValueModel
 from raftproof.history.refusals import Refusal, refusal_of
 from raftproof.history.values import COLLECTIONS, name_of, same, short_text, text_of, to_hashable
 from raftproof.lines import open_lines
+from raftproof.saved_files import FileKind, explain_wrong_kind
 
 
 class ValueText(str):
@@ -78,7 +79,7 @@ def read_file(
     if os.path.isdir(source) and (inner := next(filter(robustness.is_report, sorted(Path(source).glob("*/"))), None)):
         raise FormatError(str(source), 0, f"expected the folder of one report, such as {inner}")
     path = Path(source, "history.edn") if os.path.isdir(source) else source
-    with open_lines(str(path)) as lines:
+    with explain_wrong_kind(path, FileKind.HISTORY), open_lines(str(path)) as lines:
         if not lines.peek():
             raise lines.error(NO_OPERATIONS, 0)
         require_no_trace(lines)

@@ -12,9 +12,10 @@ from typing import Annotated, Any, Literal, get_args
 import msgspec
 
 from raftproof.model import Network
+from raftproof.saved_files import FileKind
 from raftspec.universe import VoterSets
 
-FORMAT = "raftproof/trace/1"
+FORMAT = FileKind.TRACE.format
 
 Role = Literal["follower", "pre-candidate", "candidate", "leader"]
 WriteEvent = Literal["sync", "complete", "fail"]

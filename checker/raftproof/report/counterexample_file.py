@@ -14,7 +14,6 @@ from raftproof.engine import Counterexample, Event
 from raftproof.engine.counterexamples import counterexample, execute, explained, first_violation
 from raftproof.engine.semantics import Semantics
 from raftproof.errors import FormatError, UsageError
-from raftproof.files import read_file
 from raftproof.model import Deliver
 from raftproof.model.properties import RAISED
 from raftproof.raft.bounds import Bounds
@@ -28,6 +27,7 @@ from raftproof.raft.system import raft_system
 from raftproof.report.document import SCHEMA, counterexample_document
 from raftproof.report.narration.raft import RaftNarrator
 from raftproof.report.narration.records import Narration
+from raftproof.saved_files import FileKind, read_saved
 from raftproof.wording import counted
 
 
@@ -94,18 +94,9 @@ def _recorded_input(event: Event) -> ModelInput:
 
 def load(path: Path) -> Recorded:
     """Read a counterexample file. Raises FormatError, naming the file and the error."""
-    content = read_file(path)
-    try:
-        read = msgspec.json.decode(content, type=Recorded)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise FormatError(str(path), 0, f"not a counterexample of raftproof: {error}") from error
-    if (read.schema, read.kind, read.model) != (SCHEMA, "counterexample", "raft"):
-        raise FormatError(
-            str(path),
-            0,
-            f"holds a {read.kind!r} of {read.model!r} in schema {read.schema!r}, "
-            f"not a counterexample of raft in {SCHEMA!r}",
-        )
+    read = read_saved(path, FileKind.COUNTEREXAMPLE, Recorded)
+    if read.model != "raft":
+        raise FormatError(str(path), 0, f"the model is {read.model!r}, expected 'raft'")
     return read
 
 

@@ -12,9 +12,10 @@ from raftproof.report.description import narration_of
 from raftproof.report.labels import Labels, fields_of
 from raftproof.report.narration.records import Narration
 from raftproof.report.text import limit_text
+from raftproof.saved_files import FileKind
 from raftproof.version import __version__
 
-SCHEMA = "raftproof/1"
+SCHEMA = FileKind.REPORT.format
 
 
 def result_document(

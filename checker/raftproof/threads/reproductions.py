@@ -9,10 +9,10 @@ from typing import NamedTuple
 import msgspec
 
 from raftproof.errors import FormatError
-from raftproof.files import read_file
 from raftproof.findings.causes import LAYER_OF_PROPERTY, DeviatingStep, ProofLayer, layer_of
 from raftproof.findings.symptoms import Symptom
 from raftproof.judgement import Violation
+from raftproof.saved_files import FileKind, read_saved
 from raftproof.threads.events import RunEvent
 from raftproof.threads.moments import DeviatingMoment, MomentBuilder, ObservedState, ServerMoment, unsafe_deviations
 from raftproof.threads.monitor import RunViolation, violations_in
@@ -22,7 +22,7 @@ from raftproof.threads.shrinking import FaultShrinker
 from raftproof.threads.timeline import shown_moments
 from raftspec import properties
 
-FORMAT = "raftproof/threads/1"
+FORMAT = FileKind.THREADS_SCHEDULE.format
 
 USUAL_DELAYS = {"request": 27 * MILLISECOND, "reply": 2_200 * MILLISECOND}
 """The longest delays in the network of the 6.824 / 6.5840 lab."""
@@ -64,12 +64,7 @@ class SavedRun(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 def read_saved_run(path: Path) -> SavedRun:
     """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
-    try:
-        saved = msgspec.json.decode(read_file(path), type=SavedRun)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise FormatError(str(path), 0, f"invalid schedule in the format {FORMAT}: {error}") from error
-    if saved.format != FORMAT:
-        raise FormatError(str(path), 0, f"the format is {saved.format!r}, expected {FORMAT!r}")
+    saved = read_saved(path, FileKind.THREADS_SCHEDULE, SavedRun)
     for step in saved.schedule.steps:
         if max(step.servers, default=0) >= saved.schedule.servers:
             raise FormatError(str(path), 0, f"step {step.id} names a server beyond the {saved.schedule.servers} ones")

@@ -102,8 +102,8 @@ BAD_FILES = {
     "an unknown server": (NO_SUCH_SERVER, "event 8 names server '2', which is not in `servers`"),
     "a later format": (NO_SUCH_SERVER.replace("schedule/1", "schedule/2"), "the format is 'raftproof/schedule/2'"),
     "missing": (None, "found.json: No such file or directory"),
-    "no JSON": ("hello", "invalid schedule: JSON is malformed"),
-    "another object": ("{}", "invalid schedule: Object missing required field"),
+    "no JSON": ("hello", "not an adapter schedule: JSON is malformed"),
+    "another object": ("{}", "not an adapter schedule: Object missing required field"),
 }
 
 

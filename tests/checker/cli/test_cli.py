@@ -190,8 +190,8 @@ def saved(tmp_path: Path, changes: dict[str, Any]) -> str:
 @pytest.mark.parametrize(
     ("changes", "text"),
     [
-        ({"schema": "raftproof/99"}, "not a counterexample of raft in 'raftproof/1'"),
-        ({"kind": "check"}, "holds a 'check'"),
+        ({"schema": "raftproof/99"}, "expected 'raftproof/1'"),
+        ({"kind": "check"}, "this is a --json report"),
         ({"mutant": "nonsense"}, "unknown mutant 'nonsense'"),
         ({"property": "World Peace"}, "unknown property 'World Peace'"),
         ({"bounds": {"servers": 3}}, "invalid bounds of a Raft model"),
@@ -201,8 +201,8 @@ def saved(tmp_path: Path, changes: dict[str, Any]) -> str:
         ({"bounds": {**Bounds().to_dict(), "candidates": {"1": 1.5}}}, "got `float` - at `$.candidates[...]`"),
         ({"property": "World Peace", "error": "x"}, "unknown property 'World Peace'"),
         ({"events": [{"pid": 9, "input": {"type": "ElectionTimeout"}}]}, "an event names server 9"),
-        ({"events": [{"pid": 0, "input": {"type": "Explosion"}}]}, "not a counterexample of raftproof"),
-        ({"events": 7}, "not a counterexample of raftproof"),
+        ({"events": [{"pid": 0, "input": {"type": "Explosion"}}]}, "not a counterexample"),
+        ({"events": 7}, "not a counterexample"),
     ],
 )
 def test_a_counterexample_file_that_is_none(

@@ -50,8 +50,8 @@ def test_every_part_occurs() -> None:
 @pytest.mark.parametrize(
     ("step", "error"),
     [
-        ({"do": "explode"}, "invalid schedule"),
-        ({"do": "sleep", "duration": -1}, "invalid schedule"),
+        ({"do": "explode"}, "not a threads schedule"),
+        ({"do": "sleep", "duration": -1}, "not a threads schedule"),
         ({"do": "crash", "servers": [3]}, "step 1 names a server beyond the 3 ones"),
         ({"do": "recover", "duration": 1}, "expected a live majority, and at least 30 s"),
         ({"do": "elect"}, "step 1 is 'elect': expected one server"),

@@ -8,12 +8,13 @@ import msgspec
 from raftproof.adapter.protocol import NO_OPTIONS, ClusterEvent, ClusterOptions, ClusterSetup
 from raftproof.adapter.replay import FinishedRun, Schedule
 from raftproof.errors import FormatError
-from raftproof.files import read_file, write_file
+from raftproof.files import write_file
 from raftproof.judgement import Violation
 from raftproof.model import Network
 from raftproof.oracle.steps import TraceHeader, TraceStep
+from raftproof.saved_files import FileKind, read_saved
 
-FORMAT = "raftproof/schedule/1"
+FORMAT = FileKind.ADAPTER_SCHEDULE.format
 
 NEEDED_FIELDS = {"change": ("member", "to"), "transfer": ("member",)}
 
@@ -95,12 +96,7 @@ def write_schedule(saved: msgspec.Struct, path: Path) -> None:
 
 def read_schedule(path: Path) -> SavedSchedule:
     """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
-    try:
-        saved = msgspec.json.decode(read_file(path), type=SavedSchedule)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise FormatError(str(path), 0, f"invalid schedule: {error}") from error
-    if saved.format != FORMAT:
-        raise FormatError(str(path), 0, f"the format is {saved.format!r}, expected {FORMAT!r}")
+    saved = read_saved(path, FileKind.ADAPTER_SCHEDULE, SavedSchedule)
     known = (*saved.servers, *saved.spares, None)
     for event in saved.events:
         for name in (event.server, event.sender, event.member, *event.add, *event.remove):

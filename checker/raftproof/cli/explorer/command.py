@@ -14,7 +14,6 @@ from raftproof.cli.explorer.pages import (
     ExplorerPage,
     cluster_page,
     counterexample_page,
-    kind_of,
     library_page,
     recording_page,
 )
@@ -27,6 +26,7 @@ from raftproof.report.web.page import html
 from raftproof.report.web.raft_explorer import RaftExplorer
 from raftproof.report.web.server import serve
 from raftproof.report.web.system_explorer import Explorer
+from raftproof.saved_files import FileKind, identify_file, wrong_kind
 
 DEFAULT_BOUNDS: dict[str, Any] = {"crashes": 1}
 
@@ -101,9 +101,15 @@ def explorer(
 
 
 def page_of_file(file: Path, rules: str | None, at: str | None, is_live: bool) -> ExplorerPage:
-    kind = kind_of(file)
+    kind = identify_file(file)
+    if kind is None:
+        raise UsageError(
+            f"cannot show {file}: expected a counterexample, a schedule or a trace; histories need judge history"
+        )
+    if kind not in (FileKind.COUNTEREXAMPLE, FileKind.ADAPTER_SCHEDULE, FileKind.TRACE, FileKind.ETCD_TRACE):
+        raise wrong_kind(file, kind, "a file that the explorer can show")
     # A counterexample takes --rules, because a file alone must never cause the import of a module.
-    if kind == "counterexample":
+    if kind is FileKind.COUNTEREXAMPLE:
         return counterexample_page(file, rules, at, is_live)
     if rules:
         raise UsageError(f"{file} has its own rules and bounds: leave out these options")

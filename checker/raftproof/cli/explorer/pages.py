@@ -2,17 +2,13 @@
 
 import re
 from pathlib import Path
-from typing import Literal, NamedTuple
-
-import msgspec
+from typing import NamedTuple
 
 from raftproof.adapter.capabilities import capabilities_of
 from raftproof.adapter.explore.bounds import in_words, require_capable
 from raftproof.adapter.findings.saved import read_schedule
 from raftproof.adapter.protocol import Adapter
 from raftproof.errors import UsageError
-from raftproof.files import read_file
-from raftproof.lines import open_lines
 from raftproof.raft import Bounds
 from raftproof.report import counterexample_file
 from raftproof.report.narration.recordings import narrate_schedule, narrate_trace
@@ -20,16 +16,7 @@ from raftproof.report.web.library_explorer import LibraryExplorer, bounds_around
 from raftproof.report.web.page import Page
 from raftproof.report.web.raft_explorer import RaftExplorer
 from raftproof.report.web.system_explorer import Explorer
-
-FileKind = Literal["counterexample", "schedule", "trace", "etcd trace"]
-
-KINDS_BY_KEY: dict[str, FileKind] = {
-    "schema": "counterexample",
-    "trace": "schedule",
-    "format": "trace",
-    "tag": "etcd trace",
-}
-"""A JSON key that identifies each kind of file. The first that occurs decides."""
+from raftproof.saved_files import FileKind
 
 
 class ExplorerPage(NamedTuple):
@@ -71,32 +58,9 @@ def library_page(adapter: Adapter, start: Bounds | Path, address: str | None, is
 
 def recording_page(file: Path, kind: FileKind, step: str | None) -> ExplorerPage:
     """Return the page of a schedule or a trace. Only a trace can begin at a given step."""
-    if step is not None and (kind == "schedule" or not re.fullmatch(r"[1-9][0-9]{0,17}", step)):
+    if step is not None and (kind is FileKind.ADAPTER_SCHEDULE or not re.fullmatch(r"[1-9][0-9]{0,17}", step)):
         raise UsageError(f"invalid --at {step!r}: expected the number of a step in a trace")
-    if kind == "schedule":
+    if kind is FileKind.ADAPTER_SCHEDULE:
         return ExplorerPage(Page(narrate_schedule(read_schedule(file))), None)
-    narration = narrate_trace(file, "etcd" if kind == "etcd trace" else "raftproof", int(step) if step else None)
+    narration = narrate_trace(file, "etcd" if kind is FileKind.ETCD_TRACE else "raftproof", int(step) if step else None)
     return ExplorerPage(Page(narration), None)
-
-
-def kind_of(file: Path) -> FileKind:
-    """Return the kind of a file, by the keys of its first line or of its whole content. Raises UsageError."""
-    if not file.is_file():
-        raise UsageError(f"cannot read {file}: expected a file")
-    with open_lines(str(file)) as lines:
-        first_line = next(iter(lines), "")
-    keys = keys_of(first_line) or keys_of(read_file(file))
-    for key, kind in KINDS_BY_KEY.items():
-        if key in keys:
-            return kind
-    raise UsageError(
-        f"cannot show {file}: expected a counterexample, a schedule or a trace; histories need judge history"
-    )
-
-
-def keys_of(text: str | bytes) -> set[str]:
-    """Return the keys of a JSON object; none if the text is anything else."""
-    try:
-        return set(msgspec.json.decode(text, type=dict[str, msgspec.Raw]))
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-        return set()

@@ -15,6 +15,8 @@ FILE = typer.Argument(metavar="FILE", help="A counterexample that check, simulat
 def replay(file: Annotated[Path, FILE], rules: o.RulesOption = None) -> int:
     """Execute a saved counterexample again, for example to see whether a change has fixed it.
 
+    A schedule that a judge has saved needs the program under test: pass the file to that judge's --replay instead.
+
     Exit codes:
       0  this behaviour no longer violates the property
       1  it still does

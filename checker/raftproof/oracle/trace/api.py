@@ -13,6 +13,7 @@ from raftproof.oracle.trace.etcd.validator import EtcdTraceValidator
 from raftproof.oracle.trace.formats import FORMATS, FormatName
 from raftproof.oracle.trace.network import network_named
 from raftproof.oracle.trace.validator import TraceValidator, read_header
+from raftproof.saved_files import FileKind, explain_wrong_kind
 
 PROGRESS_EVERY = 1_000
 """Number of events between two calls of the progress function."""
@@ -77,7 +78,7 @@ def judge_trace(
     started = time.monotonic()
     violation = None
     why = ""
-    with open_lines(str(file)) as lines:
+    with explain_wrong_kind(file, FileKind.TRACE), open_lines(str(file)) as lines:
         validator: Validator
         if format == "etcd":
             validator = EtcdTraceValidator(network or Network.DUPLICATING)

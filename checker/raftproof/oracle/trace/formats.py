@@ -3,10 +3,7 @@
 import re
 from typing import Literal, get_args
 
-import msgspec
-
 from raftproof.lines import Lines
-from raftproof.oracle.steps import FORMAT
 
 FormatName = Literal["raftproof", "etcd"]
 
@@ -26,16 +23,3 @@ def require_no_history(lines: Lines, text: str) -> None:
     """Raise FormatError if an invalid line is the first one and looks like that of a history."""
     if lines.number == 1 and HISTORY_SIGNS.search(text):
         raise lines.error("this looks like a history of clients, not a trace of servers: use raftproof judge history")
-
-
-def format_of(first_line: str) -> FormatName | None:
-    """Return the format that a trace with this first line seems to have, None if it resembles neither."""
-    try:
-        record = msgspec.json.decode(first_line)
-    except (msgspec.DecodeError, RecursionError):
-        return None
-    if not isinstance(record, dict):
-        return None
-    if record.get("format") == FORMAT:
-        return "raftproof"
-    return "etcd" if {"tag", "event"} <= record.keys() else None

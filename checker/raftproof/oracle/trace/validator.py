@@ -28,13 +28,14 @@ from raftproof.oracle.log import SpecLog
 from raftproof.oracle.sequence import ActionSequence
 from raftproof.oracle.server import SpecServer
 from raftproof.oracle.trace.details import TraceDetails
-from raftproof.oracle.trace.formats import format_of, require_no_history
+from raftproof.oracle.trace.formats import require_no_history
 from raftproof.oracle.trace.guards import Guard, allowed_guards, guard_of
 from raftproof.oracle.trace.members import last_change_of_voters
 from raftproof.oracle.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.oracle.trace.observed import ObservedStep
 from raftproof.oracle.trace.safety import SafetyValidator, described, without_id
 from raftproof.oracle.trace.writes import DiskPromises, own_count
+from raftproof.saved_files import FileKind, parse_signature
 
 __all__ = ["STEP", "SafetyValidator", "TraceValidator", "read_header", "without_id"]
 
@@ -294,7 +295,7 @@ def read_header(lines: Lines) -> msg.TraceHeader:
     try:
         header = HEADER.decode(text)
     except (msgspec.DecodeError, RecursionError) as error:
-        if format_of(text) == "etcd":
+        if parse_signature(text).file_kind is FileKind.ETCD_TRACE:
             raise lines.error("this is a trace of etcd's raft: use --format etcd") from error
         require_no_history(lines, text)
         raise lines.error(f"invalid header in format {msg.FORMAT}: {error}") from error

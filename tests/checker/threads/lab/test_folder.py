@@ -31,7 +31,7 @@ def test_the_root_of_the_course_leads_to_the_solution() -> None:
         ([LAB, "--test", "3A"], "give --course"),
         ([LAB, "--course", "--test", "("], "invalid --test '('"),
         ([LAB, "--course", "--test", "Figure9"], "names such as TestAgreement"),
-        ([LAB, "--replay", LAB / "go.mod"], "invalid schedule"),
+        ([LAB, "--replay", LAB / "go.mod"], "not a threads schedule"),
     ],
 )
 def test_an_invalid_request_gets_one_line(

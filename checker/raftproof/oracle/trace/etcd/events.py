@@ -8,7 +8,8 @@ import msgspec
 from raftproof.lines import Lines
 from raftproof.oracle.server import SpecServer
 from raftproof.oracle.steps import Number, TraceConfiguration
-from raftproof.oracle.trace.formats import format_of, require_no_history
+from raftproof.oracle.trace.formats import require_no_history
+from raftproof.saved_files import FileKind, parse_signature
 
 NO_VOTE = "0"
 """The value of `vote` without a vote."""
@@ -162,7 +163,7 @@ def read_event(lines: Lines, text: str, names: Container[str]) -> EtcdEvent:
     try:
         line = DECODER.decode(text)
     except (msgspec.DecodeError, RecursionError) as error:
-        if lines.number == 1 and format_of(text) == "raftproof":
+        if lines.number == 1 and parse_signature(text).file_kind is FileKind.TRACE:
             raise lines.error("this is a trace in raftproof's own format: leave out --format etcd") from error
         require_no_history(lines, text)
         raise lines.error(f"invalid event of etcd's raft: {error}") from error
