@@ -99,7 +99,7 @@ $(VENV)/installed-dev: pyproject.toml constraints.txt | $(VENV)/python-is-new-en
 	@touch $(VENV)/installed $@
 
 $(VENV)/installed-thorough: $(VENV)/installed-dev
-	$(PIP) --editable '.[distributed,docs,second-opinion]'
+	$(PIP) --editable '.[distributed,docs]'
 	@touch $@
 
 $(VENV)/installed-docs: pyproject.toml constraints.txt | $(VENV)/python-is-new-enough

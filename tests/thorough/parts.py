@@ -39,7 +39,7 @@ SUBJECTS = (
     Part(
         "liveness", "the proof of liveness, and stuck rules that it must refute", ("checker/prove/liveness",), shards=3
     ),
-    Part("cvc5", "a second solver checks the proof of the code", ("checker/prove/code/test_cvc5.py",), shards=2),
+    Part("cvc5", "a second solver checks the queries of all proofs", ("checker/prove/test_cvc5.py",), shards=2),
     Part("engines", "the search algorithms, on random models", ("checker/engine", "checker/model"), shards=2),
     Part("raft", "the model of Raft: properties, refinement, simulation", ("checker/raft",), shards=2),
     Part("mutants", "each known bug is found within its own bounds", ("checker/raft/test_mutants.py",), shards=2),

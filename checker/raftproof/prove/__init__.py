@@ -3,7 +3,7 @@
 `quorum` proves that quorums intersect. `safety` assumes this, and proves the specification `raftspec` by induction.
 `code` proves that the Python code refines that specification; `interpreter` executes the code on Z3 terms for it.
 `liveness` proves that a cluster of this code with a live quorum answers all requests.
-`export` prints the specification as Markdown or TLA+.
+`export` prints the specification as Markdown or TLA+. `smtlib` exports the queries of all proofs for another solver.
 """
 
 from raftproof.prove.code.theorems import CodeOptions, CodeProof, prove_code
@@ -18,10 +18,12 @@ from raftproof.prove.quorum.systems import QuorumSystem, all_of, any_of, at_leas
 from raftproof.prove.quorum.theorems import prove_quorums
 from raftproof.prove.results import TheoremResult, verdict_of
 from raftproof.prove.safety.induction import SafetyProof, prove_raft
+from raftproof.prove.smtlib import CollectedQueries, collect_queries
 
 __all__ = [
     "CodeOptions",
     "CodeProof",
+    "CollectedQueries",
     "Deployment",
     "DeploymentResult",
     "DisjointQuorums",
@@ -37,6 +39,7 @@ __all__ = [
     "at_least",
     "check_deployment",
     "check_quorum_rule",
+    "collect_queries",
     "majority_of",
     "plan_change",
     "prove_code",

@@ -1,13 +1,14 @@
 """Queries to Z3 with machine-independent limits. Only the answer "unsat" counts as a proof."""
 
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 import z3
 
 from raftproof.prove.results import TheoremResult
+from raftproof.prove.smtlib import record, recording
 from raftproof.verdict import Verdict
 
 RESOURCES_PER_QUERY = 10_000_000
@@ -54,21 +55,41 @@ class Theorem:
 
     def prove(self) -> TheoremResult:
         started = time.perf_counter()
-        result = self.argument()
-        found = result if isinstance(result, QueryResult) else follow(result)
+        with recording(self.name):
+            result = self.argument()
+            found = result if isinstance(result, QueryResult) else follow(result)
         seconds = time.perf_counter() - started
         return TheoremResult(self.name, self.meaning, self.source, found.verdict, seconds, found.detail)
 
 
-def answer_of(solver: Any, rlimit: int) -> Any:
-    """Return Z3's answer, or `unknown` if it needs more than `rlimit` resource units.
+def answer_of(
+    solver: Any,
+    rlimit: int | None = None,
+    *,
+    assertions: Sequence[Any] | None,
+    title: str = "",
+    relies_on_sat: bool = False,
+    assumptions: Sequence[Any] = (),
+) -> Any:
+    """Return Z3's answer, and record the query for `--smtlib`. This is the only caller of `solver.check`.
 
-    Z3 uses about a million units per second of CPU time. A limit in seconds could make proofs fail on a busy machine.
+    Args:
+        solver: A solver that already contains the query.
+        rlimit: The limit in resource units, unless the solver is configured with one. Z3 uses about a million units
+            per second of CPU time. A limit in seconds could make proofs fail on a busy machine.
+        assertions: All formulas in the solver, or None if no theorem relies on the answer. `solver.assertions()` is no
+            substitute: it can return formulas that Z3 has already rewritten, even to `false`.
+        title: A description of the query, for the exported file.
+        relies_on_sat: Whether to record the answer "sat" as well as "unsat".
+        assumptions: Literals that are assumed for this call only.
     """
-    solver.set("rlimit", rlimit)
-    answer = solver.check()
+    if rlimit is not None:
+        solver.set("rlimit", rlimit)
+    answer = solver.check(*assumptions)
     if answer == z3.unknown and "interrupt" in str(solver.reason_unknown()):
         raise KeyboardInterrupt  # Z3 has handled the signal of Ctrl-C
+    if assertions is not None and (answer == z3.unsat or (relies_on_sat and answer == z3.sat)):
+        record((*assertions, *assumptions), "unsat" if answer == z3.unsat else "sat", title)
     return answer
 
 
@@ -76,8 +97,9 @@ def ask(query: Query) -> QueryResult:
     """Ask Z3 for a counterexample; if there is none, the goal is proved."""
     solver = z3.Solver()
     solver.set("random_seed", 0)
-    solver.add(*query.hypotheses, z3.Not(query.goal))
-    answer = answer_of(solver, RESOURCES_PER_QUERY)
+    assertions = (*query.hypotheses, z3.Not(query.goal))
+    solver.add(*assertions)
+    answer = answer_of(solver, RESOURCES_PER_QUERY, assertions=assertions, title=query.title, relies_on_sat=True)
     if answer == z3.unsat:
         return QueryResult("proved")
     if answer != z3.sat:

@@ -16,7 +16,7 @@ def test_a_query_ends_after_as_much_work_as_it_may_do() -> None:
     x, y, z = z3.Ints("x y z")
     solver = z3.Solver()
     solver.add(x * x * x + y * y * y + z * z * z == 114)  # nobody knows
-    assert answer_of(solver, rlimit=100_000) == z3.unknown
+    assert answer_of(solver, rlimit=100_000, assertions=None) == z3.unknown
 
 
 def test_no_query_has_a_limit_in_time(monkeypatch: pytest.MonkeyPatch) -> None:

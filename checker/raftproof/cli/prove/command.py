@@ -13,9 +13,10 @@ from raftproof.cli import options as o
 from raftproof.cli.exits import EXIT_CODES
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import StatusLine, status_on_stderr
+from raftproof.cli.prove.export import SMTLIB, prove_and_export
 from raftproof.cli.prove.report import ProofReport, code_report, theorems_report
 from raftproof.errors import UsageError
-from raftproof.files import require_directory, require_writable, write_file
+from raftproof.files import require_writable, write_file
 from raftproof.prove import (
     CodeOptions,
     CodeProof,
@@ -43,7 +44,6 @@ STORED_PROOFS = o.OptionGroup("Stored proofs (with `prove raft`)")
 
 SEED = CODE.option("N", "Random seed of the solver. [default: 0]")
 COMPARE = CODE.flag("Test the prover: run an example of each path on CPython, too.", "--compare")
-SMTLIB = CODE.option("DIR", "Write the proved queries there, in SMT-LIB, for another solver.")
 ELECTION_RULE = QUORUMS.option("FORMULA", "The size of election quorums among n voters. [default: a majority]")
 COMMIT_RULE = QUORUMS.option("FORMULA", "The size of commit quorums. [default: a majority]")
 FIXED_MEMBERS = QUORUMS.flag("Refuse all membership changes, so that smaller quorums are safe.", "--fixed-members")
@@ -99,7 +99,6 @@ def prove(
     mutant: o.MutantOption = None,
     seed: Annotated[int | None, SEED] = None,
     compare: Annotated[bool, COMPARE] = False,
-    smtlib: Annotated[Path | None, SMTLIB] = None,
     election_rule: Annotated[str | None, ELECTION_RULE] = None,
     commit_rule: Annotated[str | None, COMMIT_RULE] = None,
     fixed_members: Annotated[bool, FIXED_MEMBERS] = False,
@@ -108,6 +107,7 @@ def prove(
     write_certificate: Annotated[Path | None, WRITE_CERTIFICATE] = None,
     workers: o.WorkersOption = None,
     ray: o.RayOption = None,
+    smtlib: Annotated[Path | None, SMTLIB] = None,
     json: o.JsonOption = None,
 ) -> int:
     """Prove theorems for clusters of every size.
@@ -142,9 +142,10 @@ def prove(
       raftproof prove code --commit-rule "(n+1)//2" --fixed-members
       raftproof prove liveness --mutant learner-never-campaigns
       raftproof prove raft --cold
+      raftproof prove raft --smtlib queries
     """
     subject = o.one_of("proof", subject, SUBJECTS)
-    of_code = {"--rules": rules, "--mutant": mutant, "--seed": seed, "--smtlib": smtlib}
+    of_code = {"--rules": rules, "--mutant": mutant, "--seed": seed}
     refuse_ignored(subject, list(PROOFS_OF_RULES), of_code | {"--compare": compare or None})
     refuse_ignored(subject, ["raft"], {"--certificate": certificate, "--write-certificate": write_certificate})
     o.require_range("--seed", seed, 0, MAX_SEED)
@@ -153,22 +154,23 @@ def prove(
     quorums.validate(subject)
     quorums.applied_to(variant)
     require_writable(json, write_certificate)
-    require_directory(smtlib, "--smtlib")
-    outcomes = quorums.prove_overlap()
-    if any(each.verdict != "proved" for each in outcomes):
-        return finish(theorems_report(subject, outcomes), json)
-    with tasks_on(workers, ray, partial(code_of, variant)) as tasks:
-        if subject in ("all", "quorum"):
-            outcomes += prove_quorums()
-        if subject in ("all", "raft"):
-            stored = None if cold else certificate or BUILT_IN_CERTIFICATE
-            outcomes += prove_safety(stored, write_certificate, tasks)
-        options = CodeOptions(seed or 0, compare, smtlib and smtlib.absolute())
-        proofs = prove_rules(subject, partial(quorums.applied_to, variant), options, tasks)
-    report = (
-        code_report(subject, outcomes, proofs, variant, quorums.text) if proofs else theorems_report(subject, outcomes)
-    )
-    return finish(report, json)
+
+    def run_proofs() -> ProofReport:
+        outcomes = quorums.prove_overlap()
+        if any(outcome.verdict != "proved" for outcome in outcomes):
+            return theorems_report(subject, outcomes)
+        with tasks_on(workers, ray, partial(code_of, variant)) as tasks:
+            if subject in ("all", "quorum"):
+                outcomes += prove_quorums()
+            if subject in ("all", "raft"):
+                stored = None if cold else certificate or BUILT_IN_CERTIFICATE
+                outcomes += prove_safety(stored, write_certificate, tasks)
+            proofs = prove_rules(subject, partial(quorums.applied_to, variant), CodeOptions(seed or 0, compare), tasks)
+        if proofs:
+            return code_report(subject, outcomes, proofs, variant, quorums.text)
+        return theorems_report(subject, outcomes)
+
+    return finish(prove_and_export(run_proofs, smtlib), json)
 
 
 def finish(report: ProofReport, json: str | None) -> int:

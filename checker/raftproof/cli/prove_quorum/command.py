@@ -10,6 +10,7 @@ from typing import Annotated, Any
 from raftproof.cli import options as o
 from raftproof.cli.exits import EXIT_CODES
 from raftproof.cli.output import print_text, write_document
+from raftproof.cli.prove.export import SMTLIB, prove_and_export
 from raftproof.cli.prove.report import ProofReport, theorems_report
 from raftproof.cli.prove_quorum.report import deployment_report, plan_report, rule_report, smallest_report
 from raftproof.errors import UsageError
@@ -112,6 +113,7 @@ def prove_quorum(
     byzantine: Annotated[str | None, BYZANTINE] = None,
     fixed_members: Annotated[bool, FIXED_MEMBERS] = False,
     picture: Annotated[Path | None, PICTURE] = None,
+    smtlib: Annotated[Path | None, SMTLIB] = None,
     json: o.JsonOption = None,
 ) -> int:
     """Prove that quorums overlap, and find out which failures a deployment survives.
@@ -150,11 +152,12 @@ def prove_quorum(
     """
     given = {name: value for name, value in locals().items() if value is not None and value is not False}
     given.pop("json", None)
+    given.pop("smtlib", None)
     kinds = ("rule", "election_rule", "commit_rule", "read_rule", "write_rule")
     rules = {name: given.pop(name) for name in kinds if name in given}
     rules |= {name: "n // 2 + 1" for name, text in rules.items() if text.strip() in ("majority", "majority(n)")}
     require_writable(json, picture)
-    report = answer(rules, given) if rules or given else theorems_report("quorum", prove_quorums())
+    report = prove_and_export(partial(answer, rules, given), smtlib)
     write_document("proof", report.document, json)
     print_text(report.text, json)
     return EXIT_CODES[report.verdict]
@@ -162,6 +165,8 @@ def prove_quorum(
 
 def answer(rules: Mapping[str, Any], options: Mapping[str, Any]) -> ProofReport:
     """Answer the question that some options ask; both have only those that are given. Raises UsageError."""
+    if not (rules or options):
+        return theorems_report("quorum", prove_quorums())
     question = question_of(rules, options)
     for name in options:
         if name not in OPTIONS_OF[question]:

@@ -8,12 +8,10 @@ from contextvars import copy_context
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import chain
-from pathlib import Path
 from typing import Any, NamedTuple, get_args
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
-from raftproof.files import write_file
 from raftproof.prove.code import argument, conditions
 from raftproof.prove.code.argument import ProofPart
 from raftproof.prove.code.conditions import SymbolicStep
@@ -21,10 +19,10 @@ from raftproof.prove.code.own_fields import own_types
 from raftproof.prove.code.quorums import quorums_of
 from raftproof.prove.code.replay import Refutation, agrees_with_cpython, refutation
 from raftproof.prove.code.spec_state import QUORUMS
-from raftproof.prove.interpreter import smtlib
 from raftproof.prove.interpreter.conversion import type_name
 from raftproof.prove.interpreter.path import Effort, Goal, SourceLine, TooComplexError, UnsupportedError, path
 from raftproof.prove.results import TheoremResult, verdict_of
+from raftproof.prove.smtlib import map_proofs, recording
 from raftproof.tasks import Tasks
 from raftproof.verdict import Verdict
 
@@ -120,12 +118,10 @@ class CodeOptions:
     Attributes:
         seed: The solver's random seed.
         compare: Whether to execute an example of each path on CPython, as a test of the interpreter.
-        smtlib: A directory for the queries, one file for each theorem.
     """
 
     seed: int = 0
     compare: bool = False
-    smtlib: Path | None = None
 
 
 @dataclass
@@ -215,7 +211,7 @@ def prove_in_turn(
     """Prove some theorems, up to the first with a counterexample."""
     results: list[CodeOutcome] = []
     # Z3's search depends on the terms that its process has made before, and so would depend on which worker is free.
-    running: Any = (each for each in (tasks or Tasks()).map(prove, names, in_new_process=True))
+    running: Any = map_proofs(tasks or Tasks(), prove, names, in_new_process=True)
     with closing(running):
         for result in running:
             results.append(result)
@@ -239,12 +235,10 @@ def attempt_theorem(
 ) -> CodeOutcome:
     name = theorem.name
     started = time.perf_counter()
-    path.reset(options.seed, keeps_proofs=options.smtlib is not None)
+    path.reset(options.seed)
     attempt = Attempt(SymbolicStep(rules if isinstance(rules, type) else rules()), options.compare)
-    with deep_recursion():
+    with deep_recursion(), recording(name):
         copy_context().run(attempt.prove, theorem)
-    if options.smtlib and path.proofs is not None:
-        write_file(options.smtlib / f"{name.replace(' ', '')}.smt2", smtlib.script(path.proofs))
     verdict: Verdict = "inconclusive" if attempt.inconclusive_reasons else "proved"
     detail = next(iter(attempt.inconclusive_reasons), "")
     if attempt.refutation:

@@ -9,5 +9,5 @@ Integers, tuples and sets have no bound, and loops need no written invariant. Co
 - `conversion`: symbolic values for real values and for types.
 - `built_ins`: built-in functions. `loops`: variables in loops of any length.
 - `expressions`, `statements` and `calls`: the syntax. Start with `calls.Interpreter`.
-- `examples` finds real values on a path, and `smtlib` exports queries. No proof depends on these two.
+- `examples` finds real values on a path. No proof depends on that module.
 """

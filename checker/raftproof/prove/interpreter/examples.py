@@ -10,7 +10,7 @@ from typing import Any
 
 import z3
 
-from raftproof.prove.interpreter.path import answer_of, assert_all, path
+from raftproof.prove.interpreter.path import assert_all, path
 from raftproof.prove.interpreter.terms import (
     BOOL,
     CARDINALITY,
@@ -24,6 +24,7 @@ from raftproof.prove.interpreter.terms import (
     if_else,
 )
 from raftproof.prove.interpreter.values import DESCENDING, Bytes, ItemRange, Items, RecordValue, Set, Union, Value
+from raftproof.prove.queries import answer_of
 
 RLIMIT = 8_000_000
 PREFERENCE_RLIMIT = 500_000
@@ -68,7 +69,8 @@ class ExampleSearch:
         """Return an example in which some conditions are true, and most of the others; None if none is found."""
         self._solver.push()
         assert_all(self._solver, [self.finite(self._expanded(as_z3(condition))) for condition in conditions])
-        found = PathExample(self, self._solver.model()) if answer_of(self._solver) == z3.sat else None
+        answer = answer_of(self._solver, assertions=None)
+        found = PathExample(self, self._solver.model()) if answer == z3.sat else None
         if found and preferably:
             self._solver.set(rlimit=PREFERENCE_RLIMIT)
             found = self._preferred(preferably) or found
@@ -80,7 +82,7 @@ class ExampleSearch:
         labels = {f"preference {number}": self.finite(condition) for number, condition in enumerate(conditions)}
         assert_all(self._solver, [z3.Implies(z3.Bool(label), condition) for label, condition in labels.items()])
         for _ in range(MAX_CONCESSIONS):
-            answer = answer_of(self._solver, *map(z3.Bool, labels))
+            answer = answer_of(self._solver, assertions=None, assumptions=[z3.Bool(label) for label in labels])
             if answer != z3.unsat:
                 return PathExample(self, self._solver.model()) if answer == z3.sat else None
             # The conditions are in the order of their importance.

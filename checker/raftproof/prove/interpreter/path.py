@@ -30,6 +30,8 @@ from raftproof.prove.interpreter.terms import (
     simplified,
     substitute,
 )
+from raftproof.prove.queries import answer_of
+from raftproof.prove.smtlib import is_recording, record
 
 QUESTION_RLIMIT = 25_000
 """The limit for a question whose answer only makes terms simpler, or saves a path."""
@@ -53,10 +55,6 @@ MIN_ATTEMPTS = 4
 MAX_PATHS = 1_000
 MAX_STATEMENTS = 50_000
 """The most paths of one exploration, and the most statements that one path executes."""
-
-
-Query = tuple[Term, ...]
-"""Assertions for the solver."""
 
 
 class Effort(enum.IntEnum):
@@ -139,17 +137,15 @@ class Path:
         guards: The conditions of the enclosing branches that are merged, not forked.
         binders: The variables of the enclosing loops. Each stands for any round.
         goals: The open goals. The path is proved if it ends without any.
-        proofs: If it is a list, it collects the queries that were unsat, for each path.
     """
 
     def __init__(self) -> None:
         self.reset()
 
-    def reset(self, seed: int = 0, keeps_proofs: bool = False) -> None:
+    def reset(self, seed: int = 0) -> None:
         """Forget everything, and choose the solver's random seed."""
         self.seed = seed
         self.queries = 0
-        self.proofs: list[list[Query]] | None = [] if keeps_proofs else None
         self.executed: set[SourceLine] = set()
         self.plain_classes: set[type] = set()
         self._answers: dict[tuple[Any, ...], tuple[bool, Term]] = {}
@@ -170,8 +166,6 @@ class Path:
         self.name_count = 0
         self._statement_count = 0
         self.set_aside()
-        if self.proofs is not None:
-            self.proofs.append([])
 
     # Forks
 
@@ -190,6 +184,7 @@ class Path:
                 raise RuntimeError("the execution is not repeatable")
             yield
             if not self._waiting:
+                record_simplifications()
                 return
         raise TooComplexError(f"more than {MAX_PATHS:,} paths")
 
@@ -391,14 +386,11 @@ class Path:
         self._solver.push()
         # The axiom has an instance for each pair of sets. Most goals are not about sizes, and do without it at first.
         is_about_sizes = any(symbol.startswith("size!") for symbol in self._symbols[denial.get_id()][0])
-        is_unsat = self._check(self._solver, [*query, AXIOM] if is_about_sizes else query)
+        is_unsat = self._check(self._solver, [*query, AXIOM] if is_about_sizes else query, self._asserted)
         self._solver.pop()
-        assertions = (AXIOM, *self._asserted, *query)
         if effort is Effort.THOROUGH and not is_unsat:
             assertions = (AXIOM, *self.facts, *self._laws_for([*self.facts, denial], set()), denial)
             is_unsat = any(self._check(solver, assertions) for solver in self._further_solvers())
-        if is_unsat and self.proofs is not None:
-            self.proofs[-1].append(assertions)
         return is_unsat
 
     def _further_solvers(self) -> Iterator[Any]:
@@ -408,10 +400,10 @@ class Path:
             if number >= MIN_ATTEMPTS and "incomplete" in solver.reason_unknown():
                 return
 
-    def _check(self, solver: Any, formulas: Iterable[Term]) -> bool:
+    def _check(self, solver: Any, formulas: Sequence[Term], already_asserted: Sequence[Term] = ()) -> bool:
         self.queries += 1
         assert_all(solver, formulas)
-        return bool(answer_of(solver) == z3.unsat)
+        return bool(answer_of(solver, assertions=(*already_asserted, *formulas)) == z3.unsat)
 
     def _laws_for(self, formulas: Iterable[Term], given: set[str]) -> list[Term]:
         """Return the laws of the symbols that formulas need, except the `given` ones; add the symbols to these."""
@@ -433,11 +425,12 @@ def assert_all(solver: Any, formulas: Iterable[Term]) -> None:
         z3.Z3_solver_assert(BOOL.ctx_ref(), solver.solver, formula.ast)
 
 
-def answer_of(solver: Any, *assumptions: Term) -> Any:
-    answer = solver.check(*assumptions)
-    if answer == z3.unknown and "interrupt" in str(solver.reason_unknown()):
-        raise KeyboardInterrupt  # Z3 has handled the signal of Ctrl-C
-    return answer
+def record_simplifications() -> None:
+    """Export each result of Z3's simplifier as a query, because it decides many goals before the solver sees them."""
+    if is_recording():
+        for term, simple in SIMPLIFIED.values():
+            if not is_same(term, simple):
+                record([negation(term == simple)], "unsat", "simplification")
 
 
 path = Path()

@@ -4,5 +4,5 @@
 - Text: `rule_text` reads formulas in n, `system_text` expressions over named servers.
 - Every size, by Z3: `theorems` about majorities, `rules` for your own formulas, `smallest` for the least deployment.
 - One deployment, by the exact `search`: `deployments` and `domains` describe it, `survival` checks it,
-  `plans` changes it, and `etcdctl` has the commands for a plan.
+  `plans` changes it, and `etcdctl` has the commands for a plan. `encoding` exports the search's answers.
 """

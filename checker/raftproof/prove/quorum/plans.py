@@ -11,25 +11,26 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from heapq import heappop, heappush
-from itertools import chain, count
+from itertools import chain, count, pairwise
 from typing import Any, NamedTuple
 
 from raftproof.errors import UsageError
 from raftproof.prove.quorum.deployments import MAX_SERVERS, PATH, Deployment, Rule, names_servers
 from raftproof.prove.quorum.domains import Failure, Loss
-from raftproof.prove.quorum.overlaps import QuorumKind, across_a_change, required_overlaps
+from raftproof.prove.quorum.overlaps import QuorumKind, across_a_change
 from raftproof.prove.quorum.search import QuorumSearch, SearchLimitError
 from raftproof.prove.quorum.survival import (
     SplitQuorums,
     assumptions_of,
-    check_overlaps,
     failures_of,
     inability,
+    overlaps_of,
     required_losses,
     split_quorums,
     usual_losses,
 )
 from raftproof.prove.quorum.systems import all_of
+from raftproof.prove.smtlib import is_recording, recording
 from raftproof.verdict import Verdict
 from raftproof.wording import listed
 
@@ -159,7 +160,26 @@ def plan_change(
     is_found = any(plan.flaw is None for plan in plans)
     verdict: Verdict = "proved" if is_found else "inconclusive" if planner.inconclusive_reason else "refuted"
     reason = planner.inconclusive_reason
-    return PlanResult(verdict, start, end, planner.losses, tuple(plans), planner.has_no_order, reason, zones)
+    result = PlanResult(verdict, start, end, planner.losses, tuple(plans), planner.has_no_order, reason, zones)
+    if result.plan:
+        record_plan(start, result.plan, result.survive)
+    return result
+
+
+def record_plan(start: Deployment, plan: ChangePlan, losses: Sequence[Loss]) -> None:
+    """Repeat the checks of the chosen plan for `--smtlib`, without the many stages that the planner has rejected."""
+    with recording(f"Every stage of the plan is safe ({plan.name})"):
+        if not is_recording():
+            return
+        deployments = [start, *(stage.deployment for stage in plan.stages)]
+        for deployment in deployments:
+            for loss in losses or [Loss()]:
+                failures_of(QuorumSearch(), deployment, loss)
+            for overlap in overlaps_of(deployment):
+                split_quorums(QuorumSearch(), overlap, deployment, deployment)
+        for before, after in pairwise(deployments):
+            for overlap in across_a_change(overlaps_of(before, after)):
+                split_quorums(QuorumSearch(), overlap, before, after)
 
 
 class Planner:
@@ -337,8 +357,7 @@ class Planner:
     def _flaw_of_step(self, before: Deployment, after: Deployment) -> Flaw | None:
         if flaw := self._flaw_of(after) or self._dependence(before, after):
             return flaw
-        has_one_rule = all(each.quorums.get("election") == each.quorums.get("commit") for each in (before, after))
-        for overlap in across_a_change(required_overlaps(after.quorums, has_one_rule)):
+        for overlap in across_a_change(overlaps_of(before, after)):
             if split := split_quorums(self._search, overlap, before, after):
                 return Flaw(f"before and after it, {split}", split)
         return None
@@ -361,8 +380,8 @@ class Planner:
         for loss in self.losses or [Loss()]:
             if lacking := inability(failures_of(self._search, deployment, loss)):
                 yield Flaw(*lacking)
-        for _, split in check_overlaps(self._search, deployment):
-            if split:
+        for overlap in overlaps_of(deployment):
+            if split := split_quorums(self._search, overlap, deployment, deployment):
                 yield Flaw(str(split), split)
 
 

@@ -10,6 +10,7 @@ from raftproof.errors import UsageError
 from raftproof.prove.queries import Query, ask
 from raftproof.prove.quorum.rule_text import RuleText
 from raftproof.prove.quorum.symbolic_int import HOW_TO_WRITE, SymbolicInt, symbolic_int
+from raftproof.prove.smtlib import recording
 from raftspec.quorum import majority
 
 CHECKED_UP_TO = 1_000
@@ -102,7 +103,8 @@ def require_defined(rule: QuorumSizes) -> str:
 
     Return the reason if Z3 gave up, else "".
     """
-    answer = ask(Query("the rule has a value", rule.defined, (n >= 1,), (("n", n),)))
+    with recording("The rules are defined for every n"):
+        answer = ask(Query(f"{rule.text} has a value", rule.defined, (n >= 1,), (("n", n),)))
     if answer.verdict == "refuted":
         servers = least_size(z3.Not(rule.defined), answer.values["n"])
         raise UsageError(f"invalid rule {rule.text}: it divides by zero for n = {servers}")

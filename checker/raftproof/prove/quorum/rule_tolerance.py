@@ -10,6 +10,7 @@ import z3
 from raftproof.prove.queries import Query, ask
 from raftproof.prove.quorum.rule_sizes import CHECKED_UP_TO, QuorumSizes, least_size, n
 from raftproof.prove.quorum.symbolic_int import formula
+from raftproof.prove.smtlib import recording
 from raftspec.quorum import fault_tolerance
 
 ROWS = 9
@@ -87,6 +88,7 @@ def greater(a: Any, b: Any) -> Any:
     return z3.If(a >= b, a, b)
 
 
+@recording("Cluster sizes with a quorum")
 def progress_of(election: QuorumSizes, commit: QuorumSizes) -> Availability:
     exists = greater(election.formula, commit.formula) <= n
     without = tuple(size for size in range(1, CHECKED_UP_TO + 1) if max(election.at(size), commit.at(size)) > size)
@@ -105,6 +107,7 @@ def progress_of(election: QuorumSizes, commit: QuorumSizes) -> Availability:
     return Availability("some", without, from_on if answer.verdict == "proved" else None)
 
 
+@recording("Failures that the rules survive")
 def tolerance_of(election: QuorumSizes, commit: QuorumSizes, progress: Availability) -> Tolerance:
     """Find how many failures leave an election quorum and a commit quorum."""
     survived = n - greater(greater(election.formula, commit.formula), z3.IntVal(0))

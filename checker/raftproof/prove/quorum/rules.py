@@ -38,6 +38,7 @@ from raftproof.prove.quorum.rule_sizes import (
 from raftproof.prove.quorum.rule_tolerance import Availability, Tolerance, greater, progress_of, tolerance_of
 from raftproof.prove.quorum.theorems import sizes_overlap
 from raftproof.prove.results import TheoremResult, in_words, verdict_of
+from raftproof.prove.smtlib import is_recording, record, recording
 from raftproof.verdict import Verdict
 from raftproof.wording import counted
 
@@ -266,10 +267,11 @@ def examine(wanted: Requirement, unsure: str) -> tuple[TheoremResult, DisjointQu
     pair = executed[0] if executed else None
     verdict: Verdict = "refuted"
     if pair is None:
-        if wanted.added or wanted.faulty or wanted.has_third:
-            finding = ask(Query(wanted.name, z3.Not(wanted.may_be_disjoint), (n >= 1,), (("n", n),)))
-        else:
-            finding = follow(sizes_overlap(wanted.first.of, wanted.second.of))
+        with recording(wanted.name):
+            if wanted.added or wanted.faulty or wanted.has_third:
+                finding = ask(Query(wanted.name, z3.Not(wanted.may_be_disjoint), (n >= 1,), (("n", n),)))
+            else:
+                finding = follow(sizes_overlap(wanted.first.of, wanted.second.of))
         verdict = finding.verdict
         detail = finding.detail
         if verdict == "refuted":
@@ -277,6 +279,10 @@ def examine(wanted: Requirement, unsure: str) -> tuple[TheoremResult, DisjointQu
         elif unsure and verdict == "proved":
             verdict = "inconclusive"
             detail = f"Z3 does not know whether the rule has a value for every n ({unsure})"
+    else:
+        with recording(wanted.name):
+            if is_recording():
+                record((n == pair.servers, wanted.may_be_disjoint), "sat", pair.as_clause())
     if pair is not None:
         sizes = [f"{each.servers:,}" for each in executed[1:LISTED_SIZES]] + ["..."] * (len(executed) > LISTED_SIZES)
         detail = f"with {counted(pair.servers, 'server')}, {pair.as_clause()}"

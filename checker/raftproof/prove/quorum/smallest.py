@@ -15,6 +15,7 @@ from raftproof.prove.queries import Query, ask
 from raftproof.prove.quorum.domains import Loss, read_loss
 from raftproof.prove.quorum.overlaps import WITHOUT_ELECTIONS, QuorumKind, required_overlaps, rules_by_kind
 from raftproof.prove.quorum.rule_sizes import QuorumRule, least_size, n, require_defined, sizes_of
+from raftproof.prove.smtlib import recording
 from raftproof.verdict import Verdict
 
 MAX_ZONES = 20
@@ -107,6 +108,7 @@ def smallest_deployment(
     return SmallestResult(losses, tuple(placements), (*assumptions, *[WITHOUT_ELECTIONS] * ("write" in rules)))
 
 
+@recording("The smallest deployment")
 def smallest_in(zones: int, sizes: Mapping[QuorumKind, Any], losses: Sequence[Loss]) -> Placement:
     conditions = [sizes[each.first] + sizes[each.second] > n for each in required_overlaps(sizes, False)]
     for loss in losses:
@@ -115,7 +117,7 @@ def smallest_in(zones: int, sizes: Mapping[QuorumKind, Any], losses: Sequence[Lo
         conditions += [n - lost >= size for size in sizes.values()]
         conditions.append(lost < sizes["write" if "write" in sizes else "commit"])
     is_enough = z3.And(conditions)
-    some = ask(Query("no number of servers is enough", z3.Not(is_enough), (n >= 1,), (("n", n),)))
+    some = ask(Query(f"no number of servers is enough in {zones} zones", z3.Not(is_enough), (n >= 1,), (("n", n),)))
     if some.verdict != "refuted":
         return Placement(zones, "refuted" if some.verdict == "proved" else "inconclusive")
     least = least_size(is_enough, some.values["n"])

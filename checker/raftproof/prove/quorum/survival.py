@@ -10,10 +10,12 @@ from typing import Literal, NamedTuple
 from raftproof.errors import UsageError, unknown_name
 from raftproof.prove.quorum.deployments import Deployment
 from raftproof.prove.quorum.domains import LEVELS, Failure, Level, Loss, Servers, read_loss
+from raftproof.prove.quorum.encoding import encode_disjoint_quorums, encode_failure
 from raftproof.prove.quorum.overlaps import WITHOUT_ELECTIONS, Overlap, QuorumKind, required_overlaps
 from raftproof.prove.quorum.search import QuorumSearch, SearchLimitError
 from raftproof.prove.quorum.systems import QuorumSystem, any_of
 from raftproof.prove.results import TheoremResult, verdict_of
+from raftproof.prove.smtlib import record, recording
 from raftproof.verdict import Verdict
 from raftproof.wording import listed
 
@@ -138,13 +140,14 @@ def check_deployment(
             result.outcomes.append(outcome)
             splits += [split] if split else []
         if deployment.down:
-            failures = failures_of(search, deployment, Loss())
-            result.outcomes.append(survival_outcome(listed(list(deployment.down)), failures, 0))
+            outcome, _ = check_survival(search, deployment, Loss(), listed(list(deployment.down)))
+            result.outcomes.append(outcome)
         for loss in dict.fromkeys((*usual_losses(deployment), *required)):
-            started = time.perf_counter()
-            result.failures[loss] = failures_of(search, deployment, loss)
             if loss in required:
-                result.outcomes.append(survival_outcome(loss, result.failures[loss], time.perf_counter() - started))
+                outcome, result.failures[loss] = check_survival(search, deployment, loss, str(loss))
+                result.outcomes.append(outcome)
+            else:
+                result.failures[loss] = failures_of(search, deployment, loss)
         for ability, fatal in fatal_sets(deployment).items():
             smallest = search.smallest_quorum(fatal)
             result.resilience[ability] = len(deployment.servers) if smallest is None else len(smallest) - 1
@@ -181,11 +184,17 @@ def required_losses(deployment: Deployment, survive: Iterable[Loss | str]) -> li
     return losses
 
 
+def overlaps_of(*deployments: Deployment) -> list[Overlap]:
+    """Return the overlaps that deployments with the same kinds of quorums require."""
+    systems = [deployment.quorums for deployment in deployments]
+    return required_overlaps(systems[0], all(quorums.get("election") == quorums.get("commit") for quorums in systems))
+
+
 def check_overlaps(search: QuorumSearch, deployment: Deployment) -> Iterator[tuple[TheoremResult, SplitQuorums | None]]:
-    quorums = deployment.quorums
-    for overlap in required_overlaps(quorums, quorums.get("election") == quorums.get("commit")):
+    for overlap in overlaps_of(deployment):
         started = time.perf_counter()
-        split = split_quorums(search, overlap, deployment, deployment)
+        with recording(overlap.name):
+            split = split_quorums(search, overlap, deployment, deployment)
         verdict: Verdict = "refuted" if split else "proved"
         seconds = time.perf_counter() - started
         yield (
@@ -197,7 +206,10 @@ def check_overlaps(search: QuorumSearch, deployment: Deployment) -> Iterator[tup
 def split_quorums(search: QuorumSearch, overlap: Overlap, one: Deployment, other: Deployment) -> SplitQuorums | None:
     """Return a quorum of each deployment that break an overlap. A witness has no copy for a reader."""
     useless = {*one.witnesses, *other.witnesses} if "read" in (overlap.first, overlap.second) else ()
-    pair = search.disjoint_quorums(one.usable_quorums[overlap.first], other.usable_quorums[overlap.second], useless)
+    first = one.usable_quorums[overlap.first]
+    second = other.usable_quorums[overlap.second]
+    pair = search.disjoint_quorums(first, second, useless)
+    record(encode_disjoint_quorums(first, second, useless), "unsat" if pair is None else "sat", overlap.name)
     return pair and SplitQuorums(overlap, *pair)
 
 
@@ -216,6 +228,8 @@ def fatal_sets(deployment: Deployment) -> dict[Ability, QuorumSystem]:
 def failures_of(search: QuorumSearch, deployment: Deployment, loss: Loss) -> Failures:
     fatal = fatal_sets(deployment)
     found = {system: search.smallest_failure(system, deployment.domains, loss) for system in set(fatal.values())}
+    for ability, system in fatal.items():
+        record(encode_failure(system, deployment.domains, loss), "unsat" if found[system] is None else "sat", ability)
     return {ability: found[system] for ability, system in fatal.items()}
 
 
@@ -233,12 +247,17 @@ def inability(failures: Failures) -> tuple[str, Failure] | None:
     return f"{when}it {', and '.join(effects)}", smallest
 
 
-def survival_outcome(loss: Loss | str, failures: Failures, seconds: float) -> TheoremResult:
+def check_survival(
+    search: QuorumSearch, deployment: Deployment, loss: Loss, loss_text: str
+) -> tuple[TheoremResult, Failures]:
+    name = f"It survives the loss of {loss_text}"
+    started = time.perf_counter()
+    with recording(name):
+        failures = failures_of(search, deployment, loss)
+    seconds = time.perf_counter() - started
     meaning = "The other servers have every kind of quorum, and every acknowledged write."
     detail, failure = inability(failures) or ("", None)
-    return TheoremResult(
-        f"It survives the loss of {loss}", meaning, "", "refuted" if failure else "proved", seconds, detail
-    )
+    return TheoremResult(name, meaning, "", "refuted" if failure else "proved", seconds, detail), failures
 
 
 def availability_of(search: QuorumSearch, deployment: Deployment, risks: Mapping[str, Fraction]) -> dict[str, Fraction]:

@@ -10,15 +10,18 @@ states the bound.
 from collections.abc import Callable, Iterator
 from functools import total_ordering
 from itertools import count as numbers_from
-from itertools import product
+from itertools import pairwise, product
 from typing import Any
 
 import z3
 
 from raftproof.prove.queries import Argument, Query, QueryResult, Theorem, follow
+from raftproof.prove.quorum.encoding import total
 from raftproof.prove.quorum.overlaps import OF_ONE_RULE
 from raftproof.prove.quorum.symbolic_int import formula
 from raftproof.prove.results import TheoremResult, in_words
+from raftproof.prove.safety.symbolic import conjunction, implication
+from raftproof.prove.smtlib import record
 from raftspec import quorum
 
 n, k, q, f = z3.Ints("n k q f")
@@ -38,7 +41,7 @@ class Regions:
 
     def size(self, condition: Callable[..., bool]) -> Any:
         """Return the number of servers that meet a condition."""
-        return z3.Sum([count for region, count in self._counts.items() if condition(*region)])
+        return total([count for region, count in self._counts.items() if condition(*region)])
 
 
 TWO_QUORUMS_SHARE_A_SERVER = OF_ONE_RULE.name
@@ -300,15 +303,20 @@ def two_zones() -> Iterator[Query]:
         (zone >= 0, other >= 0, n == zone + other, n >= 1),
         (("one zone", zone), ("the other", other)),
     )
-    servers = z3.DeclareSort("Server")
-    is_quorum = z3.Function("is_quorum", z3.SetSort(servers), z3.BoolSort())
-    a, b, one = z3.Consts("a b one", z3.SetSort(servers))
-    overlap = z3.Implies(z3.And(is_quorum(a), is_quorum(b)), z3.SetIntersect(a, b) != z3.EmptySet(servers))
-    rest = z3.SetComplement(one)
+    # Z3's set operations are not standard SMT-LIB, so sets are an uninterpreted sort with a membership predicate.
+    server = z3.Const("server", z3.DeclareSort("Server"))
+    sets = z3.DeclareSort("Servers")
+    is_in = z3.Function("is_in", server.sort(), sets, z3.BoolSort())
+    is_quorum = z3.Function("is_quorum", sets, z3.BoolSort())
+    a, b, one, rest = z3.Consts("a b one rest", sets)
+    share_a_server = z3.Exists([server], z3.And(is_in(server, a), is_in(server, b)))
     yield Query(
         "a zone and the other servers are not both quorums",
         z3.Not(z3.And(is_quorum(one), is_quorum(rest))),
-        (z3.substitute(overlap, (a, one), (b, rest)),),
+        (
+            z3.ForAll([a, b], z3.Implies(z3.And(is_quorum(a), is_quorum(b)), share_a_server)),
+            z3.ForAll([server], is_in(server, rest) == z3.Not(is_in(server, one))),
+        ),
     )
 
 
@@ -370,4 +378,33 @@ def greatest_index() -> QueryResult:
                 held = [sum(rank >= index for rank in ranks) >= needed for index in (found.rank, found.rank + 1)]
                 if held != [True, False]:
                     return QueryResult("refuted", f"indexes {list(ranks)}, quorum {needed}: {found.rank}")
+        record(encode_executions(size), "unsat", f"the result is right for any {size} indexes")
     return QueryResult("proved", f"executed on all orders of the indexes of 1 to {MAX_EXECUTED_SERVERS} servers")
+
+
+def encode_executions(size: int) -> Iterator[Any]:
+    """Yield the results of `greatest_index_held_by` for each order of the indexes, then the denial of the theorem.
+
+    With these formulas, another solver can check that the results are right and that no order is missing.
+    """
+    indexes = [z3.Int(f"index_{server}") for server in range(size)]
+    results = {needed: z3.Int(f"held_by_{needed}") for needed in range(1, size + 1)}
+    executions = []
+    for ranks in product(range(size), repeat=size):
+        if len(set(ranks)) <= max(ranks):
+            continue  # the ranks have a gap, and the same order also occurs without one
+        ascending = pairwise(sorted(range(size), key=ranks.__getitem__))
+        order = [indexes[a] < indexes[b] if ranks[a] < ranks[b] else indexes[a] == indexes[b] for a, b in ascending]
+        arguments: Any = [OpaqueIndex(rank) for rank in ranks]
+        returned = [
+            result == indexes[arguments.index(quorum.greatest_index_held_by(needed, arguments))]
+            for needed, result in results.items()
+        ]
+        executions.append(implication(conjunction(order), conjunction(returned)))
+    yield conjunction(executions)
+
+    def holders(wanted: Any) -> Any:
+        return total([z3.If(index >= wanted, 1, 0) for index in indexes])
+
+    claims = [z3.And(holders(result) >= needed, holders(result + 1) < needed) for needed, result in results.items()]
+    yield z3.Not(conjunction(claims))

@@ -232,7 +232,7 @@ class FiniteSearch:
         solver.add(*self._limits())
         solver.add(*(self._finite.within(sort, constant) for constant, sort in constants.items() if sort != BOOLEAN))
         solver.add(*posed[0].hypotheses.values(), z3.Or(*(z3.Not(one.goal) for one in posed)))
-        if answer_of(solver, RLIMIT) != z3.sat:
+        if answer_of(solver, RLIMIT, assertions=None) != z3.sat:
             return None
         return self._confirmed(obligations, solver.model(), posed[0])
 

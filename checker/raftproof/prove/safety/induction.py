@@ -24,6 +24,7 @@ from raftproof.prove.safety.portfolio import (
     Proof,
     load_certificate,
 )
+from raftproof.prove.smtlib import map_proofs, recording
 from raftproof.tasks import Tasks
 from raftproof.wording import counted
 from raftspec.logic import Specification, SpecificationError
@@ -121,7 +122,7 @@ def prove_raft(
         raise ModelError(f"invalid specification: {wrong[0]}")
     prover = Prover(specification, certificate, progress)
     if tasks and tasks.width > 1 and specification is RAFT:
-        prover.collect(tasks.map(partial(prove_theorem, certificate), range(len(theorems(RAFT)))))
+        prover.collect(map_proofs(tasks, partial(prove_theorem, certificate), range(len(theorems(RAFT)))))
     outcomes = [prover.outcome(theorem) for theorem in theorems(specification)]
     return SafetyProof(specification, (*outcomes, every_action_happens(specification)), prover.found)
 
@@ -198,6 +199,10 @@ class Prover:
                 self._progress(len(self._proved_by_workers), self._count, outcome.name)
 
     def outcome(self, theorem: SafetyTheorem) -> TheoremResult:
+        with recording(theorem.name):
+            return self._prove_theorem(theorem)
+
+    def _prove_theorem(self, theorem: SafetyTheorem) -> TheoremResult:
         started = time.perf_counter() - self._seconds_of_workers.get(theorem.name, 0)
         failed = next((obligation for obligation in theorem.obligations if not self._proves(obligation)), None)
         queries = len(theorem.obligations)

@@ -145,13 +145,15 @@ def derived(
 class EncodedObligation(NamedTuple):
     """An obligation as formulas: the axioms and the named hypotheses must imply the goal.
 
-    `constants` stand for the action's parameters, followed by those for the goal's variables.
+    `constants` stand for the action's parameters, followed by those for the goal's variables. `title` is the name
+    of the proposition.
     """
 
     axioms: tuple[Any, ...]
     hypotheses: Mapping[str, Any]
     goal: Any
     constants: tuple[tuple[Variable, Any], ...]
+    title: str
 
 
 class Encoding:
@@ -212,4 +214,4 @@ class Encoding:
     ) -> EncodedObligation:
         goal, variables = self.symbolic.goal(proposition.formula, scope)
         given = {name: formula_of(formula) for name, formula in hypotheses.items()}
-        return EncodedObligation(self.axioms, given, formula_of(goal), (*parameters, *variables))
+        return EncodedObligation(self.axioms, given, formula_of(goal), (*parameters, *variables), proposition.name)

@@ -134,7 +134,7 @@ def few_hypotheses(posed: EncodedObligation, among: Iterable[str], strategy: Str
     for label, name in labels.items():
         solver.assert_and_track(posed.hypotheses[name], label)
     solver.add(*posed.axioms, z3.Not(posed.goal))
-    if answer_of(solver, MEDIUM_RLIMIT) != z3.unsat:
+    if answer_of(solver, MEDIUM_RLIMIT, assertions=None) != z3.unsat:
         return None
     return tuple(sorted(labels[str(label)] for label in solver.unsat_core()))
 
@@ -142,8 +142,9 @@ def few_hypotheses(posed: EncodedObligation, among: Iterable[str], strategy: Str
 def is_proved(posed: EncodedObligation, support: Iterable[str], strategy: Strategy, rlimit: int, seed: int = 0) -> bool:
     """Return whether Z3 proves the goal from the axioms and the given hypotheses."""
     solver = strategy.solver(seed)
-    solver.add(*posed.axioms, *(posed.hypotheses[name] for name in support), z3.Not(posed.goal))
-    return bool(answer_of(solver, rlimit) == z3.unsat)
+    assertions = (*posed.axioms, *(posed.hypotheses[name] for name in support), z3.Not(posed.goal))
+    solver.add(*assertions)
+    return bool(answer_of(solver, rlimit, assertions=assertions, title=posed.title) == z3.unsat)
 
 
 # Stored proofs

@@ -1,0 +1,41 @@
+"""The option --smtlib, which all `prove` commands share."""
+
+from collections.abc import Callable
+from pathlib import Path
+
+from raftproof.cli import options as o
+from raftproof.cli.prove.report import ProofReport
+from raftproof.files import require_directory
+from raftproof.prove import collect_queries
+from raftproof.wording import counted
+
+SMTLIB = o.OUTPUT.option("DIR", "Write each theorem's queries to this directory, in SMT-LIB, for another solver.")
+
+
+def prove_and_export(prove: Callable[[], ProofReport], directory: Path | None) -> ProofReport:
+    """Run a proof. With a directory, also export the queries, and add what was exported to the report."""
+    if directory is None:
+        return prove()
+    require_directory(directory, "--smtlib")
+    with collect_queries() as collected:
+        report = prove()
+    verdicts = {theorem["name"]: theorem["status"] for theorem in report.document["theorems"]}
+    files = collected.write(directory, verdicts)
+    exported = {file.theorem for file in files}
+    without_queries = [name for name, verdict in verdicts.items() if verdict == "proved" and name not in exported]
+    other_files = set(directory.glob("*.smt2")) - {file.path for file in files}
+
+    queries = counted(sum(file.queries for file in files), "query", "queries")
+    lines = [report.text, "", f"SMT-LIB: wrote {queries} in {counted(len(files), 'file')} to {directory}."]
+    if other_files:
+        lines.append(f"The directory also contains {counted(len(other_files), '.smt2 file')} from before this run.")
+    if report.verdict != "proved":
+        lines.append(f"The verdict is {report.verdict}, so the exported queries are not a complete proof.")
+    if without_queries:
+        lines.append("These theorems were proved without a solver query, so another solver cannot confirm them:")
+        lines += [f"- {name}" for name in without_queries]
+    summary = {
+        "files": [{"theorem": file.theorem, "path": str(file.path), "queries": file.queries} for file in files],
+        "proved_without_queries": without_queries,
+    }
+    return ProofReport(report.verdict, report.document | {"smtlib": summary}, "\n".join(lines))

@@ -1,0 +1,97 @@
+"""Gives exported SMT-LIB files to cvc5. All limits are in resource units, so the counts do not depend on the load."""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+import cvc5
+
+Options = Mapping[str, str]
+
+STATUS = "(set-info :status "
+
+THOROUGH: Sequence[Options] = ({"rlimit-per": "20000"}, {"rlimit-per": "200000", "enum-inst": "true"})
+"""cvc5 gives up when no pattern of a quantifier matches. The second attempt then enumerates instances."""
+
+ARITHMETIC: Sequence[Options] = ({"rlimit-per": "5000000", "enum-inst": "true"},)
+"""For quorums, where every query must be confirmed."""
+
+QUICK: Sequence[Options] = ({"rlimit-per": "20000", "simplification": "none"},)
+"""For the tens of thousands of queries about the code. Preprocessing each of them costs more than it saves."""
+
+
+class Answer(NamedTuple):
+    line: int
+    title: str
+    expected: str
+    actual: str
+
+
+class Session:
+    """A cvc5 solver that executes SMT-LIB commands, and rejects everything that is not in the standard."""
+
+    def __init__(self, options: Options) -> None:
+        self._solver = cvc5.Solver(cvc5.TermManager())
+        for name, value in {"strict-parsing": "true", **options}.items():
+            self._solver.setOption(name, value)
+        self._symbols = cvc5.SymbolManager(self._solver.getTermManager())
+
+    def check(self, commands: Iterable[str]) -> str:
+        """Execute some commands and a check-sat; return "sat", "unsat" or "unknown"."""
+        parser = cvc5.InputParser(self._solver, self._symbols)
+        parser.setStringInput(cvc5.InputLanguage.SMT_LIB_2_6, "\n".join(commands) + "\n", "query")
+        while not (command := parser.nextCommand()).isNull():
+            error = command.invoke(self._solver, self._symbols)
+            assert not error, error
+        return str(self._solver.checkSat()).split()[0]
+
+
+def answer_queries(file: Path, attempts: Sequence[Options]) -> Iterator[Answer]:
+    """Yield cvc5's answer for each query.
+
+    The first attempt runs the file incrementally, as it is written. After an "unknown", each further attempt gives that
+    query alone to a new solver. cvc5 never sees the expected status.
+    """
+    first, *retries = attempts
+    session = Session({"incremental": "true", **first})
+    pending: list[str] = []
+    stack: list[list[str]] = [[]]
+    title = expected = ""
+    for number, line in enumerate(file.read_text(encoding="utf-8").splitlines(), 1):
+        if line.startswith("; "):
+            title = line.removeprefix("; ")
+        elif line.startswith(STATUS):
+            expected = line.removeprefix(STATUS).removesuffix(")")
+        elif line == "(check-sat)":
+            answer = session.check(pending)
+            for options in retries:
+                if answer == "unknown":
+                    alone = Session({"incremental": "false", **options})
+                    answer = alone.check(command for level in stack for command in level)
+            yield Answer(number, title, expected, answer)
+            pending.clear()
+            title = expected = ""
+        else:
+            pending.append(line)
+            if line == "(push 1)":
+                stack.append([])
+            elif line.startswith("(pop "):
+                del stack[-int(line.removeprefix("(pop ").removesuffix(")")) :]
+            else:
+                stack[-1].append(line)
+
+
+def second_opinion(files: Iterable[Path], attempts: Sequence[Options]) -> Counter[str]:
+    """Count the "confirmed" and the "unknown" queries. Fail if cvc5 contradicts the expected status of any query.
+
+    Simplifications are counted separately: they are so many and so easy that they would hide the other queries.
+    """
+    counts: Counter[str] = Counter()
+    for file in files:
+        for line, title, expected, answer in answer_queries(file, attempts):
+            assert expected in ("sat", "unsat"), f"{file}:{line}: the query lacks a status"
+            assert answer in (expected, "unknown"), f"{file}:{line}: cvc5 contradicts {expected} with {answer}"
+            result = "confirmed" if answer == expected else "unknown"
+            counts[f"{result} simplifications" if title == "simplification" else result] += 1
+    return counts
