@@ -8,8 +8,7 @@
 # make lint-pages   check the types of the scripts for the browser; needs Node.js
 # make bench  measure the explorers, also against Stateright if Rust is installed
 # make docs   build the documentation as a site, in site/
-# make wheel  build the wheel, install it without extras, and try it
-# make library   install the library alone, and run its tutorial and its examples there
+# make release   build the wheels and sdists in dist/, and try them in a clean environment; publishes nothing
 # make lock   choose the newest versions of the dependencies, in constraints.txt
 # make proto  generate the messages of the API from their .proto files
 
@@ -23,7 +22,7 @@ PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check --constr
 # Without cached bytecode, each of the many processes of the tests would compile the sources again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: run install test thorough thorough-list coverage kubernetes lint lint-pages bench docs wheel library lock proto clean
+.PHONY: run install test thorough thorough-list coverage kubernetes lint lint-pages bench docs release lock proto clean
 
 run: install
 	@$(BIN)/raftproof demo
@@ -64,22 +63,23 @@ docs: $(VENV)/installed-docs
 	NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build
 
 # Without constraints.txt: users get the newest dependencies.
-wheel:
-	rm -rf build/wheel
-	$(PYTHON) -m venv build/wheel
-	build/wheel/bin/pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir build/wheel .
-	build/wheel/bin/pip install --quiet --disable-pip-version-check build/wheel/*.whl
-	build/wheel/bin/python -I tests/system/bare_wheel.py
+RELEASE_INSTALL := $(BIN)/python -m pip --python build/release/bin/python install --quiet --disable-pip-version-check --no-compile
 
-library: $(VENV)/installed-dev
-	rm -rf build/library
-	$(PYTHON) -m venv --without-pip build/library
-	$(BIN)/python -m pip --python build/library/bin/python install --quiet --disable-pip-version-check ./impl
-	LIBRARY_PYTHON=$(CURDIR)/build/library/bin/python $(BIN)/python -m pytest --quiet tests/system/library -m "not thorough"
+# `build` makes each wheel from its sdist. The library is tried first, while the tools' dependencies are still absent.
+release: $(VENV)/installed-dev
+	rm -rf dist build/release
+	for project in spec impl .; do $(BIN)/python -m build --no-isolation --outdir dist $$project || exit; done
+	$(BIN)/python tests/system/release_files.py
+	$(BIN)/python -m venv --without-pip build/release
+	$(RELEASE_INSTALL) dist/raftspec-*.whl dist/raftimpl-*.whl
+	LIBRARY_PYTHON="$(CURDIR)/build/release/bin/python" $(BIN)/python -m pytest --quiet tests/system/library -m "not thorough"
+	$(RELEASE_INSTALL) dist/*.whl
+	build/release/bin/python -I tests/system/bare_wheel.py
 
 lock: | $(VENV)/python-is-new-enough
 	$(PIP) uv
 	$(BIN)/uv pip compile --quiet --upgrade --universal --python-version 3.11 --all-extras --no-annotate \
+		--no-emit-package raftimpl --no-emit-package raftspec \
 		--custom-compile-command "make lock" --output-file constraints.txt pyproject.toml
 
 proto: $(VENV)/installed-dev
@@ -107,4 +107,4 @@ $(VENV)/installed-docs: pyproject.toml constraints.txt | $(VENV)/python-is-new-e
 	@touch $(VENV)/installed $@
 
 clean:
-	rm -rf $(VENV) build site .mypy_cache .pytest_cache .ruff_cache .hypothesis .import_linter_cache .coverage
+	rm -rf $(VENV) build dist site .mypy_cache .pytest_cache .ruff_cache .hypothesis .import_linter_cache .coverage

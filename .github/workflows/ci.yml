@@ -45,8 +45,8 @@ jobs:
           python-version: "3.15"
       - run: make test
 
-  wheel:
-    name: The bare wheel on Python ${{ matrix.python }}
+  release:
+    name: The release files on Python ${{ matrix.python }}
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     strategy:
@@ -58,7 +58,7 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: ${{ matrix.python }}
-      - run: make wheel
+      - run: make release
 
   macos:
     name: The library on macOS
@@ -69,7 +69,9 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
-      - run: make library
+      - run: make .venv/installed-dev
+      - run: python -m venv --without-pip build/library && pip --python build/library/bin/python install ./impl
+      - run: LIBRARY_PYTHON="$PWD/build/library/bin/python" .venv/bin/python -m pytest tests/system/library -m "not thorough"
       - run: >-
           .venv/bin/python -m pytest tests/checker/torture/state_machine
           tests/impl/node/test_{api,blocking,disk_machine,operations}.py -m "not thorough"

@@ -32,7 +32,7 @@ jobs:
       matrix:
         part: ${{ fromJSON(needs.parts.outputs.names) }}
     env:
-      ALLOWED_SKIPS: shared/data|only root|may not mount
+      ALLOWED_SKIPS: shared/data|only root|may not mount|of .make release
       TLA2TOOLS: ${{ github.workspace }}/build/tla2tools.jar
     steps:
       - uses: actions/checkout@v4

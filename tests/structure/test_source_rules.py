@@ -203,5 +203,6 @@ def test_every_rule_of_raft_names_its_source() -> None:
             assert any(word in text for word in ("section", "Figure", "thesis", "AppendEntries")), name
 
 
-def test_the_library_and_the_tools_have_one_version() -> None:
-    assert importlib.import_module("raftimpl").__version__ == importlib.import_module("raftproof.version").__version__
+def test_all_distributions_have_one_version() -> None:
+    modules = ("raftspec", "raftimpl", "raftproof.version")
+    assert len({importlib.import_module(module).__version__ for module in modules}) == 1

@@ -1,4 +1,4 @@
-"""Try the installed wheel, without extras and without the sources: `make wheel` runs this script.
+"""Try the installed wheel, without extras and without the sources: `make release` runs this script.
 
 It finds data files that the wheel lacks, and dependencies that only the tests install.
 """

@@ -5,10 +5,10 @@ import json
 from collections.abc import Sequence
 from functools import partial
 from http import HTTPStatus
-from importlib.metadata import version
 
 from prometheus_client import generate_latest
 
+from raftimpl import __version__
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.metrics import METRICS_TYPE, Metrics
 from raftimpl.etcd.probes import PROBES, health_methods, probe
@@ -34,7 +34,7 @@ from raftimpl.store.errors import RequestError
 STOP_CHECK_S = 0.01
 """Time between checks whether all calls have ended."""
 
-VERSIONS = {"etcdserver": ETCD_VERSION, "etcdcluster": "3.5.0", "raftproof": version("raftproof")}
+VERSIONS = {"etcdserver": ETCD_VERSION, "etcdcluster": "3.5.0", "raftproof": __version__}
 """The etcd versions that clients check, and the version of raftproof."""
 
 PAGES = ("/version", "/metrics", *PROBES)

@@ -1,1 +1,1 @@
-"""Programs that use the library, as processes. `make library` runs them with the light install alone."""
+"""Programs that use the library, as processes. `make release` runs them with the light install alone."""

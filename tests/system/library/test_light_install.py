@@ -1,4 +1,4 @@
-"""The distribution raftimpl has the library, and nothing else."""
+"""The distribution raftimpl installs without the tools and their dependencies."""
 
 import json
 import subprocess
@@ -14,15 +14,15 @@ LISTING = """
 import importlib.metadata, importlib.util, json, sysconfig
 import raftimpl.node, raftimpl.node.metrics, raftimpl.node.salvage
 versions = {each.name.replace("_", "-"): each.version for each in importlib.metadata.distributions()}
-found = [name for name in ("raftproof", "raftimpl.etcd", "raftimpl.server") if importlib.util.find_spec(name)]
+found = bool(importlib.util.find_spec("raftproof"))
 print(json.dumps([versions, found, sysconfig.get_path("purelib")]))
 """
 
 
-@pytest.mark.skipif(sys.executable == PYTHON, reason="needs the environment of `make library`")
+@pytest.mark.skipif(sys.executable == PYTHON, reason="needs the environment of `make release`")
 def test_it_has_three_dependencies_and_less_than_10_mb() -> None:
     versions, found, directory = json.loads(subprocess.check_output([PYTHON, "-I", "-c", LISTING]))
-    assert versions.keys() == {"raftimpl", "msgspec", "prometheus-client", "structlog"}
-    assert versions["raftimpl"] == __version__
+    assert versions.keys() == {"raftimpl", "raftspec", "msgspec", "prometheus-client", "structlog"}
+    assert versions["raftimpl"] == versions["raftspec"] == __version__
     assert not found
     assert sum(file.stat().st_size for file in Path(directory).rglob("*")) < 10_000_000

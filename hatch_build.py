@@ -1,0 +1,83 @@
+"""A build hook that decides how our distributions refer to each other.
+
+raftproof needs raftimpl, and both need raftspec. In a clone, pyproject.toml names these *siblings* by path, so that an
+installer never fetches them from a registry, where the names may belong to a stranger. A path is wrong in three cases:
+
+- An sdist leaves this machine, so it pins the siblings to its own version. Wheels built from it inherit the pins.
+- An editable install uses the siblings' sources in place. Installed copies would hide later edits from the checker.
+- pip deletes its checkout of a Git URL but caches the wheel, so that wheel refers to the repository.
+"""
+
+import re
+import subprocess
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+from hatchling.builders.hooks.plugin.interface import BuildHookInterface
+
+CLONE = Path(__file__).resolve().parent
+
+SIBLING = re.compile(r'(?P<name>raft(?P<directory>spec|impl)) ?@ [^"]+')
+
+CLONE_ONLY = "\n# The rest of this file applies only to a clone"
+
+PREFER_SOURCES = (
+    "import sys; "
+    "site_packages = next((index for index, path in enumerate(sys.path) if path.endswith('-packages')), 0); "
+    "sys.path[site_packages:site_packages] = {directories!a}\n"
+)
+"""A .pth file that puts directories before site-packages, but after PYTHONPATH."""
+
+
+class SiblingsHook(BuildHookInterface):
+    """Rewrites the requirements on siblings before hatchling writes the metadata."""
+
+    def initialize(self, version: str, build_data: dict[str, Any]) -> None:
+        self.scratch = TemporaryDirectory()
+        # Hatchling has an interface for adding requirements but not for replacing them, so we edit its list in place.
+        requirements = self.metadata.core.dependencies
+        if self.target_name == "sdist":
+            pin = rf"\g<name>=={self.metadata.version}"
+            requirements[:] = [SIBLING.sub(pin, requirement) for requirement in requirements]
+            self.replace_pyproject(pin, build_data["force_include"])
+        elif version == "editable":
+            requirements[:] = [requirement for requirement in requirements if not SIBLING.match(requirement)]
+            # uv resolves requirements without running this hook, so it installs the copies anyway.
+            directories = [str(Path(self.root, name).resolve()) for name in self.build_config.dev_mode_dirs]
+            content = PREFER_SOURCES.format(directories=directories)
+            self.add_file(f"{self.metadata.name}_sources.pth", content, build_data["force_include_editable"])
+        elif url := temporary_checkout_url():
+            reference = rf"\g<name> @ {url}#subdirectory=\g<directory>"
+            requirements[:] = [SIBLING.sub(reference, requirement) for requirement in requirements]
+
+    def replace_pyproject(self, pin: str, included: dict[str, str]) -> None:
+        """Give the sdist a pyproject.toml that needs neither the clone nor this hook."""
+        original = Path(self.root, "pyproject.toml")
+        portable, _ = original.read_text(encoding="utf-8").split(CLONE_ONLY)
+        included.pop(str(original), None)
+        included.pop(str(Path(self.root, "hatch_build.py")), None)
+        self.add_file(original.name, SIBLING.sub(pin, portable), included)
+
+    def add_file(self, name: str, content: str, included: dict[str, str]) -> None:
+        path = Path(self.scratch.name, name)
+        path.write_text(content, encoding="utf-8")
+        included[str(path)] = name
+
+    def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
+        self.scratch.cleanup()
+
+
+def temporary_checkout_url() -> str | None:
+    """Return the Git URL of the current commit if pip has made this clone; otherwise None."""
+    made_by_pip = re.search(r"/pip-(req-build-\w+|(install|wheel|download)-\w+/[^/]+)$", CLONE.as_posix())
+    if not made_by_pip or not (CLONE / ".git").exists():
+        return None
+    origin = git("config", "remote.origin.url")
+    if re.match(r"https?://[^/]*@", origin):  # never copy an access token into the wheel's metadata
+        return None
+    return f"git+{origin}@{git('rev-parse', 'HEAD')}"
+
+
+def git(*arguments: str) -> str:
+    return subprocess.check_output(["git", *arguments], cwd=CLONE, text=True).strip()

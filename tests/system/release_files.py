@@ -1,0 +1,71 @@
+"""Inspect the wheels and sdists in dist/, and the requirements of the clone: `make release` runs this script."""
+
+import re
+import subprocess
+import sys
+import tarfile
+from collections import Counter
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from zipfile import ZipFile
+
+from raftproof.version import __version__
+
+ROOT = Path(__file__).resolve().parents[2]
+
+PROJECTS = {"raftspec": ROOT / "spec", "raftimpl": ROOT / "impl", "raftproof": ROOT}
+SIBLINGS = {"raftspec": [], "raftimpl": ["raftspec"], "raftproof": ["raftimpl", "raftspec"]}
+
+
+def read_wheel(directory: Path, name: str) -> tuple[list[str], str]:
+    """Return the file names and the metadata of a distribution's wheel."""
+    with ZipFile(directory / f"{name}-{__version__}-py3-none-any.whl") as wheel:
+        return wheel.namelist(), wheel.read(f"{name}-{__version__}.dist-info/METADATA").decode()
+
+
+def required_siblings(metadata: str) -> list[str]:
+    return re.findall(r"^Requires-Dist:(raft.*)$", metadata.replace(" ", ""), re.MULTILINE)
+
+
+def check_release_files(name: str) -> None:
+    stem = f"{name}-{__version__}"
+    files, wheel_metadata = read_wheel(ROOT / "dist", name)
+    directories = Counter(file.partition("/")[0] for file in files)
+    assert directories.keys() == {name, f"{stem}.dist-info"}, f"{name} must own only its package: {directories}"
+    assert f"{stem}.dist-info/licenses/LICENSE" in files, f"{name} lacks the license"
+    with tarfile.open(ROOT / f"dist/{stem}.tar.gz") as sdist:
+        sdist_metadata = sdist.extractfile(f"{stem}/PKG-INFO").read().decode()
+    for metadata in (wheel_metadata, sdist_metadata):
+        required = required_siblings(metadata)
+        assert required == [f"{sibling}=={__version__}" for sibling in SIBLINGS[name]], f"{name} requires {required}"
+
+
+def check_clone(name: str) -> None:
+    """A wheel built in the clone has the same files as the released wheel, but takes its siblings from the clone."""
+    paths = [f"{sibling}@{PROJECTS[sibling].as_uri()}" for sibling in SIBLINGS[name]]
+    files, metadata = build_in_clone(name, "wheel:standard")
+    assert required_siblings(metadata) == paths, f"in a clone, {name} requires {required_siblings(metadata)}"
+    released, _ = read_wheel(ROOT / "dist", name)
+    assert set(files) == set(released), f"the sdist of {name} differs in {set(files) ^ set(released)}"
+    files, metadata = build_in_clone(name, "wheel:editable")
+    assert not required_siblings(metadata), f"an editable {name} would use stale copies of its siblings"
+    assert f"{name}_sources.pth" in files, f"installed copies would hide the sources of an editable {name}"
+
+
+def build_in_clone(name: str, target: str) -> tuple[list[str], str]:
+    with TemporaryDirectory() as directory:
+        command = [sys.executable, "-m", "hatchling", "build", "--target", target, "--directory", directory]
+        subprocess.run(command, cwd=PROJECTS[name], stdout=subprocess.DEVNULL, check=True)
+        return read_wheel(Path(directory), name)
+
+
+def main() -> None:
+    for name in PROJECTS:
+        check_release_files(name)
+        if SIBLINGS[name]:
+            check_clone(name)
+        print(f"ok  {name} {__version__}")
+
+
+if __name__ == "__main__":
+    main()
