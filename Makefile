@@ -1,7 +1,8 @@
 # make run    install, then check a small cluster, prove the specification, and judge a faulty Raft
 # make test   install what the tests need, and run those that find each kind of bug once
 # make thorough   run all tests with all their cases, for hours; PART=NAME runs one part, of at most 15 minutes
-# make thorough-list   describe the parts
+#                 PART=core runs what a change to the core needs; PART=oldest, the part that passed longest ago
+# make thorough-list   describe the parts, and show when each last passed
 # make kubernetes   build kube-apiserver, and run it on raftproof and on etcd; needs Go
 # make coverage   make test, and write to build/coverage which lines ran
 # make lint   ruff, mypy --strict, and the rules for imports

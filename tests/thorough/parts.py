@@ -83,6 +83,9 @@ SUBJECTS = (
     Part("docs", "the commands in the documents, and the site", ("structure", "thorough", "system/test_site.py")),
 )
 
+CORE = ("proof", "liveness", "mutants", "suite", "torture")
+"""The subjects that a change to the core needs: `make thorough PART=core`."""
+
 PARTS = {part.name: part for subject in SUBJECTS for part in (subject._replace(shard=n) for n in range(subject.shards))}
 
 

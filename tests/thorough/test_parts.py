@@ -8,7 +8,7 @@ import pytest
 
 from tests.conftest import ROOT
 from tests.thorough import __main__ as runner
-from tests.thorough.parts import PARTS, SUBJECTS, is_within, select
+from tests.thorough.parts import CORE, PARTS, SUBJECTS, is_within, select
 
 pytest_plugins = ["pytester"]
 
@@ -41,19 +41,28 @@ def test_the_tests_that_ci_names_exist() -> None:
     assert set() < set(named) <= set(TEST_IDS)
 
 
+def test_core_stands_for_existing_subjects() -> None:
+    assert {part.subject for part in runner.find_parts("core")} == set(CORE)
+
+
 def test_a_failed_part_does_not_stop_the_others(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(runner, "pytest_command", lambda part: ["false" if part.name == "suite-1" else "true"])
-    monkeypatch.setattr(sys, "argv", ["thorough", "suite", "docs"])
+    monkeypatch.setattr(runner, "ROOT", tmp_path)  # these fake passes must not reach the real record
+    monkeypatch.setattr(runner, "pytest_command", lambda part: ["false" if part.name == "proof-1" else "true"])
+    monkeypatch.setattr(sys, "argv", ["thorough", "proof", "docs"])
     assert runner.main() == 1
     summary = capsys.readouterr().out.rpartition("\n\n")[2]
-    assert re.match(r"suite-1 .* FAILED: see build/thorough/suite-1\nsuite-2 .* passed\n", summary)
-    assert re.search(r"\ndocs .* passed\n$", summary)
+    assert re.match(r"proof-1 .* FAILED: see build/thorough/proof-1\nproof-2 .* passed", summary)
+    assert re.search(r"\ndocs .* passed.*\n$", summary)
 
 
 KILLED = """
 import os
+import pytest
+
+def test_skips():
+    pytest.skip("needs Go")
 
 def test_fails():
     assert 1 + 1 == 3
@@ -73,4 +82,5 @@ def test_a_run_that_is_killed_leaves_its_failures(pytester: pytest.Pytester, mon
     failures = Path("results/failures.txt").read_text(encoding="utf-8")
     assert failures.startswith("=== THOROUGH=1 pytest --hypothesis-seed=7 test_killed.py::test_fails\n")
     assert "assert (1 + 1) == 3" in failures
+    assert Path("results/skipped.txt").read_text(encoding="utf-8") == "test_killed.py::test_skips: Skipped: needs Go\n"
     assert Path("results/durations.txt").read_text(encoding="utf-8").endswith(" s  test_killed.py::test_fails\n")
