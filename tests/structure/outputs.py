@@ -6,9 +6,17 @@ MEASURED = re.compile(r"\b(took|peak memory|by Z3)\b.*|\d+\.\d+ s\b.*|(?<=states
 
 
 def is_shown(shown: str, out: str) -> bool:
-    """Return whether an output is as a document shows it, but for measured figures and omitted lines."""
-    pattern = "".join("(?:.*\n)*?" if line == "..." else re.escape(line) + "\n" for line in lines_of(shown))
+    """Return whether an output is as a document shows it, but for measured figures and omissions.
+
+    A line "..." stands for any number of lines. Within a line, "..." stands for one number.
+    """
+    pattern = "".join("(?:.*\n)*?" if line == "..." else line_pattern(line) for line in lines_of(shown))
     return re.fullmatch(pattern, "".join(line + "\n" for line in lines_of(out))) is not None
+
+
+def line_pattern(line: str) -> str:
+    number_or_dots = r"(?: *\d[\d,]*|\.\.\.)"  # the output itself may contain three dots
+    return number_or_dots.join(map(re.escape, line.split("..."))) + "\n"
 
 
 def lines_of(text: str) -> list[str]:

@@ -42,6 +42,11 @@ INSTEAD = {
     "make test": "true",  # this is one of its tests
     "source .venv/bin/activate": "true",
 }
+QUICK_DOCUMENTS = ("README", "run", "job-queue", "judge")
+VOLATILE_NUMBER = re.compile(
+    r"\d+ (?:theorems|queries|states)|after \d+ steps|(?:[Ss]tep|request|walk) \d+|^ *\d+\. [sp]?\d", re.MULTILINE
+)
+"""Numbers that change with a new theorem, another seed or another search order."""
 CONTINUED = "<continued>"
 CLUSTER_STOP_SECONDS = 60
 
@@ -52,16 +57,21 @@ def examples(path: Path) -> list[re.Match[str]]:
     return [block for block in found if not (block["note"] or "").startswith(("not run:", "tested in"))]
 
 
+def test_only_examples_that_run_in_ci_show_volatile_numbers() -> None:
+    """Anywhere else, the number would go stale unnoticed. Write "..." in its place."""
+    in_ci = re.findall(r"test_examples_print_the_shown_output\\\[\{(.*)\}", (ROOT / ".ci/run").read_text("utf-8"))
+    checked = {*QUICK_DOCUMENTS, *in_ci[0].split(",")}
+    for path in DOCUMENTS:
+        for block in examples(path):
+            if "judge trace" in block["code"]:  # its step numbers are positions in a committed file
+                continue
+            if block["note"] == "slow" or path.stem not in checked:
+                assert VOLATILE_NUMBER.findall(block["shown"] or "") == [], f"{path}: {block['code']}"
+
+
 @pytest.mark.parametrize(
     "path",
-    thorough_except(
-        [path for path in DOCUMENTS if examples(path)],
-        "README",
-        "run",
-        "job-queue",
-        "judge",
-        key=lambda path: path.stem,
-    ),
+    thorough_except([path for path in DOCUMENTS if examples(path)], *QUICK_DOCUMENTS, key=lambda path: path.stem),
     ids=lambda path: path.stem,
 )
 def test_examples_print_the_shown_output(
@@ -156,7 +166,7 @@ def renew(shown: str, out: str) -> str:
             if position > following and kept[-1:] != ["..."]:
                 kept.append("...")
             following = position + 1
-        kept.append(line if line == "..." else lines[position])
+        kept.append(line if line == "..." or ("..." in line and is_shown(line, lines[position])) else lines[position])
     if following < len(lines) and kept[-1] != "...":
         kept.append("...")
     return "\n".join(kept) + "\n"
@@ -168,6 +178,13 @@ def test_a_renewed_output_marks_the_lines_that_it_leaves_out() -> None:
     assert renewed == "head\nstep 1\n...\nstep 3\n...\n"
     assert is_shown(renewed, out)
     assert renew("head\n...\ntail\nno longer printed\n", out) == "head\n...\ntail\n"
+
+
+def test_dots_within_a_line_stand_for_a_number() -> None:
+    shown = "all ... theorems\n...\n"
+    assert is_shown(shown, "all 27 theorems\n")
+    assert not is_shown(shown, "all but 2 theorems\n")
+    assert renew(shown, "all 27 theorems\ntail\n") == shown
 
 
 @contextlib.contextmanager

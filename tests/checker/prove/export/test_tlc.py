@@ -23,13 +23,16 @@ from raftspec.logic.evaluator import FormulaEvaluator, State
 from raftspec.proof import RAFT
 from raftspec.universe import cluster
 
-FOUND_BY_TLC = [
-    (TlcModel(servers=2, terms=1, indexes=1, with_changes=False), 1_051, 17),
-    (TlcModel(servers=2, terms=2, indexes=0, with_changes=False), 2_713, 18),
-    (TlcModel(when_appended=True), 3_091, 20),
-    (TlcModel(), 23_653, 21),
-]
-"""Models, their numbers of distinct states, and the depth of the search."""
+FOUND_BY_TLC = {
+    "smallest": (TlcModel(servers=2, terms=1, indexes=1, with_changes=False), 1_051, 17),
+    "two-terms": (TlcModel(servers=2, terms=2, indexes=0, with_changes=False), 2_713, 18),
+    "when-appended": (TlcModel(when_appended=True), 3_091, 20),
+    "default": (TlcModel(), 23_653, 21),
+}
+"""Models, their numbers of distinct states, and the depth of the search.
+
+`.ci/run` checks the smallest. If it changes, take all new numbers from TLC, never from the search below.
+"""
 
 
 class Search:
@@ -85,7 +88,7 @@ class Search:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize(("model", "states", "depth"), FOUND_BY_TLC, ids=str)
+@pytest.mark.parametrize(("model", "states", "depth"), FOUND_BY_TLC.values(), ids=FOUND_BY_TLC)
 def test_the_specification_has_the_states_that_tlc_finds(model: TlcModel, states: int, depth: int) -> None:
     search = Search(model)
     assert (len(search.visited), search.depth) == (states, depth)
@@ -106,7 +109,7 @@ def tlc(specification: Specification, model: TlcModel, directory: Path) -> str:
 
 
 @needs_tlc
-@pytest.mark.parametrize(("model", "states", "depth"), FOUND_BY_TLC, ids=str)
+@pytest.mark.parametrize(("model", "states", "depth"), FOUND_BY_TLC.values(), ids=FOUND_BY_TLC)
 def test_tlc_finds_them_and_no_error(model: TlcModel, states: int, depth: int, tmp_path: Path) -> None:
     output = tlc(RAFT, model, tmp_path)
     assert "No error has been found" in output, output
