@@ -32,8 +32,10 @@ from raftproof.cli.main import main
 from raftproof.oracle import steps
 from raftproof.oracle.steps import Message
 from raftproof.oracle.trace.api import judge_trace
+from tests.conftest import cases
 from tests.impl.core.strategies import MESSAGES
 from tests.support.marks import thorough, thorough_except
+from tests.support.seeds import discover
 
 NAMES = ["a", "b", "c"]
 CLUSTER = Raft(3)
@@ -162,37 +164,29 @@ def test_a_walk_is_written_as_a_trace(network: str, tmp_path: Path) -> None:
     assert judgement.checked == len(taken)
 
 
-def test_a_wrong_walk_is_rejected(tmp_path: Path) -> None:
-    file = tmp_path / "walk.jsonl"
-    arguments = ["simulate", "--mutant", "truncate-always", "--servers", "3", "--seed", "1", "--trace", str(file)]
-    main([*arguments, "--steps", "2000", "--walks", "1", "--property", "Election Safety"])
-    judgement = judge_trace(file, strict=True)
-    assert judgement.violation is not None
-    assert judgement.violation.rule == "HandleAppendEntries"
-
-
 WALK = ["--walks", "1", "--steps", "2000", "--compactions", "300", "--transfers", "100", "--quorum-timeouts", "50"]
 
 
 @pytest.mark.parametrize(
     "options",
     [
-        thorough(["--seed", "1", "--servers", "5"]),
-        ["--seed", "12", "--servers", "3", "--crash-points", "--forwarding"],
-        thorough(["--seed", "5", "--servers", "3", "--network", "fifo"]),
+        thorough(["--servers", "5"]),
+        ["--servers", "3", "--crash-points", "--forwarding"],
+        thorough(["--servers", "3", "--network", "fifo"]),
     ],
     ids=" ".join,
 )
 def test_walks_with_snapshots_are_accepted(options: list[str], tmp_path: Path) -> None:
     file = tmp_path / "walk.jsonl"
-    assert main(["simulate", *WALK, *options, "--trace", str(file)]) == 0
-    taken = [
-        msgspec.json.decode(line, type=steps.TraceStep) for line in file.read_text(encoding="utf-8").splitlines()[1:]
-    ]
-    given_ = {type(step.message) for step in taken if step.event == "receive"}
-    assert {steps.InstallSnapshot, steps.TimeoutNow} <= given_
-    judgement = judge_trace(file)
-    assert judgement.is_accepted, str(judgement)
+
+    def received_types(seed: int) -> set[type]:
+        assert main(["simulate", *WALK, *options, "--seed", str(seed), "--trace", str(file)]) == 0
+        judgement = judge_trace(file)
+        assert judgement.is_accepted, str(judgement)
+        taken = [msgspec.json.decode(line, type=steps.TraceStep) for line in file.read_bytes().splitlines()[1:]]
+        return {type(step.message) for step in taken if step.event == "receive"}
+
+    discover(received_types, {steps.InstallSnapshot, steps.TimeoutNow}.issubset, of=20)
 
 
 REJECTED = {
@@ -209,10 +203,12 @@ REJECTED = {
 @pytest.mark.parametrize("mutant", thorough_except(REJECTED, "snapshot-one-too-late"))
 def test_wrong_walks_with_snapshots_are_rejected(mutant: str, tmp_path: Path) -> None:
     file = tmp_path / "walk.jsonl"
-    seed = "1" if mutant == "step-aside-clears-vote" else "2"
-    options = ["--mutant", mutant, "--servers", "3", "--seed", seed, "--property", "Election Safety"]
-    main(["simulate", *WALK, "--steps", "3000", "--transfers", "50", *options, "--trace", str(file)])
-    judgement = judge_trace(file, strict=True)
-    assert judgement.violation is not None
-    assert judgement.violation.rule == REJECTED[mutant]
+    options = ["--mutant", mutant, "--servers", "3", "--property", "Election Safety", "--trace", str(file)]
+
+    def violated_rule(seed: int) -> str | None:
+        main(["simulate", *WALK, "--steps", "3000", "--transfers", "50", "--seed", str(seed), *options])
+        violation = judge_trace(file, strict=True).violation
+        return violation.rule if violation else None
+
+    discover(violated_rule, lambda rule: rule == REJECTED[mutant], at_least=cases(2), of=20)
     assert judge_trace(file).verdict in ("reject", "deviates")

@@ -21,6 +21,7 @@ from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.findings.symptoms import Symptom
 from raftproof.model import Network
 from raftproof.raft import MUTANTS
+from tests.support.seeds import discover
 
 COMMAND = [sys.executable, "-m", "raftproof.adapter.reference"]
 REFERENCE = shlex.join(COMMAND)
@@ -70,6 +71,15 @@ def sampled(adapter: AdapterOrCommand, requests: int = 500, **options: Any) -> A
     return judge_adapter(
         adapter, effort=requests / REQUESTS, **{"only": ["random"], "servers": 3, "workers": 1} | options
     )
+
+
+def is_rejected(judgement: AdapterJudgement) -> bool:
+    return judgement.verdict == "reject"
+
+
+def discover_rejection(adapter: AdapterOrCommand) -> AdapterJudgement:
+    """Return a rejection by the default suite. Its budget is large, so it gets only a few seeds."""
+    return discover(lambda seed: judge_adapter(adapter, seed=seed, fail_fast=True), is_rejected, of=3)
 
 
 def by_scripts(adapter: AdapterOrCommand, servers: int, **options: Any) -> AdapterJudgement:

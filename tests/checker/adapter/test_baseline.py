@@ -1,6 +1,7 @@
 """A baseline and `allow` accept deviations, as narrowly as their entries say. They never hide a violation."""
 
 from collections.abc import Mapping
+from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import Any
@@ -21,12 +22,14 @@ from tests.checker.adapter.adapters import (
     Ask,
     Changed,
     by_scripts,
+    is_rejected,
     mutant,
     replayed,
     sampled,
     schedule_of,
     two_leaders,
 )
+from tests.support.seeds import discover
 
 GUARD = "lead-without-a-quorum"
 KIND = DeviationKind(GUARD, "candidate", "RequestVoteResponse", "same")
@@ -95,20 +98,21 @@ def test_an_allowed_deviation_does_not_excuse_an_adapter_that_does_nothing() -> 
 
 @pytest.mark.thorough
 def test_the_harm_of_an_allowed_deviation_is_found() -> None:
-    judgement = sampled(mutant("vote-for-whoever-asks-first"), 20_000, allow=["no-up-to-date-check"], fail_fast=True)
-    assert judgement.verdict == "reject"
+    buggy = mutant("vote-for-whoever-asks-first")
+    discover(lambda seed: sampled(buggy, 20_000, seed=seed, allow=["no-up-to-date-check"], fail_fast=True), is_rejected)
 
 
 @pytest.mark.thorough
 def test_a_written_baseline_accepts_the_same_runs_and_a_narrower_one_does_not(tmp_path: Path) -> None:
     file = tmp_path / "baseline.toml"
-    first = sampled(mutant("match-goes-back"), 5_000)
+    judge = partial(sampled, mutant("match-goes-back"), 5_000)
+    seed, first = discover(lambda seed: (seed, judge(seed=seed)), lambda result: result[1].findings)
     assert first.verdict == "deviates"
     assert f"--allow {first.findings[0].rule}" in report_text(adapter_report(first))
     extend_baseline(file, first.deviation_counts)
-    assert sampled(mutant("match-goes-back"), 5_000, baseline=file).is_accepted
+    assert judge(seed=seed, baseline=file).is_accepted
     baseline_with(tmp_path, BaselineEntry(first.findings[0].rule, input="crash"))
-    assert sampled(mutant("match-goes-back"), 5_000, baseline=file).findings
+    assert judge(seed=seed, baseline=file).findings
 
 
 def test_writing_keeps_reviewed_entries_and_comments(tmp_path: Path) -> None:

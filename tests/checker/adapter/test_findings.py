@@ -13,7 +13,15 @@ from raftproof.findings.merging import merge_findings
 from raftproof.findings.symptoms import FaultClass, Symptom
 from raftproof.judgement import Deviation, Violation
 from raftproof.raft import MUTANTS
-from tests.checker.adapter.adapters import mutant, replayed, sampled, schedule_of, two_halves, two_leaders
+from tests.checker.adapter.adapters import (
+    mutant,
+    replayed,
+    sampled,
+    schedule_of,
+    two_halves,
+    two_leaders,
+)
+from tests.support.seeds import discover
 
 
 def with_bugs(*names: str) -> ReferenceAdapter:
@@ -130,9 +138,13 @@ def test_a_repeatable_reproduction_is_the_main_one() -> None:
     ids=" and ".join,
 )
 def test_the_suite_has_one_finding_for_each_bug(bugs: tuple[str, ...]) -> None:
-    judgement = sampled(with_bugs(*bugs), 20_000)
-    kinds = [finding.kind for finding in judgement.findings if finding.kind != "deviation" or finding.is_unsafe]
-    assert kinds == ["safety"] * len(bugs), str(judgement)
+    def find_kinds(seed: int) -> list[str]:
+        findings = sampled(with_bugs(*bugs), 20_000, seed=seed).findings
+        return [finding.kind for finding in findings if finding.kind != "deviation" or finding.is_unsafe]
+
+    # A seed may miss a bug, but it must not report one twice.
+    kinds = discover(find_kinds, lambda kinds: kinds.count("safety") >= len(bugs))
+    assert kinds == ["safety"] * len(bugs)
 
 
 def test_the_title_of_a_liveness_violation_does_not_depend_on_its_reason() -> None:

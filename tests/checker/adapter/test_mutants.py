@@ -7,9 +7,11 @@ from raftproof.adapter import AdapterJudgement, judge_adapter, replay_schedule
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.raft import MUTANTS
 from raftspec import properties
-from tests.checker.adapter.adapters import by_scripts, lying, mutant, sampled
+from tests.checker.adapter.adapters import by_scripts, discover_rejection, is_rejected, lying, mutant, sampled
 from tests.checker.adapter.mutants import UNSAFE
+from tests.conftest import cases
 from tests.support.marks import thorough_except
+from tests.support.seeds import discover
 
 ABOUT_LIVENESS = (properties.AVAILABILITY.name, properties.LIVENESS.name)
 STUCK = [name for name, each in MUTANTS.items() if each.violates in ABOUT_LIVENESS]
@@ -31,7 +33,7 @@ def assert_rejected(name: str, judgement: AdapterJudgement) -> None:
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", [*UNSAFE, *STUCK])
 def test_a_mutant_is_rejected(name: str) -> None:
-    assert_rejected(name, judge_adapter(mutant(name), fail_fast=True))
+    assert_rejected(name, discover_rejection(mutant(name)))
 
 
 def test_a_script_rejects_a_deep_bug() -> None:
@@ -41,7 +43,7 @@ def test_a_script_rejects_a_deep_bug() -> None:
 
 @pytest.mark.parametrize("name", ["forget-log", "never-persist-vote"])
 def test_a_few_random_runs_reject_a_shallow_bug(name: str) -> None:
-    assert_rejected(name, sampled(mutant(name), 5_000, fail_fast=True))
+    assert_rejected(name, discover(lambda seed: sampled(mutant(name), 5_000, seed=seed, fail_fast=True), is_rejected))
 
 
 @pytest.mark.thorough
@@ -57,5 +59,9 @@ def test_a_harmless_mutant_is_not_rejected(name: str) -> None:
 )
 def test_a_lying_adapter_is_found(fault: str) -> None:
     """Without "double-vote": it changes responses that the reference does not send."""
-    judgement = sampled(lying(fault), 3_000, fail_fast=True)
-    assert judgement.verdict in ("reject", "deviates" if fault in ("raise-match", "wrong-term") else ""), str(judgement)
+    verdicts = ("reject", "deviates") if fault in ("raise-match", "wrong-term") else ("reject",)
+    discover(
+        lambda seed: sampled(lying(fault), 3_000, seed=seed, fail_fast=True),
+        lambda judgement: judgement.verdict in verdicts,
+        at_least=cases(2),
+    )

@@ -21,6 +21,7 @@ from raftproof.kit import Cluster
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.trace.api import judge_trace
 from raftproof.report.findings.adapters import coverage_sections
+from tests.checker.adapter.adapters import discover_rejection
 
 PENDING = ClusterOptions(pending_writes=True)
 
@@ -181,8 +182,7 @@ def test_the_scripts_find_an_entry_that_returns() -> None:
 @pytest.mark.thorough
 @pytest.mark.parametrize("mutant", WRITE_MUTANTS)
 def test_each_mutant_is_found_with_the_defaults(mutant: str) -> None:
-    judgement = judge_adapter(queued_adapter(mutant), fail_fast=True)
-    assert judgement.verdict == "reject"
+    judgement = discover_rejection(queued_adapter(mutant))
     assert judgement.findings[0].main.guards
 
 

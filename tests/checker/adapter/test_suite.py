@@ -16,7 +16,15 @@ from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.oracle.errors import NoResponseError
-from tests.checker.adapter.adapters import COMMAND, Ask, Changed, by_scripts, responding, sampled
+from tests.checker.adapter.adapters import (
+    COMMAND,
+    Ask,
+    Changed,
+    by_scripts,
+    responding,
+    sampled,
+)
+from tests.support.seeds import discover
 
 
 @pytest.mark.thorough
@@ -102,7 +110,8 @@ def test_a_panic_in_an_undeclared_change_is_rejected() -> None:
             return {"error": "boom"}
         return ask(request) | ({"can": []} if request["do"] == "begin" else {})
 
-    assert sampled(Changed(change), 5_000, fail_fast=True).violation.reason == "boom"
+    violation = discover(lambda seed: sampled(Changed(change), 5_000, seed=seed, fail_fast=True).violation)
+    assert violation.reason == "boom"
 
 
 @pytest.mark.parametrize("has_bug", [True, False])
@@ -145,8 +154,8 @@ def test_no_time_is_no_accept() -> None:
 @pytest.mark.thorough
 def test_workers_change_no_result() -> None:
     buggy = [*COMMAND, "--mutant", "compare-term-only"]
-    one, two = (sampled(buggy, 3_000, workers=workers) for workers in (1, 2))
-    assert one.violation is not None
+    seed, one = discover(lambda seed: (seed, sampled(buggy, 3_000, seed=seed)), lambda result: result[1].violation)
+    two = sampled(buggy, 3_000, seed=seed, workers=2)
     assert replace(one, seconds=0) == replace(two, seconds=0)
 
 

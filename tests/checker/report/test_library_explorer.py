@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.adapter.findings.saved import write_schedule
+from raftproof.adapter.findings.saved import read_schedule, write_schedule
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.cli.explorer.pages import library_page
 from raftproof.cli.main import main
@@ -13,7 +13,9 @@ from raftproof.raft import MUTANTS, Bounds
 from raftproof.report.web.goals import find
 from raftproof.report.web.library_explorer import LibraryExplorer
 from tests.checker.adapter.adapters import COMMAND, mutant, sampled
+from tests.conftest import ROOT
 from tests.support.marks import thorough
+from tests.support.seeds import discover
 
 
 def test_a_way_is_found_and_no_way_is_audited() -> None:
@@ -40,12 +42,13 @@ def test_a_way_is_found_and_no_way_is_audited() -> None:
         thorough("read-locally-without-leader"),
     ],
 )
-def test_a_schedule_can_be_continued_in_other_ways(name: str, tmp_path: Path) -> None:
-    file = tmp_path / "found.json"
+def test_a_schedule_can_be_continued_in_other_ways(name: str, tmp_path: Path, request: pytest.FixtureRequest) -> None:
+    file = ROOT / f"tests/data/schedules/{name}.json"
     adapter = ["--adapter", shlex.join([*COMMAND, "--mutant", name])]
-    found = sampled(mutant(name), 30_000, fail_fast=True).findings[0].main
-    write_schedule(found.saved, file)
+    if request.config.getoption("--rewrite"):
+        findings = discover(lambda seed: sampled(mutant(name), 30_000, seed=seed, fail_fast=True).findings)
+        write_schedule(findings[0].main.saved, file)
     page, explorer = library_page(ReferenceAdapter(MUTANTS[name].variant), file, None, is_live=True)
-    assert page.narration.title.endswith(f"breaks {found.symptom.rule}")
+    assert page.narration.title.endswith(f"breaks {read_schedule(file).rule}")
     assert len(explorer.page(".".join(page.ids[:-1])).options) > 1
     assert main(["explorer", str(file), *adapter, "--html", str(tmp_path / "page.html")]) == 0

@@ -8,6 +8,7 @@ import pytest
 from adapters.catalogue import ADAPTERS
 from raftproof.errors import UsageError
 from raftproof.threads.api import judge_threads
+from tests.support.seeds import discover, first_run_seed
 from tests.support.toolchains import supported_go
 
 TEMPLATE = ADAPTERS / "templates/go_threads"
@@ -33,8 +34,11 @@ def test_a_sleep_under_the_lock_is_accepted(tmp_path: Path) -> None:
 @pytest.mark.thorough
 def test_a_race_between_two_critical_sections_is_found(tmp_path: Path) -> None:
     folder = template_with(tmp_path, "\t\tr.countVote(votes)\n\t}\n}\n\nfunc (r *Raft) send", RACE)
-    found = judge_threads(folder, fail_fast=True).findings[0].main
-    assert found.symptom.kind == "safety"
+    found = discover(
+        lambda seed: judge_threads(folder, seed=first_run_seed(seed), fail_fast=True).findings,
+        lambda findings: findings and findings[0].main.symptom.kind == "safety",
+        of=3,
+    )[0].main
     assert "a pause" in found.needs
     assert any("(askForVote)" in each.event.place for each in found.timeline if each.event.fault)
 
@@ -45,10 +49,9 @@ RACE = "\t\tr.mu.Unlock()\n\t\tr.mu.Lock()\n\t\tr.countVote(votes)\n\t}\n}\n\nfu
 @pytest.mark.thorough
 def test_a_vote_that_returns_in_a_later_election_is_found(tmp_path: Path) -> None:
     """The classic bug of this style: the state is not checked again after a blocking call."""
-    judgement = judge_threads(
-        template_with(tmp_path, '"candidate" && r.CurrentTerm == args.Term', '"candidate"'), effort=0.3
-    )
-    assert judgement.findings[0].main.guards == {"lead-without-a-quorum"}
+    folder = template_with(tmp_path, '"candidate" && r.CurrentTerm == args.Term', '"candidate"')
+    findings = discover(lambda seed: judge_threads(folder, seed=first_run_seed(seed), effort=0.3).findings, of=3)
+    assert {"lead-without-a-quorum"} in [finding.main.guards for finding in findings]
 
 
 def test_a_folder_without_a_simulation_is_refused(tmp_path: Path) -> None:

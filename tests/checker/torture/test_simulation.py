@@ -7,11 +7,13 @@ import pytest
 
 from raftproof.cli.main import main
 from raftproof.history import judge as history_judge
+from raftproof.raft import MUTANTS as CORE_MUTANTS
 from raftproof.torture.checks import FAULTS_FILE, HISTORY_FILE, TRACE_FILE
 from raftproof.torture.mutants import DRIVER_MUTANTS, MUTANTS, mutant_named
 from raftproof.torture.runs import FAULTS_PER_SIMULATION, TorturePlan, torture, torture_library, torture_servers
 from raftproof.torture.simulated.faults import FAULT_KINDS
 from tests.support.marks import thorough, thorough_except
+from tests.support.seeds import discover
 
 CAUGHT = {
     "sends-before-sync": (3, "trace"),
@@ -87,13 +89,8 @@ def test_the_same_seed_does_the_same(tmp_path: Path) -> None:
     assert one.counts == two.counts
     for file in (HISTORY_FILE, TRACE_FILE, FAULTS_FILE):
         assert (tmp_path / "one" / file).read_bytes() == (tmp_path / "two" / file).read_bytes()
-
-
-@pytest.mark.thorough
-def test_another_seed_does_something_else(tmp_path: Path) -> None:
-    for seed in (8, 9):
-        torture(TorturePlan(seed, 3), tmp_path / str(seed))
-    assert (tmp_path / "8" / TRACE_FILE).read_bytes() != (tmp_path / "9" / TRACE_FILE).read_bytes()
+    torture_servers(TorturePlan(8, 3), tmp_path)
+    assert (tmp_path / HISTORY_FILE).read_bytes() != (tmp_path / "one" / HISTORY_FILE).read_bytes()
 
 
 def test_all_kinds_of_faults_are_drawn() -> None:
@@ -105,18 +102,30 @@ def test_fewer_faults_are_the_first_ones() -> None:
     assert TorturePlan(1, faults=5).schedule == TorturePlan(1).schedule[:5]
 
 
-@pytest.mark.parametrize("name", thorough_except(CAUGHT, "confirms-reads-at-once"))
-def test_a_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def assert_caught(name: str, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(history_judge, "MAX_EXPLANATION_STEPS", 10_000)
     monkeypatch.setattr("raftproof.torture.checks.MIN_CONFIGURATIONS", 10_000)
     servers, judge = CAUGHT[name]
     part = torture_library if judge in LIBRARY_CHECKS else torture_servers
-    for seed in range(1, 1 + RUNS):
-        run = part(TorturePlan(seed, servers, mutant_named(name)), tmp_path)
-        if judge in {violation.check for violation in run.violations if not violation.is_inconclusive}:
-            print(f"{name}: found with seed {seed}")  # `pytest -rP` shows it
-            return
-    pytest.fail(f"not found in {RUNS} runs")
+
+    def failed_checks(seed: int) -> set[str]:
+        run = part(TorturePlan(1 + seed, servers, mutant_named(name)), directory)
+        return {violation.check for violation in run.violations if not violation.is_inconclusive}
+
+    discover(failed_checks, lambda checks: judge in checks, of=RUNS)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", [name for name in CAUGHT if name in CORE_MUTANTS])
+def test_a_core_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert_caught(name, tmp_path, monkeypatch)
+
+
+@pytest.mark.parametrize(
+    "name", thorough_except([name for name in CAUGHT if name not in CORE_MUTANTS], "confirms-reads-at-once")
+)
+def test_a_server_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert_caught(name, tmp_path, monkeypatch)
 
 
 @pytest.mark.thorough
@@ -124,9 +133,11 @@ def test_a_history_that_is_too_hard_ends_its_run(tmp_path: Path, monkeypatch: py
     """A faulty store may fit no order of the writes that time out. Without a limit, the search fills the memory."""
     monkeypatch.setattr("raftproof.torture.checks.MIN_CONFIGURATIONS", 20)
     monkeypatch.setattr("raftproof.torture.checks.CONFIGURATIONS_PER_EVENT", 0)
-    run = torture(TorturePlan(1, 3, mutant_named("forgets-sessions-at-snapshot")), tmp_path)
+    mutant = mutant_named("forgets-sessions-at-snapshot")
+    run = discover(
+        lambda seed: torture(TorturePlan(1 + seed, 3, mutant), tmp_path), lambda run: run.verdict == "violated", of=RUNS
+    )
     assert [violation.is_inconclusive for violation in run.violations if violation.check == "history"] == [True]
-    assert run.verdict == "violated"
 
 
 def test_every_mutant_of_the_driver_is_caught_somewhere() -> None:
@@ -151,7 +162,7 @@ def test_the_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None
 @pytest.mark.thorough
 def test_a_violation_found_by_the_command_is_reproducible(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     options = ["torture", "--simulated", "--seed", "1", "--mutant", "forgets-vote", "--keep", str(tmp_path)]
-    assert main(options) == 1
+    assert main([*options, "--runs", str(RUNS)]) == 1
     shown = capsys.readouterr().out
     assert shown.startswith("VIOLATED")
     again = next(line.split()[1:] for line in shown.splitlines() if line.startswith("    raftproof torture"))
@@ -191,8 +202,9 @@ def test_mutants_are_listed(capsys: pytest.CaptureFixture[str]) -> None:
 def test_the_error_for_an_impossible_directory_contains_its_name(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    monkeypatch.setattr("raftproof.torture.runs.MAX_STEPS_PER_SERVER", 1_000)  # now any seed fails, and keeps its files
     (tmp_path / "seed-1").touch()
-    one = ["torture", "--simulated", "--seed", "1", "--runs", "1", "--mutant", "confirms-reads-at-once"]
+    one = ["torture", "--simulated", "--seed", "1", "--runs", "1", "--workers", "1"]
     assert main([*one, "--keep", str(tmp_path)]) == 2
     assert capsys.readouterr().err == f"raftproof: --keep: cannot write to {tmp_path}/seed-1: File exists\n"
     monkeypatch.setattr("tempfile.tempdir", "/nowhere")

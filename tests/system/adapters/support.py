@@ -1,7 +1,7 @@
 """Checks that the tests of several libraries share."""
 
 import random
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from adapters.faulty import with_fault
@@ -9,6 +9,7 @@ from raftproof.adapter import AdapterJudgement, ScriptedCluster, judge_adapter, 
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import Adapter
 from raftproof.raft import Bounds
+from tests.support.seeds import discover
 
 ETCD_FAULTS = (
     "drop-vote",
@@ -46,6 +47,13 @@ def sampled(
     return judge_adapter(command, only=["random"], servers=servers, effort=effort, workers=1, **options)
 
 
+def assert_random_runs_find(
+    is_found: Callable[[AdapterJudgement], object], command: Sequence[str] | Adapter, servers: int = 3, **options: Any
+) -> AdapterJudgement:
+    """Judge random runs with several seeds, and return the first judgement that satisfies `is_found`."""
+    return discover(lambda seed: sampled(command, servers, seed=seed, **options), is_found)
+
+
 def explored(command: Sequence[str], bounds: Bounds | str, **options: Any) -> AdapterJudgement:
     return judge_adapter(command, explore=bounds, workers=1, **options)
 
@@ -60,6 +68,10 @@ def violated(judgement: AdapterJudgement) -> set[str]:
     """Return the violated safety properties."""
     symptoms = (each.symptom for finding in judgement.findings for each in finding.reproductions)
     return {symptom.rule for symptom in symptoms if symptom.kind == "safety"}
+
+
+def has_double_vote(judgement: AdapterJudgement) -> bool:
+    return "One Vote per Term" in violated(judgement)
 
 
 def is_fault_found(judgement: AdapterJudgement) -> bool:

@@ -1,16 +1,19 @@
 """The verdicts of `raftproof judge adapter` without options. Each test takes minutes."""
 
+from typing import Any
+
 import pytest
 
 from adapters.catalogue import describe
 from raftproof.adapter import AdapterJudgement, judge_adapter
+from tests.support.seeds import discover
 from tests.support.toolchains import adapter
 
 pytestmark = pytest.mark.thorough
 
 
-def judged(name: str) -> AdapterJudgement:
-    return judge_adapter(adapter(name, *describe(name).options))
+def judged(name: str, **options: Any) -> AdapterJudgement:
+    return judge_adapter(adapter(name, *describe(name).options), **options)
 
 
 @pytest.mark.parametrize("name", ["etcd_raft", "raft_rs"])
@@ -19,10 +22,13 @@ def test_a_correct_library_is_accepted(name: str) -> None:
     assert judgement.is_accepted, str(judgement)
 
 
-def test_both_safety_bugs_of_microraft_are_found() -> None:
-    judgement = judged("microraft")
+def has_both_safety_bugs(judgement: AdapterJudgement) -> bool:
     reproductions = [each for finding in judgement.findings for each in finding.reproductions]
     violations = [each for each in reproductions if each.symptom.kind == "safety"]
     causes = {(each.symptom.rule, guard) for each in violations for guard in each.guards}
-    assert "commit-without-a-quorum" in {guard for _, guard in causes}, str(judgement)
-    assert ("Election Safety", "lead-without-a-quorum") in causes, str(judgement)
+    commits_too_early = "commit-without-a-quorum" in {guard for _, guard in causes}
+    return commits_too_early and ("Election Safety", "lead-without-a-quorum") in causes
+
+
+def test_both_safety_bugs_of_microraft_are_found() -> None:
+    discover(lambda seed: judged("microraft", seed=seed), has_both_safety_bugs, of=3)

@@ -7,6 +7,7 @@ from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
+    assert_random_runs_find,
     sampled,
     violated,
 )
@@ -19,7 +20,7 @@ def test_it_is_accepted(servers: int, options: tuple[str, ...]) -> None:
 
 
 def test_an_injected_fault_is_rejected() -> None:
-    assert violated(sampled(with_fault("forget-term", adapter("dragonboat")), fail_fast=True))
+    assert_random_runs_find(violated, with_fault("forget-term", adapter("dragonboat")), fail_fast=True)
 
 
 @pytest.mark.parametrize("knows_promotion", [True, False])

@@ -14,6 +14,7 @@ import pytest
 from raftproof.oracle.steps import TraceHeader, TraceStep
 from tests.system.adapters.support import (
     ETCD_FAULTS,
+    assert_random_runs_find,
     is_fault_found,
     sampled,
     self_check_answers,
@@ -116,8 +117,7 @@ def test_the_library_is_accepted_when_messages_are_repeated(etcd_raft: Path) -> 
 def test_every_fault_is_found(etcd_raft: Path, fault: str) -> None:
     """With one entry in a message, a majority may hold an entry of an old term before the first of the new one."""
     buggy = command(etcd_raft, "-message-size", "0", "-fault", fault)
-    judgement = sampled(buggy, effort=0.01, network="unordered", fail_fast=True)
-    assert is_fault_found(judgement), str(judgement)
+    assert_random_runs_find(is_fault_found, buggy, effort=0.01, network="unordered", fail_fast=True)
 
 
 @pytest.mark.parametrize("option", OPTIONS)

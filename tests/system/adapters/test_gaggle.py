@@ -9,9 +9,9 @@ from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
+    assert_random_runs_find,
     is_deterministic,
     is_one_write_accepted,
-    sampled,
     violated,
 )
 
@@ -31,13 +31,11 @@ def test_an_injected_fault_is_noticed(command: Sequence[str]) -> None:
 
 
 def test_three_servers_deviate(command: Sequence[str]) -> None:
-    judgement = sampled(command, effort=0.002)
-    assert judgement.unsafe, str(judgement)
+    assert_random_runs_find(lambda judgement: judgement.unsafe, command, effort=0.002)
 
 
 def test_five_servers_are_rejected(command: Sequence[str]) -> None:
-    judgement = sampled(command, 5, effort=0.02)
-    assert violated(judgement), str(judgement)
+    assert_random_runs_find(violated, command, 5, effort=0.02)
 
 
 def diverge(cluster: ScriptedCluster, stale: str) -> None:

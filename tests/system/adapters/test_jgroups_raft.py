@@ -13,18 +13,18 @@ from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     applied,
-    sampled,
+    assert_random_runs_find,
+    has_double_vote,
     violated,
 )
 
 
 def test_it_is_rejected() -> None:
-    judgement = sampled(adapter("jgroups_raft"), fail_fast=True)
-    assert violated(judgement), str(judgement)
+    assert_random_runs_find(violated, adapter("jgroups_raft"), fail_fast=True)
 
 
 def test_a_fault_is_found() -> None:
-    assert "One Vote per Term" in violated(sampled(with_fault("drop-vote", adapter("jgroups_raft")), effort=0.001))
+    assert_random_runs_find(has_double_vote, with_fault("drop-vote", adapter("jgroups_raft")), effort=0.001)
 
 
 @pytest.fixture

@@ -7,9 +7,9 @@ import pytest
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
+    assert_random_runs_find,
     is_deterministic,
     is_one_write_accepted,
-    sampled,
     violated,
 )
 
@@ -29,8 +29,7 @@ def test_an_injected_fault_is_noticed(command: Sequence[str]) -> None:
 
 
 def test_it_is_rejected(command: Sequence[str]) -> None:
-    judgement = sampled(command, fail_fast=True)
-    assert violated(judgement), str(judgement)
+    assert_random_runs_find(violated, command, fail_fast=True)
 
 
 def test_a_candidate_without_a_committed_entry_is_elected(reproduction: Reproduction) -> None:

@@ -8,6 +8,7 @@ from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
+    assert_random_runs_find,
     conforms,
     deliver_oldest,
     is_fault_found,
@@ -17,8 +18,7 @@ from tests.system.adapters.support import (
 
 
 def test_it_is_rejected() -> None:
-    judgement = sampled(adapter("little_raft"), 4, fail_fast=True)
-    assert violated(judgement), str(judgement)
+    assert_random_runs_find(violated, adapter("little_raft"), 4, fail_fast=True)
 
 
 def test_a_single_server_violates_nothing() -> None:

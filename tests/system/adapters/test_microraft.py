@@ -5,12 +5,14 @@ from contextlib import closing
 import pytest
 
 from adapters.faulty import with_fault
+from raftproof.adapter import AdapterJudgement
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     FixedMembers,
+    assert_random_runs_find,
+    has_double_vote,
     sampled,
-    violated,
 )
 
 
@@ -23,13 +25,15 @@ def test_fixed_members_violate_no_property(servers: int) -> None:
 
 
 def test_its_commits_with_half_of_the_voters_are_unsafe() -> None:
+    def commits_without_a_quorum(judgement: AdapterJudgement) -> bool:
+        return "commit-without-a-quorum" in [deviation.guard for deviation in judgement.unsafe]
+
     with closing(FixedMembers(adapter("microraft"))) as fixed:
-        judgement = sampled(fixed, 4, effort=0.002)
-    assert "commit-without-a-quorum" in [deviation.guard for deviation in judgement.unsafe], str(judgement)
+        assert_random_runs_find(commits_without_a_quorum, fixed, 4, effort=0.002)
 
 
 def test_a_fault_is_found() -> None:
-    assert "One Vote per Term" in violated(sampled(with_fault("drop-vote", adapter("microraft"))))
+    assert_random_runs_find(has_double_vote, with_fault("drop-vote", adapter("microraft")))
 
 
 def test_a_pending_removal_from_four_voters_loses_a_committed_entry(reproduction: Reproduction) -> None:

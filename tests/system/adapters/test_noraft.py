@@ -4,11 +4,13 @@ import pytest
 from msgspec.structs import replace
 
 from adapters.faulty import with_fault
+from raftproof.adapter import AdapterJudgement
 from raftproof.oracle.steps import RequestVoteResponse
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
+    assert_random_runs_find,
     deliver_oldest,
     sampled,
     violated,
@@ -24,13 +26,15 @@ def test_it_deviates_only_from_known_guards(servers: int) -> None:
 
 
 def test_its_early_changes_are_not_allowed_by_their_action() -> None:
-    judgement = sampled(adapter("noraft"), 5, allow=["ChangeConfiguration"])
-    assert judgement.verdict == "deviates"
-    assert "change-before-an-own-commit" in [each.guard for each in judgement.unsafe if not each.is_allowed]
+    def has_early_change(judgement: AdapterJudgement) -> bool:
+        forbidden = [deviation.guard for deviation in judgement.unsafe if not deviation.is_allowed]
+        return judgement.verdict == "deviates" and "change-before-an-own-commit" in forbidden
+
+    assert_random_runs_find(has_early_change, adapter("noraft"), 5, allow=["ChangeConfiguration"])
 
 
 def test_an_injected_fault_is_rejected() -> None:
-    assert violated(sampled(with_fault("forget-term", adapter("noraft")), fail_fast=True))
+    assert_random_runs_find(violated, with_fault("forget-term", adapter("noraft")), fail_fast=True)
 
 
 def test_a_second_vote_in_a_term_goes_to_the_elected_leader(reproduction: Reproduction) -> None:

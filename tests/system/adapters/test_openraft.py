@@ -8,6 +8,7 @@ from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
+    assert_random_runs_find,
     deliver_oldest,
     sampled,
     violated,
@@ -23,7 +24,7 @@ def test_it_deviates_only_from_known_guards(servers: int) -> None:
 
 
 def test_an_injected_fault_is_rejected() -> None:
-    assert violated(sampled(with_fault("forget-term", adapter("openraft")), fail_fast=True))
+    assert_random_runs_find(violated, with_fault("forget-term", adapter("openraft")), fail_fast=True)
 
 
 def test_a_leader_can_continue_its_term_after_a_restart(reproduction: Reproduction) -> None:

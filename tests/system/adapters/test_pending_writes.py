@@ -5,6 +5,7 @@ from contextlib import nullcontext
 import pytest
 
 from raftproof.adapter import ScriptedCluster, judge_adapter, scripted
+from tests.checker.adapter.adapters import discover_rejection
 from tests.support.toolchains import adapter
 
 ETCD = ("-async-writes", "-check-quorum", "-step-down-on-removal")
@@ -102,6 +103,5 @@ def test_etcd_is_accepted_with_the_workarounds() -> None:
     "fault", ["acknowledge-before-the-write", "count-pending-entries", "trust-old-completions", "ignore-failed-writes"]
 )
 def test_a_fault_of_the_writes_in_the_adapter_of_etcd_is_found(fault: str) -> None:
-    judgement = judge_adapter(adapter("etcd_raft", *ETCD, *WORKAROUNDS, "-fault", fault), fail_fast=True)
-    assert judgement.verdict == "reject"
+    judgement = discover_rejection(adapter("etcd_raft", *ETCD, *WORKAROUNDS, "-fault", fault))
     assert judgement.findings[0].main.saved.options.pending_writes

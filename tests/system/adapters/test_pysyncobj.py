@@ -10,9 +10,11 @@ from adapters.toolchains import python_command
 from raftproof.adapter import ScriptedCluster, scripted
 from raftproof.judgement import Violation
 from raftproof.oracle.errors import InconclusiveError
+from tests.support.seeds import discover
 from tests.support.toolchains import adapter, building
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
+    assert_random_runs_find,
     conforms,
     is_fault_found,
     run_randomly,
@@ -195,8 +197,7 @@ def test_it_is_right_without_them() -> None:
 
 
 def test_the_old_version_is_rejected() -> None:
-    judgement = sampled(command(OLD), effort=0.01, fail_fast=True)
-    assert violated(judgement), str(judgement)
+    assert_random_runs_find(violated, command(OLD), effort=0.01, fail_fast=True)
 
 
 @pytest.mark.parametrize("options", [(), ("--journal",)], ids=["memory", "journal"])
@@ -209,8 +210,7 @@ def test_the_newest_version_is_accepted_without_late_answers(options: tuple[str,
 @pytest.mark.parametrize("fault", FAULTS)
 def test_every_fault_is_found(fault: str) -> None:
     correct = command(NEW, "--journal", "--discard-late-answers")
-    judgement = sampled(with_fault(fault, correct), fail_fast=True)
-    assert is_fault_found(judgement), str(judgement)
+    assert_random_runs_find(is_fault_found, with_fault(fault, correct), fail_fast=True)
 
 
 def test_the_adapter_passes_the_questions() -> None:
@@ -220,6 +220,5 @@ def test_the_adapter_passes_the_questions() -> None:
 
 def test_random_requests_deliver_a_late_answer() -> None:
     """A fifo network may hold a message back for many terms, as long as no later one overtakes it."""
-    judgements = (sampled(command(NEW), effort=0.02, seed=seed, fail_fast=True) for seed in range(10))
-    deviations = next((each.deviations for each in judgements if each.deviations), ())
+    deviations = discover(lambda seed: sampled(command(NEW), effort=0.02, seed=seed, fail_fast=True).deviations, of=10)
     assert [each.guard for each in deviations] == ["count-acknowledgements-nobody-sent"]

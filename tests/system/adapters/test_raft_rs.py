@@ -8,6 +8,7 @@ from adapters.faulty import FAULTS, with_fault
 from raftproof.adapter import scripted
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import (
+    assert_random_runs_find,
     conforms,
     is_fault_found,
     run_randomly,
@@ -92,8 +93,9 @@ def test_it_is_accepted(option: str, servers: int) -> None:
 
 @pytest.mark.parametrize("fault", FAULTS)
 def test_every_fault_is_found(fault: str) -> None:
-    judgement = sampled(with_fault(fault, adapter("raft_rs", "--step-down-on-removal")), fail_fast=True)
-    assert is_fault_found(judgement), str(judgement)
+    assert_random_runs_find(
+        is_fault_found, with_fault(fault, adapter("raft_rs", "--step-down-on-removal")), fail_fast=True
+    )
 
 
 @pytest.mark.parametrize("option", OPTIONS)

@@ -7,6 +7,7 @@ from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
+    assert_random_runs_find,
     sampled,
     violated,
 )
@@ -19,11 +20,12 @@ def test_it_is_accepted(servers: int) -> None:
 
 
 def test_an_injected_fault_is_rejected() -> None:
-    assert violated(sampled(with_fault("drop-vote", adapter("simple_raft")), fail_fast=True))
+    assert_random_runs_find(violated, with_fault("drop-vote", adapter("simple_raft")), fail_fast=True)
 
 
 def test_a_cluster_with_bounded_logs_does_not_recover() -> None:
-    judgement = sampled(adapter("simple_raft", "--bounded"), fail_fast=True)
+    bounded = adapter("simple_raft", "--bounded")
+    judgement = assert_random_runs_find(lambda judgement: judgement.findings, bounded, fail_fast=True)
     assert [finding.kind for finding in judgement.findings] == ["standstill"], str(judgement)
 
 

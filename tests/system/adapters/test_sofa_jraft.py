@@ -5,14 +5,15 @@ from contextlib import closing
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.adapter import scripted
+from raftproof.adapter import AdapterJudgement, scripted
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     FixedMembers,
     applied,
+    assert_random_runs_find,
+    has_double_vote,
     sampled,
-    violated,
 )
 
 OF_BUFFERED_RESPONSES = "AdvanceCommitIndex.commit-index"
@@ -27,10 +28,13 @@ def test_it_is_accepted_without_snapshots_and_changes(servers: int) -> None:
 
 
 def test_snapshots_deviate_harmlessly() -> None:
+    def keeps_entries(judgement: AdapterJudgement) -> bool:
+        assert judgement.is_accepted, str(judgement)
+        return "refuse-and-keep-entries" in [deviation.guard for deviation in judgement.deviations]
+
+    allowed = ["refuse-and-keep-entries", OF_BUFFERED_RESPONSES]
     with closing(FixedMembers(adapter("sofa_jraft", "--compact"))) as fixed:
-        judgement = sampled(fixed, effort=0.02, allow=["refuse-and-keep-entries", OF_BUFFERED_RESPONSES])
-    assert judgement.is_accepted, str(judgement)
-    assert "refuse-and-keep-entries" in [deviation.guard for deviation in judgement.deviations]
+        assert_random_runs_find(keeps_entries, fixed, effort=0.02, allow=allowed)
 
 
 def test_the_proof_does_not_cover_its_commits_during_a_change() -> None:
@@ -46,7 +50,7 @@ def test_the_proof_does_not_cover_its_commits_during_a_change() -> None:
 
 
 def test_a_fault_is_found() -> None:
-    assert "One Vote per Term" in violated(sampled(with_fault("drop-vote", adapter("sofa_jraft"))))
+    assert_random_runs_find(has_double_vote, with_fault("drop-vote", adapter("sofa_jraft")))
 
 
 @pytest.mark.parametrize("restarts", [False, True])

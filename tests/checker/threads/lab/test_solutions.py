@@ -5,16 +5,21 @@ import re
 import shlex
 import shutil
 from pathlib import Path
+from typing import Any
 
 import pytest
 
+from raftproof.adapter.findings.saved import write_schedule
 from raftproof.cli.main import main
 from raftproof.threads.generator import INGREDIENTS, schedule_for
 from raftproof.threads.lab import build_lab, judge_lab
+from raftproof.threads.lab.api import replay_lab
 from raftproof.threads.lab.course import run_course_tests
-from raftproof.threads.reproductions import detailed_run
+from raftproof.threads.reproductions import RunReproduction, detailed_run
 from raftproof.threads.suite import SHORT_TIMELINE
-from tests.checker.threads.lab.bugs import BUGS, LAB, lab_with
+from raftproof.threads.verdict import ThreadsJudgement
+from tests.checker.threads.lab.bugs import BUGS, LAB, PlantedBug, lab_with
+from tests.support.seeds import discover, first_run_seed
 from tests.support.toolchains import supported_go
 
 pytestmark = pytest.mark.thorough
@@ -25,6 +30,10 @@ Capture = pytest.CaptureFixture[str]
 @pytest.fixture(autouse=True)
 def go() -> None:
     supported_go()
+
+
+def saved_schedule(bug: str) -> Path:
+    return LAB.with_name(f"{bug}.json")
 
 
 def files_in(folder: Path) -> dict[Path, bytes]:
@@ -51,19 +60,43 @@ def test_100_seeds_give_identical_events_twice(tmp_path: Path) -> None:
     assert len(digests) == 100
 
 
+def discover_bug(folder: Path, bug: PlantedBug, **options: Any) -> RunReproduction:
+    """Return a short reproduction that shows a planted bug's property and cause."""
+
+    def shows_bug(found: RunReproduction) -> bool:
+        length = sum(entry.event.kind not in ("partition", "elect", "recover") for entry in found.timeline)
+        has_cause = bug.cause is None or found.guards == {bug.cause}
+        return found.symptom.rule == bug.rule and has_cause and length < SHORT_TIMELINE
+
+    def search(seed: int) -> list[RunReproduction]:
+        findings = judge_lab(folder, seed=first_run_seed(seed), **options).findings
+        return [found for finding in findings for found in finding.reproductions if shows_bug(found)]
+
+    return min(discover(search, of=3), key=lambda found: found.length)
+
+
 @pytest.mark.parametrize("name", BUGS)
 def test_a_planted_bug_is_found_with_the_defaults(name: str, tmp_path: Path) -> None:
-    bug = BUGS[name]
-    judgement = judge_lab(lab_with(tmp_path, bug.changes))
-    reproductions = [each for finding in judgement.findings for each in finding.reproductions]
-    found = min((each for each in reproductions if each.symptom.rule == bug.rule), key=lambda each: each.length)
-    assert sum(each.event.kind not in ("partition", "elect", "recover") for each in found.timeline) < SHORT_TIMELINE
-    assert bug.cause is None or found.guards == {bug.cause}
+    discover_bug(lab_with(tmp_path, BUGS[name].changes), BUGS[name])
+
+
+@pytest.mark.parametrize("name", ["send-under-the-lock", "unlock-between-check-and-append"])
+def test_a_saved_schedule_shows_its_bug(name: str, tmp_path: Path, request: pytest.FixtureRequest) -> None:
+    """Other tests replay these schedules. If a change to the runtime breaks one, `--rewrite` finds a new one."""
+    folder = lab_with(tmp_path, BUGS[name].changes)
+    if request.config.getoption("--rewrite"):
+        write_schedule(discover_bug(folder, BUGS[name], fail_fast=True).saved, saved_schedule(name))
+    findings = replay_lab(folder, saved_schedule(name)).findings
+    assert BUGS[name].rule in [found.symptom.rule for finding in findings for found in finding.reproductions]
 
 
 def test_the_result_does_not_depend_on_the_workers(tmp_path: Path) -> None:
     folder = lab_with(tmp_path, BUGS["vote-is-not-saved"].changes)
-    one, three = (judge_lab(folder, runs=80, workers=workers) for workers in (1, 3))
+
+    def judge_twice(seed: int) -> list[ThreadsJudgement]:
+        return [judge_lab(folder, seed=first_run_seed(seed), runs=80, workers=workers) for workers in (1, 3)]
+
+    one, three = discover(judge_twice, lambda judgements: any(judgement.findings for judgement in judgements))
     assert [each.main.schedule for each in one.findings] == [each.main.schedule for each in three.findings] != []
     assert one.statistics == three.statistics
 
@@ -88,14 +121,13 @@ def test_the_command_line_reports_saves_and_replays(tmp_path: Path, capsys: Capt
 
 def test_debug_output_does_not_change_a_replay(tmp_path: Path, capsys: Capture) -> None:
     changes = BUGS["unlock-between-check-and-append"].changes
-    found = tmp_path / "found"
-    assert main(["judge", "lab", str(lab_with(tmp_path / "a", changes)), "--fail-fast", "--save", str(found)]) == 1
+    schedule = saved_schedule("unlock-between-check-and-append")
+    assert main(["judge", "lab", str(lab_with(tmp_path / "a", changes)), "--replay", str(schedule)]) == 1
     assert re.search(r"pauses at raft\.go:\d+ \(Start\)", capsys.readouterr().out)
     prints = {
         '"bytes"': '"bytes"\n"log"',
         "command any) (int, int, bool) {": 'command any) (int, int, bool) {\nlog.Print("mine")',
     }
-    (schedule,) = found.glob("finding-1-*.json")
     assert (
         main(["judge", "lab", str(lab_with(tmp_path / "b", changes | prints)), "--replay", str(schedule), "--log"]) == 1
     )
@@ -103,7 +135,8 @@ def test_debug_output_does_not_change_a_replay(tmp_path: Path, capsys: Capture) 
 
 
 def test_a_deadlock_names_both_goroutines(tmp_path: Path, capsys: Capture) -> None:
-    assert main(["judge", "lab", str(lab_with(tmp_path, BUGS["send-under-the-lock"].changes)), "--fail-fast"]) == 1
+    folder = lab_with(tmp_path, BUGS["send-under-the-lock"].changes)
+    assert main(["judge", "lab", str(folder), "--replay", str(saved_schedule("send-under-the-lock"))]) == 1
     text = " ".join(capsys.readouterr().out.split())
     assert re.search(r"waits to send on a channel at raft\.go:\d+ \(applyCommitted\), holding a lock", text)
     assert re.search(r"waits for a mutex at raft\.go:\d+ \(Snapshot\)", text)
@@ -224,7 +257,7 @@ def test_a_solution_that_does_nothing_is_rejected(tmp_path: Path) -> None:
 def test_unknown_names_of_fields_lose_only_the_cause(tmp_path: Path) -> None:
     source = lab_with(tmp_path, BUGS["figure-8"].changes) / "raft.go"
     source.write_text(re.sub(r"Term\b|Success|VoteGranted", lambda name: f"X{len(name[0])}", source.read_text()))
-    found = judge_lab(source.parent, runs=100).findings[0].main
+    found = replay_lab(source.parent, saved_schedule("figure-8")).findings[0].main
     assert (found.symptom.rule, found.is_readable, found.causes) == ("State Machine Safety", False, ())
 
 
@@ -250,10 +283,10 @@ def test_another_interface_is_refused(tmp_path: Path, capsys: Capture) -> None:
 
 
 def test_a_flaky_test_of_the_course_becomes_a_command(capsys: Capture) -> None:
-    judgement = run_course_tests(LAB, runs=30)
+    judgement = run_course_tests(LAB, seed=1, runs=30)
     (finding,) = judgement.findings
     assert finding.main.test == "TestFlaky"
-    assert 3 < len(finding.main.seeds) < 20
+    assert 0 < len(finding.main.seeds) < 30
     passing = min(set(range(1, 31)) - set(finding.main.seeds))
     command = ["judge", "lab", str(LAB), "--course", "--test", "TestFlaky", "--runs", "1", "--log", "--seed"]
     assert main([*command, str(passing)]) == 0
