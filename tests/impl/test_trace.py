@@ -186,7 +186,7 @@ def test_walks_with_snapshots_are_accepted(options: list[str], tmp_path: Path) -
         taken = [msgspec.json.decode(line, type=steps.TraceStep) for line in file.read_bytes().splitlines()[1:]]
         return {type(step.message) for step in taken if step.event == "receive"}
 
-    discover(received_types, {steps.InstallSnapshot, steps.TimeoutNow}.issubset, of=20)
+    discover(received_types, {steps.InstallSnapshot, steps.TimeoutNow}.issubset, of=20, start=12)
 
 
 REJECTED = {
@@ -210,5 +210,5 @@ def test_wrong_walks_with_snapshots_are_rejected(mutant: str, tmp_path: Path) ->
         violation = judge_trace(file, strict=True).violation
         return violation.rule if violation else None
 
-    discover(violated_rule, lambda rule: rule == REJECTED[mutant], at_least=cases(2), of=20)
+    discover(violated_rule, lambda rule: rule == REJECTED[mutant], at_least=cases(2), of=20, start=2)
     assert judge_trace(file).verdict in ("reject", "deviates")

@@ -16,16 +16,22 @@ SEED_OFFSET = int(os.environ.get("SEED_OFFSET", "0"))
 
 
 def discover(
-    search: Callable[[int], T], is_found: Callable[[T], object] = bool, *, at_least: int = 1, of: int = 5
+    search: Callable[[int], T],
+    is_found: Callable[[T], object] = bool,
+    *,
+    at_least: int = 1,
+    of: int = 5,
+    start: int = 0,
 ) -> T:
     """Call `search` with one seed after another, and fail unless `at_least` out of `of` results satisfy `is_found`.
 
     The last successful result is returned as soon as there are enough, so any files that it wrote are still in place.
-    An exception is never treated as bad luck: it fails the test at once.
+    An exception is never treated as bad luck: it fails the test at once. To save time, `start` can name a seed that
+    currently succeeds.
     """
     successes = 0
     last_miss = None
-    for seed in range(SEED_OFFSET, SEED_OFFSET + of):
+    for seed in range(SEED_OFFSET + start, SEED_OFFSET + start + of):
         result = search(seed)
         if not is_found(result):
             last_miss = result
