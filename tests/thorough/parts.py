@@ -35,15 +35,30 @@ def libraries(*names: str) -> tuple[str, ...]:
 SUBJECTS = (
     Part("spec", "the specification, and its proof", ("spec", "checker/prove/safety", "checker/prove/export")),
     Part("provers", "quorum systems, the interpreter, and the oldest Z3", ("checker/prove",)),
-    Part("proof", "the proof of the code, and wrong rules that it must refute", ("checker/prove/code",), shards=4),
+    Part("proof", "the proof of the code, and the mutants that it must refute", ("checker/prove/code",), shards=2),
     Part(
-        "liveness", "the proof of liveness, and stuck rules that it must refute", ("checker/prove/liveness",), shards=3
+        "liveness", "the proof of liveness, and stuck rules that it must refute", ("checker/prove/liveness",), shards=2
+    ),
+    Part(
+        "custom-rules",
+        "the prover on user-defined rules: options, fields, quorums and tricky Python",
+        ("checker/prove/code/test_variants.py", "checker/prove/code/test_theorems.py::test_a_wrong_rule_is_not_proved"),
+        shards=2,
+    ),
+    Part(
+        "false-alarms",
+        "the whole suite on harmless mutants, and the proof of liveness with other seeds",
+        (
+            "checker/cli/test_suite.py::test_the_suite_holds_for_each_harmless_mutant",
+            "checker/prove/liveness/test_theorems.py::test_the_proof_succeeds_with_other_seeds",
+        ),
+        shards=4,
     ),
     Part("cvc5", "a second solver checks the queries of all proofs", ("checker/prove/test_cvc5.py",), shards=2),
     Part("engines", "the search algorithms, on random models", ("checker/engine", "checker/model"), shards=2),
     Part("raft", "the model of Raft: properties, refinement, simulation", ("checker/raft",), shards=2),
-    Part("mutants", "each known bug is found within its own bounds", ("checker/raft/test_mutants.py",), shards=2),
-    Part("suite", "the suite holds, and finds each known bug", ("checker/cli/test_suite.py",), shards=5),
+    Part("mutants", "each known bug is found within its own bounds", ("checker/raft/test_mutants.py",)),
+    Part("suite", "the suite holds, and finds each known bug", ("checker/cli/test_suite.py",)),
     Part("commands", "the commands, their reports, and Ray", ("checker",)),
     Part("histories", "the judge of histories, and damaged inputs", ("checker/history", "fuzz")),
     Part("oracle", "the judges of other Rafts", ("checker/adapter", "checker/oracle", "adapters"), shards=3),
@@ -52,7 +67,12 @@ SUBJECTS = (
         "Go with goroutines: the runtime, and the lab",
         ("checker/threads",),
     ),
-    Part("torture", "whole servers under faults, and their known bugs", ("checker/torture",), shards=2),
+    Part("torture", "whole servers under faults, also with known bugs in the core", ("checker/torture",)),
+    Part(
+        "server-mutants",
+        "torture finds each known bug in the library and the server",
+        ("checker/torture/test_simulation.py::test_a_server_mutant_is_caught",),
+    ),
     Part("server", "the core, the library, the store and the API", ("impl",)),
     Part("cluster", "real processes: kills, members, upgrades, clients", ("system",)),
     Part("etcd", "the same commands on real etcd and on our server", ("system/differential",)),

@@ -6,15 +6,12 @@ from adapters.faulty import FAULTS
 from raftproof.adapter import AdapterJudgement, judge_adapter, replay_schedule
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.raft import MUTANTS
-from raftspec import properties
 from tests.checker.adapter.adapters import by_scripts, discover_rejection, is_rejected, lying, mutant, sampled
-from tests.checker.adapter.mutants import UNSAFE
 from tests.conftest import cases
+from tests.support.detectors import ADAPTER_JUDGE, mutants_detected_by
 from tests.support.marks import thorough_except
 from tests.support.seeds import discover
 
-ABOUT_LIVENESS = (properties.AVAILABILITY.name, properties.LIVENESS.name)
-STUCK = [name for name, each in MUTANTS.items() if each.violates in ABOUT_LIVENESS]
 HARMLESS = [name for name, each in MUTANTS.items() if each.violates is None]
 
 MAX_REQUESTS = 80
@@ -31,7 +28,7 @@ def assert_rejected(name: str, judgement: AdapterJudgement) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("name", [*UNSAFE, *STUCK])
+@pytest.mark.parametrize("name", mutants_detected_by(ADAPTER_JUDGE))
 def test_a_mutant_is_rejected(name: str) -> None:
     assert_rejected(name, discover_rejection(mutant(name)))
 

@@ -1,7 +1,6 @@
 """`raftproof check` without bounds: the suite, its coverage, and its verdicts on rules that it does not know."""
 
 import json
-import re
 import shlex
 import sys
 from collections.abc import Iterator
@@ -11,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from raftproof.raft import MUTANTS, Bounds, Mutant
+from raftproof.raft import MUTANTS, Bounds
 from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.coverage.source import Coverage
 from raftproof.raft.rules import code_of
@@ -19,6 +18,7 @@ from raftproof.raft.suite import SUITE, Exploration
 from raftproof.raft.suite.runs import CheckWithFallback, run_suite
 from raftproof.tasks import Tasks
 from tests.checker.cli.test_cli import run
+from tests.support.detectors import DETECTORS
 from tests.support.marks import thorough, thorough_except
 
 Capture = pytest.CaptureFixture[str]
@@ -120,22 +120,22 @@ def test_fallback_bounds_reach_the_required_situations(exploration: Exploration)
     assert result.verdict == "holds"
 
 
-def count_lacking(exploration: Exploration, mutant: Mutant) -> int:
-    """Return how many of a mutant's kinds of events an exploration lacks."""
-    kinds = ("crashes", "reads", "compactions", "changes", "learners", "joint", "pre_vote", "transfers")
-    return sum(bool(getattr(mutant.bounds, kind)) and not getattr(exploration.bounds, kind) for kind in kinds)
+def rules_option(mutant: str) -> str:
+    return f"--rules raftproof.raft.mutants:{MUTANTS[mutant].variant.__name__}"
 
 
-@pytest.mark.parametrize("name", thorough_except(MUTANTS, "followers-apply-garbage"))
-def test_the_suite_finds_each_harmful_mutant_without_knowing_it(
-    name: str, monkeypatch: pytest.MonkeyPatch, capsys: Capture
-) -> None:
-    # The suite ends at its first violation. Its order changes no verdict, so the likely explorations go first.
-    ordered = sorted(SUITE, key=lambda exploration: count_lacking(exploration, MUTANTS[name]))
-    monkeypatch.setattr("raftproof.raft.selection.SUITE", ordered)
-    variant = MUTANTS[name].variant
-    code, document = checked(f"--rules raftproof.raft.mutants:{variant.__name__}", capsys)
-    assert (code, document["verdict"]) == ((1, "violated") if MUTANTS[name].violates else (0, "holds"))
+@pytest.mark.parametrize("name", thorough_except(DETECTORS, "followers-apply-garbage"))
+def test_the_suite_finds_each_harmful_mutant_without_knowing_it(name: str, capsys: Capture) -> None:
+    """A violation in any exploration is the verdict of the whole suite, so the declared exploration is enough."""
+    code, document = checked(f"{rules_option(name)} --exploration '{DETECTORS[name].exploration}' --workers 1", capsys)
+    assert (code, document["verdict"]) == (1, "violated")
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", [name for name, mutant in MUTANTS.items() if not mutant.violates])
+def test_the_suite_holds_for_each_harmless_mutant(name: str, capsys: Capture) -> None:
+    code, document = checked(rules_option(name), capsys)
+    assert (code, document["verdict"]) == (0, "holds")
 
 
 @pytest.mark.usefixtures("short_suite")
@@ -311,10 +311,18 @@ class LargeEntryIsNeverSent(Raft):
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("name", re.findall(r"class (\w+)", GAPS))
-def test_the_suite_finds_bugs_that_need_a_combination_of_events(name: str, capsys: Capture) -> None:
+@pytest.mark.parametrize(
+    ("name", "exploration"),
+    [
+        ("OnlyVoterConfirmsAtOnce", "reads of a removed leader"),
+        ("DeposedLeaderAnswers", "reads of a deposed leader"),
+        ("SnapshotReleasesReads", "reads behind a snapshot"),
+        ("LargeEntryIsNeverSent", "new leader"),
+    ],
+)
+def test_the_suite_finds_bugs_that_need_a_combination_of_events(name: str, exploration: str, capsys: Capture) -> None:
     Path("theirs.py").write_text(GAPS)
-    assert checked(f"--rules theirs:{name}", capsys)[1]["verdict"] == "violated"
+    assert checked(f"--rules theirs:{name} --exploration '{exploration}'", capsys)[1]["verdict"] == "violated"
 
 
 @pytest.mark.parametrize(("gaps", "measured"), [((), [True, False]), (("a gap",), [True, True])])

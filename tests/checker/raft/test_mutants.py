@@ -8,18 +8,20 @@ from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft, persist_change
 from raftimpl.core.types import Apply, Output, Persist, ServerState
-from raftproof import Property, check
+from raftproof import check
 from raftproof.cli.main import main
 from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_system, safety
 from raftproof.raft.mutant_checks import explore_mutant, is_as_expected
 from raftproof.raft.properties import property_named
+from raftproof.raft.suite import SUITE
 from raftproof.report.counterexample_file import load, recorded, replay
+from tests.support.detectors import DETECTORS
 from tests.support.marks import thorough, thorough_among, thorough_except
 
 HARMFUL = [mutant for mutant in MUTANTS.values() if mutant.violates]
 HARMLESS = [mutant for mutant in MUTANTS.values() if not mutant.violates]
 
-VIOLATED_BY = {mutant.violates: mutant.name for mutant in HARMFUL} | {
+VIOLATED_BY = {
     "State Machine Safety": "commit-old-terms",
     "Applied Entries Are a Common Prefix": "commit-old-terms",
     "Acknowledged Writes Are Never Lost": "vote-for-whoever-asks-first",
@@ -31,7 +33,7 @@ VIOLATED_BY = {mutant.violates: mutant.name for mutant in HARMFUL} | {
     "Refines the Specification": "match-goes-back",
     "Snapshots Match Their Entries": "snapshot-has-uncommitted-members",
 }
-"""For every safety property a mutant that violates it."""
+"""Mutants that violate a safety property in addition to the property that they declare."""
 
 
 SHORTEST = {
@@ -237,6 +239,12 @@ def test_a_step_has_a_crash_point_wherever_it_matters(variant: type[Raft], serve
     assert check(raft_system(whole, variant), chosen).verdict == "holds"
 
 
+def test_every_harmful_mutant_declares_which_tools_detect_it() -> None:
+    assert set(DETECTORS) == set(map(name_of, HARMFUL)), "update tests/support/detectors.py"
+    assert set(SHORTEST) == set(DETECTORS)
+    assert {detectors.exploration for detectors in DETECTORS.values()} <= {exploration.name for exploration in SUITE}
+
+
 def test_a_mutant_changes_one_or_two_rules_and_nothing_else() -> None:
     for mutant in MUTANTS.values():
         changed = [name for name in vars(mutant.variant) if not name.startswith("__")]
@@ -246,11 +254,14 @@ def test_a_mutant_changes_one_or_two_rules_and_nothing_else() -> None:
         assert mutant.source
 
 
+def test_every_safety_property_is_violated_by_some_mutant() -> None:
+    """A property that nothing can violate checks nothing. The other tests here confirm each of these violations."""
+    assert {checked.name for checked in SAFETY} <= {mutant.violates for mutant in HARMFUL} | VIOLATED_BY.keys()
+
+
 @pytest.mark.thorough
-@pytest.mark.parametrize("checked", SAFETY, ids=lambda checked: checked.name)
-def test_every_safety_property_is_violated_by_some_mutant(checked: Property) -> None:
-    """A property that nothing can violate checks nothing."""
-    mutant = MUTANTS[VIOLATED_BY[checked.name]]
-    found = explore_mutant(mutant, checked.name).counterexample
+@pytest.mark.parametrize("name", VIOLATED_BY)
+def test_a_mutant_violates_a_further_property(name: str) -> None:
+    found = explore_mutant(MUTANTS[VIOLATED_BY[name]], name).counterexample
     assert found is not None
-    assert found.violated == checked.name
+    assert found.violated == name

@@ -154,7 +154,10 @@ def test_a_message_sent_before_its_disk_write_violates_refinement(name: str) -> 
 @pytest.mark.parametrize(
     "mutant",
     thorough_except(
-        MUTANTS.values(), "vote-for-whoever-asks-first", "half-rounded-down", key=lambda mutant: mutant.name
+        [mutant for mutant in MUTANTS.values() if mutant.violates],
+        "vote-for-whoever-asks-first",
+        "half-rounded-down",
+        key=lambda mutant: mutant.name,
     ),
     ids=lambda mutant: mutant.name,
 )

@@ -21,7 +21,8 @@ from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.properties.views import log_of
 from raftproof.raft.rules import AUDITED_CORE, code_of, core_digest, variant_named
 from raftproof.raft.symmetry import permute_entries, permute_node
-from raftproof.raft.terms import by_terms, suits_terms
+from raftproof.raft.terms import by_terms
+from tests.support.detectors import TERMS, mutants_detected_by
 from tests.support.marks import thorough, thorough_except
 
 NO_WRITE = Bounds(writes=0)
@@ -136,15 +137,7 @@ def without_hints(name: str) -> Bounds:
     return with_fields(MUTANTS[name].bounds, candidates={}, cut=())
 
 
-HARMFUL = [
-    name
-    for name, mutant in MUTANTS.items()
-    if mutant.violates not in (None, "Availability", "Liveness Under Synchrony") and suits_terms(without_hints(name))
-]
-HARMFUL.remove("ranking-goes-stale")  # seven servers with a write and heartbeats need its hints
-
-
-@pytest.mark.parametrize("name", thorough_except(HARMFUL, "count-old-votes"))
+@pytest.mark.parametrize("name", thorough_except(mutants_detected_by(TERMS), "count-old-votes"))
 def test_each_mutant_is_caught_by_terms_without_hints(name: str) -> None:
     result = problem_of(without_hints(name), name).explore(WHOLE)
     assert result.verdict == "violated"

@@ -13,7 +13,7 @@ from raftproof.model import Network
 from raftproof.raft import MUTANTS, Bounds, raft_system
 from tests.checker.adapter.adapters import mutant
 from tests.checker.adapter.explore.support import explored, judged
-from tests.checker.adapter.mutants import UNSAFE
+from tests.support.detectors import ADAPTER_SEARCH, mutants_detected_by
 from tests.support.marks import thorough_except
 
 CORRECT = {
@@ -51,7 +51,7 @@ class UntilTheFirstFault(LibraryExploration):
 @pytest.mark.parametrize(
     "name",
     thorough_except(
-        UNSAFE,
+        mutants_detected_by(ADAPTER_SEARCH),
         "half-rounded-down",
         "send-before-persist",
         "overwrite-uncommitted",

@@ -16,6 +16,7 @@ from raftproof.engine.subsumption.search import SubsumptionSearch
 from raftproof.errors import UsageError
 from raftproof.raft import MUTANTS, Bounds, raft_properties, raft_system, safety
 from tests.conftest import cases
+from tests.support.detectors import ABSTRACTION, mutants_detected_by
 from tests.support.marks import thorough_except
 from tests.support.models import tables
 
@@ -78,11 +79,7 @@ def test_rafts_local_key_keeps_all_states_and_decides_all_properties(bounds: Bou
 @pytest.mark.parametrize(
     "name",
     thorough_except(
-        [
-            name
-            for name, mutant in MUTANTS.items()
-            if mutant.violates not in (None, "Availability", "Liveness Under Synchrony")
-        ],
+        mutants_detected_by(ABSTRACTION),
         "count-old-votes",
         "match-goes-back",
         "append-behind-snapshot",

@@ -21,34 +21,10 @@ from raftproof.prove.interpreter.terms import all_of
 from raftproof.raft.mutants import MUTANTS
 from tests.checker.prove.code.wrong_rules import BROKEN, WRONG
 from tests.conftest import ROOT
+from tests.support.detectors import DETECTORS
 from tests.support.marks import thorough, thorough_except
 
-UNSAFE = {
-    "Start": "forget-snapshot",
-    "Writing last": "commit-unwritten-entries",
-    "RequestVote": "vote-for-whoever-asks-first compare-index-only compare-term-only never-persist-vote "
-    "persist-vote-later send-before-persist forget-log last-term-of-no-entry sticky-server-grants-votes "
-    "never-reset-timer",
-    "RequestVoteResponse": "count-old-votes half-rounded-down half-rounded-up members-from-file "
-    "joint-election-by-union",
-    "AppendEntriesResponse": "commit-old-terms count-old-refusals match-goes-back every-rejection-backs-up "
-    "count-learners old-term-confirms-read joint-commit-by-new-voters",
-    "InstallSnapshot": "step-down-clears-vote snapshot-sets-term snapshot-drops-suffix install-stale-snapshot "
-    "snapshot-keeps-conflict snapshot-keeps-old-members snapshot-not-restored only-followers-install",
-    "HeartbeatTimeout": "snapshot-one-too-late unlimited-batch leave-joint-early",
-    "CheckQuorum": "step-aside-clears-vote isolated-leader-stays ranking-goes-stale",
-    "ReadRequest": "read-before-own-commit late-heartbeat-confirms read-without-confirming learner-confirms-leader "
-    "read-locally-without-leader",
-    "Compact": "compact-uncommitted snapshot-has-uncommitted-members",
-    "ElectionTimeout": "campaigning-leader-sends-heartbeats",
-    "AppendEntries": "truncate-always heartbeat-truncates no-consistency-check commit-beyond-match commit-goes-back "
-    "append-behind-snapshot followers-apply-garbage rejection-keeps-timer",
-    "ClientRequest": "overwrite-uncommitted change-while-pending change-before-own-commit write-hides-pending-change",
-    "RequestPreVote": "steps-down-for-pre-vote",
-}
-"""For each mutant that breaks safety, a theorem that fails."""
-
-THEOREM_OF = {name: theorem for theorem, names in UNSAFE.items() for name in names.split()}
+THEOREM_OF = {name: detectors.code for name, detectors in DETECTORS.items() if detectors.code}
 INCONCLUSIVE = {"compact-uncommitted", "ranking-goes-stale"}
 """One calls a decoder in C. The other needs an invariant of its own field."""
 
@@ -62,7 +38,6 @@ def result_of(variant: type[Raft], theorem: str, compare: bool = False) -> CodeO
     [
         "Start",
         "Questions",
-        thorough("RequestVote"),
         "Lemmas",
         "Quorums",
         "Other servers",
@@ -72,9 +47,7 @@ def result_of(variant: type[Raft], theorem: str, compare: bool = False) -> CodeO
 )
 def test_a_part_of_the_proof(theorem: str) -> None:
     result = result_of(Raft, theorem, compare=True)
-    # A learner that campaigns is no quorum by itself. How many such paths the solver excludes at once varies.
-    possible = 20 if theorem == "RequestVote" else result.paths
-    assert (result.outcome.verdict, result.outcome.detail, result.examples) == ("proved", "", possible)
+    assert (result.outcome.verdict, result.outcome.detail, result.examples) == ("proved", "", result.paths)
 
 
 @pytest.mark.thorough

@@ -12,23 +12,10 @@ from raftproof.prove.liveness.theorems import prove_theorem
 from raftproof.raft.mutants import MUTANTS
 from raftspec import properties
 from tests.checker.prove.liveness.stuck_rules import STUCK
+from tests.support.detectors import DETECTORS
 from tests.support.marks import thorough_except
 
-NOT_LIVE = {
-    "RequestVote": "learner-refuses-vote stickiness-blocks-transfer learner-never-campaigns",
-    "RequestPreVote": "pre-vote-keeps-term pre-vote-in-old-term stays-with-dead-leader",
-    "RequestVoteResponse": "commit-scan-stops",
-    "ElectionTimeout": "removed-leader-never-campaigns outgoing-voter-abstains",
-    "AppendEntries": "reject-behind-snapshot follows-only-its-candidate never-reset-timer rejection-keeps-timer",
-    "AppendEntriesResponse": "pipeline-undoes-backoff heartbeat-ends-no-probe",
-    "HeartbeatTimeout": "new-leader-stays-joint lost-snapshot-is-never-repeated",
-    "InstallSnapshot": "only-followers-install",
-    "ReadIndexRequest": "learner-read-stays-at-leader",
-    "CheckQuorum": "isolated-leader-stays",
-}
-"""For each mutant that can get stuck, an input whose laws it breaks."""
-
-INPUT_OF = {name: input for input, names in NOT_LIVE.items() for name in names.split()}
+INPUT_OF = {name: detectors.liveness for name, detectors in DETECTORS.items() if detectors.liveness}
 
 LIVE = {
     "vote-only-once": "RequestVote",
@@ -50,12 +37,21 @@ def test_the_core_satisfies_some_laws(input: str) -> None:
     assert (outcome.verdict, outcome.detail) == ("proved", "")
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("seed", range(5))
-def test_the_core_is_live(seed: int) -> None:
-    proof = prove_liveness(options=CodeOptions(seed))
+def assert_live(options: CodeOptions) -> None:
+    proof = prove_liveness(options=options)
     assert [(each.name, each.detail) for each in proof.outcomes if each.verdict != "proved"] == []
     assert proof.verdict == "proved"
+
+
+@pytest.mark.thorough
+def test_the_core_is_live() -> None:
+    assert_live(CodeOptions())
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("seed", range(1, 5))
+def test_the_proof_succeeds_with_other_seeds(seed: int) -> None:
+    assert_live(CodeOptions(seed))
 
 
 @pytest.mark.parametrize("name", thorough_except(INPUT_OF, "isolated-leader-stays"))
