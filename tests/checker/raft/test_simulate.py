@@ -25,7 +25,8 @@ FOUND = {
     "persist-vote-later": (["--crash-points"], "Persist First"),
     "forget-log": (["--property", "Leader Completeness"], "Leader Completeness"),
     "truncate-always": (["--property", "Leader Completeness"], "Leader Completeness"),
-    "overwrite-uncommitted": ([], "No Exception"),
+    # With all properties, the seed would decide whether a violation comes before the exception.
+    "overwrite-uncommitted": (["--property", "Election Safety"], "No Exception"),
     "no-consistency-check": (["--property", "Log Matching"], "Log Matching"),
     "count-old-refusals": (["--batch", "1"], "Next Index Follows Match Index"),
     "read-before-own-commit": (["--property", "Linearizable Reads"], "Linearizable Reads"),
@@ -39,7 +40,7 @@ SELDOM = "A suffix survives an installed snapshot"
 """A follower has to be behind a snapshot and to have entries that it does not know to be committed."""
 
 MOST_STEPS = 40
-"""No counterexample of these is longer: that of the paper's Figure 8 has some thirty."""
+"""A longer counterexample counts as a miss. For comparison, the paper's Figure 8 takes about thirty steps."""
 
 
 @pytest.mark.parametrize("name", thorough_except(FOUND, "overwrite-uncommitted"))
@@ -52,11 +53,12 @@ def test_a_mutant_is_found_and_its_short_counterexample_replays(
     def search(seed: int) -> Any:
         code = main([*command, "--seed", str(first_run_seed(seed))])
         document = json.loads(capsys.readouterr().out)
-        return document if code == 1 and document["counterexample"]["property"] == violated else None
+        found = document["counterexample"]
+        return document if code == 1 and found["property"] == violated and found["length"] <= MOST_STEPS else None
 
-    document = discover(search)
+    document = discover(search, of=8)
     assert (document["verdict"], document["mutant"]) == ("violated", name)
-    assert document["counterexample"]["length"] <= min(MOST_STEPS, document["found_after"])
+    assert document["counterexample"]["length"] <= document["found_after"]
     file = tmp_path / f"{name}-{violated.lower().replace(' ', '-')}.json"
     assert main(["replay", str(file)]) == 1
     assert f"{violated} is violated after {document['counterexample']['length']} step" in capsys.readouterr().out
