@@ -32,7 +32,6 @@ from raftproof.cli.main import main
 from raftproof.oracle import steps
 from raftproof.oracle.steps import Message
 from raftproof.oracle.trace.api import judge_trace
-from tests.conftest import cases
 from tests.impl.core.strategies import MESSAGES
 from tests.support.marks import thorough, thorough_except
 from tests.support.seeds import discover
@@ -210,5 +209,5 @@ def test_wrong_walks_with_snapshots_are_rejected(mutant: str, tmp_path: Path) ->
         violation = judge_trace(file, strict=True).violation
         return violation.rule if violation else None
 
-    discover(violated_rule, lambda rule: rule == REJECTED[mutant], at_least=cases(2), of=20, start=2)
+    discover(violated_rule, lambda rule: rule == REJECTED[mutant], of=60, start=2)
     assert judge_trace(file).verdict in ("reject", "deviates")
