@@ -18,7 +18,12 @@ ARITHMETIC: Sequence[Options] = ({"rlimit-per": "5000000", "enum-inst": "true"},
 """For quorums, where every query must be confirmed."""
 
 QUICK: Sequence[Options] = ({"rlimit-per": "20000", "simplification": "none"},)
-"""For the tens of thousands of queries about the code. Preprocessing each of them costs more than it saves."""
+"""For the many small queries about the code. Preprocessing each of them costs more than it saves."""
+
+BY_PATTERNS: Sequence[Options] = (
+    {"rlimit-per": "500000", "simplification": "none", "user-pat": "strict", "cbqi": "false"},
+)
+"""For the liveness lemmas, which are few and large. Their patterns name exactly the instances that a proof needs."""
 
 
 class Answer(NamedTuple):

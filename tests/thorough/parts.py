@@ -54,7 +54,7 @@ SUBJECTS = (
         ),
         shards=4,
     ),
-    Part("cvc5", "a second solver checks the queries of all proofs", ("checker/prove/test_cvc5.py",), shards=2),
+    Part("cvc5", "a second solver checks the queries of all proofs", ("checker/prove/test_cvc5.py",), shards=4),
     Part("engines", "the search algorithms, on random models", ("checker/engine", "checker/model"), shards=2),
     Part("raft", "the model of Raft: properties, refinement, simulation", ("checker/raft",), shards=2),
     Part("mutants", "each known bug is found within its own bounds", ("checker/raft/test_mutants.py",)),

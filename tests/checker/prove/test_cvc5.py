@@ -32,7 +32,7 @@ from raftspec.logic import TRUE, Proposition
 from raftspec.proof import RAFT
 from tests.conftest import ROOT
 from tests.support.marks import thorough
-from tests.support.second_solver import ARITHMETIC, QUICK, THOROUGH, second_opinion
+from tests.support.second_solver import ARITHMETIC, BY_PATTERNS, QUICK, THOROUGH, second_opinion
 
 x = z3.Int("x")
 
@@ -128,7 +128,7 @@ def test_no_query_about_the_code_is_contradicted(theorem: str, tmp_path: Path) -
     with collect_queries() as queries:
         assert proof.prove_theorem(Raft, CodeOptions(), theorem).outcome.verdict == "proved"
     (file,) = queries.write(tmp_path)
-    counts = second_opinion([file.path], QUICK)
+    counts = second_opinion([file.path], BY_PATTERNS if theorem in liveness.CONCLUSIONS else QUICK)
     print(counts)
     assert counts.total() == file.queries
     assert counts["confirmed"] > counts["unknown"]
