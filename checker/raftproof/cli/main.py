@@ -7,7 +7,8 @@ import os
 import signal
 import sys
 import traceback
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import cache
 from typing import Any
 
 import typer
@@ -141,8 +142,13 @@ class CommandParser(TyperCommand):
 
 def parser_of(command: Command) -> CommandParser:
     """Import a command, and return the parser for its options."""
+    return build_parser(command.name, command.load())
+
+
+@cache  # building a parser takes longer than many commands, and a program may call `main` repeatedly
+def build_parser(name: str, function: Callable[..., int]) -> CommandParser:
     app = typer.Typer(add_completion=False, rich_markup_mode=None)
-    app.command(command.name, cls=CommandParser, context_settings={"help_option_names": HELP_OPTIONS})(command.load())
+    app.command(name, cls=CommandParser, context_settings={"help_option_names": HELP_OPTIONS})(function)
     parser = typer.main.get_command(app)
     assert isinstance(parser, CommandParser)
     return parser

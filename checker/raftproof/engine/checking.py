@@ -179,9 +179,11 @@ def _decide(
         spent = engine.budget
         how = "without sorting steps by round" if attempt.mode == "abstraction" else f"in {attempt.mode} mode"
         spent.note(f"{engine.inconclusive_reason}: exploring again {how}")
+        # Free the earlier search. Collection was off while it ran, so its tables are all in the youngest generation.
+        del engine
+        gc.collect(0)
         engine = new_engine(attempt)
         engine.budget.continue_from(spent)
-        gc.collect()  # frees the tables of the earlier search
         _run(engine, first_variables)
     result = _result(engine, attempt.mode, bounds)
     return engine, replace(result, by_rounds=attempt.uses_clock, clock_failure=clock_failure)

@@ -6,10 +6,12 @@ behind the lost step would stay unexplored, and the verdict would be a wrong "ho
 
 import ast
 import inspect
+import linecache
 import textwrap
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import lru_cache
+from tokenize import TokenError
 from types import CodeType, FunctionType
 from typing import NamedTuple
 
@@ -58,6 +60,7 @@ def step_makers(calls: dict[FunctionType, list[SourceCall]]) -> list[object]:
 
 def calls_of(function: FunctionType, process: object) -> Iterator[SourceCall]:
     code = function.__code__
+    linecache.lazycache(code.co_filename, function.__globals__)  # the module's loader may read it from an archive
     names = dict(function.__globals__)
     for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
         with suppress(ValueError):  # not bound yet
@@ -80,10 +83,13 @@ def calls_of(function: FunctionType, process: object) -> Iterator[SourceCall]:
 @lru_cache(maxsize=4096)
 def written_calls(code: CodeType) -> tuple[tuple[list[str], int, bool], ...]:
     """Return for each call its dotted name, its line, and whether it is a statement of its own."""
+    # `inspect.getsourcelines` would look through all imported modules first, which takes longer than a small check.
+    first_line = code.co_firstlineno
+    linecache.checkcache(code.co_filename)
     try:
-        lines, first_line = inspect.getsourcelines(code)
+        lines = inspect.getblock(linecache.getlines(code.co_filename)[first_line - 1 :])
         nodes = list(ast.walk(ast.parse(textwrap.dedent("".join(lines)))))
-    except (OSError, SyntaxError):  # typed at a prompt, or a lambda within a longer statement
+    except (SyntaxError, TokenError):  # a lambda within a longer statement
         return ()
     statements = {node.value for node in nodes if isinstance(node, ast.Expr)}
     return tuple(

@@ -232,7 +232,8 @@ class System:
                 raise ModelError(f"process {pid} is a class: expected an object, such as {process.__name__}()")
             for method, parameters in METHODS.items():
                 require_method(f"process {pid}", process, method, parameters)
-            refuse_discarded_steps(process)
+            if pid == 0 or process is not self.processes[pid - 1]:  # one object often stands for all processes
+                refuse_discarded_steps(process)
         if isinstance(self.constraint, type):
             raise ModelError(f"the constraint is a class: expected an object, such as {self.constraint.__name__}()")
         if self.constraint is not None:

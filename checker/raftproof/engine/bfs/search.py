@@ -121,8 +121,7 @@ class BfsSearch(CompiledSearch[BfsSuccessors]):
                 return
             self.depth = depth
             self.levels.append([shard.states for shard in self.shards])
-            # States with the same vector read the same table entries, so sorting helps the processor's cache.
-            self._threads.map(lambda shard: self.shards[shard].sort(self.levels[self.depth][shard]), range(SHARDS))
+            self._sort_level()
             self.growth.on_level(self.local_vectors, self.states, depth, self._path_to_fullest)
             for batch in batches(self.levels[depth], self.levels[depth + 1]):
                 self._explore_batch(batch)
@@ -180,12 +179,19 @@ class BfsSearch(CompiledSearch[BfsSuccessors]):
 
         return expand
 
+    def _sort_level(self) -> None:
+        """States with the same vector read the same table entries, so sorting them helps the processor's cache."""
+        starts = self.levels[self.depth]
+        self._threads.map(
+            lambda shard: self.shards[shard].sort(starts[shard]), range(SHARDS), self.states - sum(starts)
+        )
+
     def _absorb(self, outputs: list[BfsSuccessors]) -> None:
         def absorb_into(shard: int) -> None:
             for output in outputs:
                 self.shards[shard].absorb(shard, output, len(self.symmetry.permutations))
 
-        self._threads.map(absorb_into, range(SHARDS))
+        self._threads.map(absorb_into, range(SHARDS), states=sum(output.counts[SUCCESSOR_COUNT] for output in outputs))
 
     def _new_output(self, size: int) -> BfsSuccessors:
         processes = self._processes

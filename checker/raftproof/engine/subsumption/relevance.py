@@ -184,6 +184,7 @@ class Relevance:
         for first in range(0, len(keys), ENTRIES_AT_ONCE):
             # Effects call the model, so they are computed on this thread. Only the kernels run in parallel.
             tasks = []
+            local_states = 0
             for key in keys[first : first + ENTRIES_AT_ONCE].tolist():
                 node = key >> 32
                 ghost_class = key & LOW_32
@@ -191,7 +192,8 @@ class Relevance:
                 task = EntryTask(node, ghost_class, reached[:count].copy())
                 self._compute_effects(task)
                 tasks.append(task)
-            entries = self._threads.map(partial(self._new_entry, self._effects.arrays()), tasks)
+                local_states += count
+            entries = self._threads.map(partial(self._new_entry, self._effects.arrays()), tasks, local_states)
             for task, entry in zip(tasks, entries, strict=True):
                 self._store(task.node, task.ghost_class, entry)
 

@@ -280,7 +280,7 @@ class SubsumptionSearch(CompiledSearch[SubsumptionSuccessors]):
                 if part.shard == shard:
                     self._shards[shard].absorb(part.successors, self._outputs[part.output], tables, misses)
 
-        self._threads.map(absorb_into, range(SHARDS))
+        self._threads.map(absorb_into, range(SHARDS), states=sum(len(part.successors) for part in pending))
         deferred = [part._replace(successors=deferred_items(misses)) for part, misses in attempts]
         try:
             self.tables.resolve(misses for _, misses in attempts)

@@ -51,6 +51,9 @@ ANNOUNCEMENT = "compiling {mode} mode; only its first search on this machine wai
 CHUNKS = 8
 """Chunks per batch, and so the largest useful number of threads."""
 
+MIN_PARALLEL_STATES = 256
+"""With fewer states than this, waking the threads takes longer than running the kernels."""
+
 
 class Threads:
     """A pool of `workers` threads (None: one per core). Compiled kernels run without the interpreter's lock."""
@@ -59,9 +62,12 @@ class Threads:
         self._workers = min(workers or available_cores(), CHUNKS)
         self._executor = ThreadPoolExecutor(self._workers)
 
-    def map(self, task: Callable[[T], R], items: Sequence[T]) -> list[R]:
-        """Return the result of a task for each item. When this returns or raises, no task is running."""
-        if self._workers == 1 or len(items) <= 1:
+    def map(self, task: Callable[[T], R], items: Sequence[T], states: int) -> list[R]:
+        """Return the result of a task for each item. When this returns or raises, no task is running.
+
+        `states` is the number of states that the tasks process in total.
+        """
+        if self._workers == 1 or len(items) <= 1 or states < MIN_PARALLEL_STATES:
             return [task(item) for item in items]
         futures = [self._executor.submit(task, item) for item in items]
         try:
@@ -241,7 +247,7 @@ class CompiledSearch(ABC, Generic[Buffer]):
                 self._outputs[number] = self._new_output(2 * len(self._outputs[number].sources))
                 expand(batch[number], self._outputs[number])
 
-        self._threads.map(expand_chunk, range(len(batch)))
+        self._threads.map(expand_chunk, range(len(batch)), states=sum(len(chunk.states) for chunk in batch))
         return self._outputs[: len(batch)]
 
     def _report(self, name: str, candidates: Iterable[list[Event]]) -> None:

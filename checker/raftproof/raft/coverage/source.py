@@ -11,6 +11,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
+from functools import lru_cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
@@ -155,12 +156,19 @@ def reports_of_rules(arcs: Iterable[Arc], variant: type[Raft]) -> Iterator[tuple
     classes = {each.__name__ for each in variant.__mro__}
     for module, file in source_files(variant).items():
         taken = [(source, target) for name, source, target in arcs if name == module]
-        for name, report in reports_of_functions(file, taken).items():
+        reports = reports_of_core(file, frozenset(taken)) if module in CORE else reports_of_functions(file, taken)
+        for name, report in reports.items():
             owner, _, rule = name.rpartition(".")
             is_replaced = getattr(getattr(variant, rule, None), "__qualname__", name) != name
             is_in_use = report["executed_lines"] or (report["missing_lines"] and not is_replaced)
             if rule and is_in_use and (module in CORE or owner in classes):
                 yield file, rule if module in CORE else name, report
+
+
+@lru_cache(maxsize=256)
+def reports_of_core(file: str, taken: frozenset[tuple[int, int]]) -> dict[str, dict[str, Any]]:
+    """Cache the reports on the core: each one parses the file again, and many explorations take the same arcs."""
+    return reports_of_functions(file, list(taken))
 
 
 def reports_of_functions(file: str, taken: list[tuple[int, int]], *excluded: str) -> dict[str, dict[str, Any]]:

@@ -155,6 +155,7 @@ def test_a_step_that_changes_only_the_ghost_is_relevant() -> None:
 
 
 @pytest.mark.parametrize("workers", [1, 2, 3])
+@patch("raftproof.engine.tables.search.MIN_PARALLEL_STATES", 0)
 def test_nothing_depends_on_the_number_of_workers(workers: int) -> None:
     system = System([Sender(), Receiver(), Receiver()])
     one, other = (check(system, [], mode="subsumption", workers=count) for count in (1, workers))
