@@ -30,6 +30,9 @@ PATHS_GIVEN = "RAFTPROOF_TEST_PATHS_GIVEN"
 
 ROOT = Path(__file__).parent.parent
 
+# Otherwise NumPy starts a busy thread per core in every process, for linear algebra that nothing uses.
+os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+
 
 def cases(many: int, part: int = 10) -> int:
     """Return how many cases a slow test has: all of them in `make thorough`, otherwise one in `part`."""
@@ -50,6 +53,7 @@ def pytest_collection() -> Generator[None, object, object]:
         return (yield)
     finally:
         gc.freeze()
+        gc.set_threshold(20_000)  # most objects of a test are gone by then, and are never scanned
         gc.enable()
 
 

@@ -5,6 +5,7 @@ import re
 from collections import defaultdict
 
 from tests.conftest import ROOT
+from tests.structure.test_source_rules import parsed
 
 SOURCES = [path for top in ("spec", "impl", "checker") for path in sorted((ROOT / top).rglob("*.py"))]
 
@@ -38,7 +39,7 @@ RETIRED = {
 def test_no_two_classes_share_a_name() -> None:
     files = defaultdict(set)
     for path in SOURCES:
-        for node in ast.parse(path.read_text(encoding="utf-8")).body:
+        for node in parsed(path).body:
             if isinstance(node, ast.ClassDef):
                 files[node.name].add("/".join(path.relative_to(ROOT).parts[1:]))
     assert {name: found for name, found in files.items() if len(found) > 1} == ONE_MEANING

@@ -7,7 +7,9 @@ import signal
 import subprocess
 import sys
 import time
+from functools import cache
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 
 import itf_py
@@ -180,10 +182,16 @@ def test_replay_of_an_impossible_behaviour_says_so(tmp_path: Path, capsys: pytes
     assert "INCONCLUSIVE: event 1 of 3 (a heartbeat) is no longer possible" in out
 
 
+@cache
+def saved_counterexample() -> str:
+    with TemporaryDirectory() as directory:
+        main([*BROKEN, "--property", "Election Safety", "--save", directory])
+        return Path(directory, "half-rounded-down-election-safety.json").read_text()
+
+
 def saved(tmp_path: Path, changes: dict[str, Any]) -> str:
-    main([*BROKEN, "--property", "Election Safety", "--save", str(tmp_path)])
     file = tmp_path / "half-rounded-down-election-safety.json"
-    file.write_text(json.dumps({**json.loads(file.read_text()), **changes}))
+    file.write_text(json.dumps({**json.loads(saved_counterexample()), **changes}))
     return str(file)
 
 

@@ -257,7 +257,9 @@ def test_the_limit_of_time_ends_a_rule_that_never_returns(capsys: Capture) -> No
     assert (code, document["limit"]) == (3, "max_seconds=2")
 
 
-def test_rules_that_refuse_a_cluster_get_one_line(capsys: Capture) -> None:
+def test_rules_that_refuse_a_cluster_get_one_line(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
+    one_server = next(part for part in SUITE if part.bounds.servers == 1)
+    monkeypatch.setattr("raftproof.raft.selection.SUITE", [one_server])
     code, _, err = run(["check", "--rules", "theirs:NeedsThree"], capsys)
     assert (code, "cannot create NeedsThree for --servers 1" in err.splitlines()[-1]) == (2, True)
 

@@ -82,7 +82,7 @@ def fair_behaviour(model: Model, checked: Property, mode: Any) -> tuple[list[int
 
 
 @MODES
-@settings(max_examples=cases(2_000))
+@settings(max_examples=cases(2_000, part=50))
 @given(models, subsets, subsets)
 def test_leads_to(mode: str, model: Model, triggers: frozenset[int], goals: frozenset[int]) -> None:
     due = model.reachable(model.reachable(model.starts) & triggers, STATES - goals)
@@ -94,7 +94,7 @@ def test_leads_to(mode: str, model: Model, triggers: frozenset[int], goals: froz
 
 
 @MODES
-@settings(max_examples=cases(2_000))
+@settings(max_examples=cases(2_000, part=50))
 @given(models, subsets)
 def test_eventually(mode: str, model: Model, goals: frozenset[int]) -> None:
     found = fair_behaviour(model, eventually("p", goals.__contains__), mode)
@@ -103,7 +103,7 @@ def test_eventually(mode: str, model: Model, goals: frozenset[int]) -> None:
 
 
 @MODES
-@settings(max_examples=cases(2_000))
+@settings(max_examples=cases(2_000, part=50))
 @given(models, subsets)
 def test_eventually_always(mode: str, model: Model, bad: frozenset[int]) -> None:
     found = fair_behaviour(model, eventually_always("p", lambda state: state not in bad), mode)

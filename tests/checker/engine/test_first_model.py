@@ -171,7 +171,7 @@ def test_messages_of_the_start_arrive_in_every_engine() -> None:
     assert {result.counterexample.length for result in results} == {1}
 
 
-@settings(max_examples=cases(300))
+@settings(max_examples=cases(300, part=30))
 @given(st.sampled_from(list(Network)).flatmap(tables.systems), tables.properties(), st.booleans())
 def test_interpreted_kernels_have_the_results_of_machine_code(system: System, properties: Any, bfs: bool) -> None:
     def run() -> Any:

@@ -203,11 +203,18 @@ def test_reference_mode_decides_where_variables_mode_does_not_apply(monkeypatch:
         (0, {"tock": "weak"}, "action in `fairness`: 'tock'"),
     ],
 )
+@pytest.mark.usefixtures("few_alternatives")
 def test_invalid_arguments_are_refused(initial: Any, fairness: Any, error: str) -> None:
     with pytest.raises(ModelError, match=error):
         shared_variables(initial, {"tick": lambda state: state}, fairness)
 
 
+@pytest.fixture
+def few_alternatives(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftproof.model.actions.MAX_ALTERNATIVES", 1_000)
+
+
+@pytest.mark.usefixtures("few_alternatives")
 def test_an_endless_choice_is_refused() -> None:
     with pytest.raises(ModelError, match="any"):
         check(shared_variables(0, {"any": lambda state: (number for number in count())}), ANYTHING)

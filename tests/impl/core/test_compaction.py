@@ -253,7 +253,7 @@ BEHIND: Schedule = [*LED, ("write", 0, 1), ("write", 0, 2), ("settle", 2, 0), ("
 """Server 2 is behind the leader's snapshot, and all that was ever sent to it is in flight."""
 
 
-@settings(max_examples=cases(300, part=3))
+@settings(max_examples=cases(300))
 @given(st.sampled_from([LED, BEHIND]), st.lists(ACTIONS, min_size=10, max_size=50))
 def test_compaction_does_not_change_the_behaviour_of_a_cluster(begun: Schedule, actions: Schedule) -> None:
     twins = Twins()

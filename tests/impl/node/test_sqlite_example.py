@@ -278,7 +278,7 @@ GRAMMAR = {
 }
 
 
-@pytest.mark.parametrize("seed", range(cases(30)))
+@pytest.mark.parametrize("seed", range(cases(30, part=30)))
 def test_random_commands_have_the_same_effect_after_restores(database: Database, other: Database, seed: int) -> None:
     random = Random(seed)
     grammar = GRAMMAR | {"FUNCTION": sorted({f'"{row[0]}"' for row in database.db.execute("pragma function_list")})}

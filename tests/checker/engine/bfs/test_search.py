@@ -1,5 +1,7 @@
 """The BFS agrees with TLC's counts and with the reference explorer."""
 
+from unittest.mock import patch
+
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -11,7 +13,8 @@ from tests.conftest import cases
 from tests.support.models import tables
 from tests.support.models.monoraft import monoraft
 
-LIMIT = 3_000
+LIMIT = cases(3_000, part=6)
+"""Some random systems have one state per level and no end, so they always run up to this limit."""
 
 networks = st.sampled_from(Network)
 
@@ -91,6 +94,7 @@ def test_every_counterexample_can_be_executed(system: System, properties: list[P
 
 @settings(max_examples=cases(60))
 @given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
+@patch("raftproof.engine.tables.search.MIN_PARALLEL_STATES", 0)
 def test_the_number_of_workers_changes_nothing(system: System, properties: list[Property], symmetry: bool) -> None:
     one, two = (
         check(system, properties, mode="bfs", symmetry=symmetry, workers=workers, max_states=LIMIT)

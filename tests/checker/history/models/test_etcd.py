@@ -59,7 +59,7 @@ def is_rejected(events: list[ClientEvent]) -> bool:
     return judgement.verdict == "reject"
 
 
-@settings(max_examples=cases(5_000))
+@settings(max_examples=cases(5_000, part=40))
 @given(histories(st.integers(3, 6)))
 def test_the_verdict_is_that_of_brute_force(events: list[ClientEvent]) -> None:
     judgement = judge_history(events, model="etcd")
@@ -69,7 +69,7 @@ def test_the_verdict_is_that_of_brute_force(events: list[ClientEvent]) -> None:
         assert is_rejected(events) == expected
 
 
-@settings(max_examples=cases(5_000))
+@settings(max_examples=cases(5_000, part=40))
 @given(histories(st.integers(7, 14)))
 def test_the_verdict_is_that_of_the_plain_search(events: list[ClientEvent]) -> None:
     found = is_rejected(events)

@@ -203,7 +203,7 @@ CASES = [*product(EMPTY, ["linearizable", "sequential"]), *product(TRANSACTIONS,
 
 
 @pytest.mark.parametrize(("model", "level"), CASES)
-@settings(max_examples=cases(600, part=15))
+@settings(max_examples=cases(600, part=40))
 @given(SEEDS, st.integers(3, 6))
 def test_the_verdict_is_that_of_brute_force(model: str, level: str, seed: int, size: int) -> None:
     compared(model, level, seed, size)

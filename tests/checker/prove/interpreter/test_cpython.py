@@ -120,7 +120,7 @@ def test_the_result_is_that_of_cpython(function: Callable[..., Any]) -> None:
     drawn: list[tuple[Any, ...]] = []
 
     @given(st.tuples(*map(strategy, get_type_hints(function).values())))
-    @settings(max_examples=cases(120), database=None)
+    @settings(max_examples=cases(120, part=20), database=None)
     def draw(arguments: tuple[Any, ...]) -> None:
         drawn.append(arguments)
 
