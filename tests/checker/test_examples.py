@@ -85,7 +85,7 @@ def textbook_report(name: str, *options: str) -> dict[str, Any]:
     return report
 
 
-@pytest.mark.parametrize("name", [thorough(name) if states > 10_000 else name for name, states in TEXTBOOK.items()])
+@pytest.mark.parametrize("name", [thorough(name) if states > 2_000 else name for name, states in TEXTBOOK.items()])
 @pytest.mark.parametrize("mode", ["variables", thorough("reference")])
 def test_a_textbook_algorithm_holds_with_the_published_number_of_states(name: str, mode: str) -> None:
     report = textbook_report(name, "--mode", mode)

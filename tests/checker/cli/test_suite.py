@@ -155,8 +155,8 @@ TWO_SERVERS = Exploration("two", Bounds(servers=2, writes=0, crashes=1, candidat
 @pytest.mark.parametrize(
     ("options", "ending"),
     [
-        ("", "2 terms, unlimited crashes HOLDS"),
-        ("--mode reference", "2 terms, 1 crash * HOLDS"),
+        thorough("", "2 terms, unlimited crashes HOLDS"),
+        thorough("--mode reference", "2 terms, 1 crash * HOLDS"),
         ("--rules theirs:ActsInTheOldTerm", "2 terms, 1 crash * The term-by-term search could not decide"),
     ],
 )

@@ -129,7 +129,7 @@ def test_the_cases_of_raft_have_exactly_its_vectors(bounds: Bounds) -> None:
     assert max(map(len, parts)) < len(whole)
 
 
-@pytest.mark.parametrize("mode", ["bfs", "subsumption"])
+@pytest.mark.parametrize("mode", ["bfs", thorough("subsumption")])
 @pytest.mark.parametrize(
     "name", ["never-persist-vote", thorough("vote-for-whoever-asks-first"), thorough("forget-log")]
 )

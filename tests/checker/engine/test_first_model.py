@@ -30,6 +30,7 @@ from raftproof.engine.subsumption import search
 from raftproof.errors import ModelError
 from raftproof.report import PlainLabels
 from tests.conftest import cases
+from tests.support.marks import thorough
 from tests.support.models import tables
 from tests.support.models.small import PROCESS_MODES
 
@@ -129,7 +130,7 @@ def test_endless_resends_end_the_search(inputs: list[str], network: Network, mod
     assert "2 vectors of local states, messages still growing: bound your resends" in describe(result)
 
 
-@pytest.mark.parametrize("mode", ["bfs", "reference"])
+@pytest.mark.parametrize("mode", [thorough("bfs"), "reference"])
 def test_a_network_that_grows_long_but_not_for_ever_is_explored(mode: Mode) -> None:
     def split(state: int, input: Deliver) -> Step:
         return Step(0, [Send(0, input.message - 1)] * 2 if input.message > 0 else [])

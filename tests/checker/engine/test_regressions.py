@@ -6,6 +6,7 @@ import pytest
 
 from raftproof import FORBID, Deliver, Send, Step, System, always, always_step, check, sometimes
 from raftproof.errors import ModelError
+from tests.support.marks import thorough
 
 MODES = ["reference", "subsumption"]
 
@@ -114,7 +115,7 @@ class OnlyOne:
         return (pid,) if ghost in {("nobody",), (pid,)} else FORBID
 
 
-@pytest.mark.parametrize("processes", [2, 3, 4, 5])
+@pytest.mark.parametrize("processes", [2, 3, 4, thorough(5)])
 @pytest.mark.parametrize("pid", [0, 1, 2, 3, 4])
 def test_a_predicate_may_tell_the_processes_apart(processes: int, pid: int) -> None:
     if pid >= processes:

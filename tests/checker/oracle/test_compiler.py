@@ -17,6 +17,7 @@ from raftspec import raft
 from raftspec.logic import Action, SpecificationError
 from raftspec.logic.evaluator import FormulaEvaluator, Universe
 from raftspec.universe import Entry
+from tests.conftest import cases
 
 SERVERS = ["a", "b", "c"]
 FIRST, *OTHERS = (TraceConfiguration(frozenset(voters)) for voters in ("ab", "abc", "a", "bc"))
@@ -174,7 +175,7 @@ def test_a_compiled_action_agrees_with_its_formulas(name: str, when_appended: bo
     cluster = ActionEvaluator(when_appended=when_appended)
     cluster.servers = SERVERS
     random = Random(name)
-    enabled = [compare_once(ACTIONS[name], evaluator, cluster, random) for _ in range(400)]
+    enabled = [compare_once(ACTIONS[name], evaluator, cluster, random) for _ in range(cases(400, part=2))]
     assert any(enabled)
     assert not all(enabled)
 

@@ -15,6 +15,7 @@ from raftproof.raft.properties.availability import (
     has_live_quorum,
 )
 from tests.checker.raft.test_fault_tolerance import AllElect, situations
+from tests.support.marks import thorough
 
 
 def verdict_of(bounds: Bounds, variant: type[Raft] = Raft) -> str:
@@ -61,7 +62,7 @@ def test_a_live_quorum(logs: dict[int, core.Entries], committed: core.Entries, e
     assert has_live_quorum(situation, committed, Bounds()) == expected
 
 
-@pytest.mark.parametrize("variant", [Raft, AllElect])
+@pytest.mark.parametrize("variant", [thorough(Raft), AllElect])
 def test_the_synchronous_search_agrees_with_the_complete_one(variant: type[Raft]) -> None:
     bounds = Bounds(servers=3, terms=1, writes=0)
     synchronous = SynchronousContinuations(bounds, variant)

@@ -99,7 +99,7 @@ def test_every_property_holds_and_every_situation_is_reached(bounds: Bounds) -> 
     assert {checked.name for checked in SAFETY} - names == (set() if bounds.reads else {"Linearizable Reads"})
 
 
-@pytest.mark.parametrize("network", [Network.UNORDERED, Network.FIFO])
+@pytest.mark.parametrize("network", [thorough(Network.UNORDERED), Network.FIFO])
 @pytest.mark.parametrize("lossy", [True, thorough(False)])
 def test_other_networks(network: Network, lossy: bool) -> None:
     bounds = Bounds(servers=2, terms=2, writes=1, network=network, lossy=lossy)

@@ -140,7 +140,9 @@ SLOW = {
     "read-without-confirming", "change-while-pending", "joint-commit-by-new-voters", "reject-behind-snapshot",
     "count-old-refusals", "send-before-persist", "pre-vote-keeps-term", "sticky-server-grants-votes",
     "rejection-keeps-timer", "stays-with-dead-leader", "removed-leader-never-campaigns", "ranking-goes-stale",
-    "write-hides-pending-change",
+    "write-hides-pending-change", "snapshot-sets-term", "old-term-confirms-read", "new-leader-stays-joint",
+    "every-rejection-backs-up", "only-followers-install", "outgoing-voter-abstains", "commit-beyond-match",
+    "match-goes-back", "learner-refuses-vote", "count-old-votes", "pipeline-undoes-backoff",
 }  # fmt: skip
 """They take most of the time of all; others violate the same properties."""
 

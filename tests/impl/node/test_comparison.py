@@ -17,6 +17,7 @@ from raftimpl.node.metrics import NodeCollector
 from tests.impl.node.simulated import SMALL, Host, Hosts, Items, StoredItems, on_hosts
 from tests.impl.node.test_api import Cluster, with_cluster
 from tests.impl.server.machines import until
+from tests.support.marks import thorough
 
 
 class Echo(Items):
@@ -89,7 +90,7 @@ async def test_a_node_that_catches_up_much_later_is_compared(hosts: Hosts) -> No
     assert diverged(hosts) == "c"
 
 
-@pytest.mark.parametrize("victims", ["a", "de"])
+@pytest.mark.parametrize("victims", ["a", thorough("de")])
 @on_hosts
 async def test_damage_is_found_in_an_idle_cluster(hosts: Hosts, victims: str) -> None:
     await hosts.begin(*[Hashed] * (2 * len(victims) + 1))
@@ -229,7 +230,7 @@ async def test_a_diverged_leader_sends_no_snapshot(hosts: Hosts) -> None:
     assert (await c.items())[0] == "new"
 
 
-@pytest.mark.parametrize("choices", [2, 2**32])
+@pytest.mark.parametrize("choices", [2, thorough(2**32)])
 @on_hosts
 async def test_random_results_never_stop_a_majority(hosts: Hosts, choices: int) -> None:
     random = Random(1)

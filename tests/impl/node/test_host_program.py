@@ -31,6 +31,7 @@ from raftimpl.node.transport.dialer import detect_broken_network
 from tests.impl.node.storage.directories import opened
 from tests.impl.node.test_api import Add, Cluster, cluster_in, until, with_cluster
 from tests.impl.node.transport.test_tls import certificates
+from tests.support.marks import thorough
 
 __all__ = ["certificates"]
 
@@ -58,7 +59,7 @@ def reset_connections() -> None:
             each.shutdown(socket.SHUT_RDWR)
 
 
-@pytest.mark.parametrize("scheme", ["http", "https"])
+@pytest.mark.parametrize("scheme", ["http", thorough("https")])
 def test_uvloop_and_lost_connections(tmp_path: Path, certificates: Path, scheme: str) -> None:
     """uvloop raises RuntimeError for a write to a closed connection (MagicStack/uvloop#506)."""
     files = TlsFiles(*(certificates / name for name in ("server.crt", "server.key", "ca.crt")))

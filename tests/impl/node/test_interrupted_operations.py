@@ -27,7 +27,7 @@ WRITES = ("pwrite", "ftruncate", "fsync", "fdatasync", "rename", "unlink", "mkdi
 
 FAULTS = ("error", "kill", "power loss")
 
-FAULTS_AND_STRIDES = [("power loss", 7), *(thorough(fault, 1) for fault in FAULTS)]
+FAULTS_AND_STRIDES = [("power loss", 17), *(thorough(fault, 1) for fault in FAULTS)]
 
 
 class Interruption:

@@ -49,7 +49,7 @@ async def until_caught_up(cluster: Machines) -> None:
     await until(lambda: cluster.node(2).replica.applied_index >= cluster.node(0).state.commit_index)
 
 
-@pytest.mark.parametrize("obstacle", [thorough("slow restore"), thorough("narrow link"), "pause", "resets"])
+@pytest.mark.parametrize("obstacle", [thorough("slow restore"), thorough("narrow link"), thorough("pause"), "resets"])
 def test_one_snapshot_is_enough(obstacle: str) -> None:
     @on_machines
     async def scenario(cluster: Machines) -> None:
@@ -80,7 +80,7 @@ def test_one_snapshot_is_enough(obstacle: str) -> None:
     scenario()
 
 
-@pytest.mark.parametrize("limit", [{"retained_entries": 20}, {"retained_bytes": 1, "snapshot_bytes": 2_000}])
+@pytest.mark.parametrize("limit", [{"retained_entries": 20}, thorough({"retained_bytes": 1, "snapshot_bytes": 2_000})])
 def test_the_leader_keeps_entries_only_within_its_limit(limit: dict[str, int]) -> None:
     @on_machines
     async def scenario(cluster: Machines) -> None:

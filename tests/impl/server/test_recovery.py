@@ -20,10 +20,11 @@ from raftproof.torture.simulated.server import TIMING, initial_member_options, o
 from raftproof.torture.workload import RefusedError
 from tests.impl.node.storage.directories import opened
 from tests.impl.server.machines import Machines, on_machines, until
+from tests.support.marks import thorough
 from tests.system.cluster.processes import running
 
 
-@pytest.mark.parametrize("end", ["kill", "clean stop and power failure", "power failure"])
+@pytest.mark.parametrize("end", ["kill", thorough("clean stop and power failure"), "power failure"])
 def test_a_server_restarts_with_its_revision_without_a_leader(end: str) -> None:
     @on_machines
     async def scenario(cluster: Machines) -> None:

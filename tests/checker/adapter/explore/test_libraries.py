@@ -77,7 +77,7 @@ class StatusClearsTheVote(Raft):
         (CountsRefusals, TINY),
         (LeadsOnInANewTerm, Bounds(servers=2, writes=0, candidates={1: 0, 2: 1})),
         thorough(CandidateSendsEntries, with_fields(TINY, writes=1)),
-        (CandidateSendsHeartbeats, with_fields(TINY, heartbeats=1)),
+        thorough(CandidateSendsHeartbeats, with_fields(TINY, heartbeats=1)),
         (StatusClearsTheVote, TINY),
     ],
     ids=lambda value: getattr(value, "__name__", ""),

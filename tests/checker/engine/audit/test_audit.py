@@ -167,7 +167,7 @@ def one_follows(count: int, pid: int, before: Any, input: Any, step: Step) -> An
     return count if count <= 1 else FORBID
 
 
-@pytest.mark.parametrize("mode", ["subsumption", "bfs", "abstraction"])
+@pytest.mark.parametrize("mode", ["subsumption", thorough("bfs"), "abstraction"])
 @pytest.mark.parametrize("count", [5, thorough(6)])
 def test_every_permutation_of_many_processes_is_verified(count: int, mode: str) -> None:
     symmetric = System([Follower(count, None)] * count, constraint=FunctionConstraint(one_follows), permute=rename)

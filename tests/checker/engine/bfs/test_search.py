@@ -10,6 +10,7 @@ from raftproof import Network, Property, Result, System, check, recoverable
 from raftproof.engine.counterexamples import execute, first_violation
 from raftproof.engine.semantics import Semantics
 from tests.conftest import cases
+from tests.support.marks import thorough
 from tests.support.models import tables
 from tests.support.models.monoraft import monoraft
 
@@ -38,7 +39,7 @@ def test_tlc_counts_the_same(restarts: bool, symmetry: bool, generated: int, dis
     assert result.all_states == (65_610 if restarts else 33_422)
 
 
-@pytest.mark.parametrize("bounds", [(1, 3, 2), (2, 2, 2), (2, 3, 1), (3, 2, 0), (4, 2, 0)])
+@pytest.mark.parametrize("bounds", [(1, 3, 2), (2, 2, 2), thorough((2, 3, 1)), (3, 2, 0), thorough((4, 2, 0))])
 def test_other_bounds_of_the_same_model(bounds: tuple[int, int, int]) -> None:
     reference = check(monoraft(*bounds), [], mode="reference")
     for symmetry in (False, True):

@@ -9,7 +9,7 @@ import pytest
 from raftproof import FORBID, Deliver, LabelledConstraint, Send, Step, System, always, always_step, check, sometimes
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.subsumption.search import SubsumptionSearch
-from tests.support.marks import thorough
+from tests.support.marks import thorough, thorough_except
 
 subsumption_module = sys.modules[SubsumptionSearch.__module__]
 
@@ -162,7 +162,7 @@ def test_nothing_depends_on_the_number_of_workers(workers: int) -> None:
     assert (one.states, one.transitions, one.depth) == (other.states, other.transitions, other.depth)
 
 
-FIRST_GUESSES = [1, 2, 3, 5, 10**9]
+FIRST_GUESSES = thorough_except([1, 2, 3, 5, 10**9], 1, 3)
 
 
 def assert_same_as_reference(system: System, properties: Any = (), first_guess: int = 1) -> None:

@@ -44,6 +44,7 @@ from tests.checker.oracle.trace.stories import (
 from tests.checker.oracle.trace.test_steps import judged
 from tests.checker.prove.safety.controls.changing import with_assignments, without_assignment, without_guard
 from tests.checker.prove.safety.test_controls import portfolio_with
+from tests.conftest import cases
 
 # Traces by hand
 
@@ -324,7 +325,7 @@ def run_of(new_server: Callable[[Host], Server], voters: int, seed: int) -> Adap
 
 @pytest.mark.parametrize("name", VARIANTS)
 def test_random_runs_of_a_design_do_not_deviate(name: str) -> None:
-    for seed in range(8):
+    for seed in range(cases(8, part=4)):
         run = run_of(*VARIANTS[name], seed)
         assert (run.violation, run.validator.deviations) == (None, {}), seed
 

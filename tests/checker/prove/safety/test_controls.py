@@ -73,9 +73,7 @@ def test_a_harmful_mutant_has_a_counterexample_to_induction(mutant: Mutant) -> N
     assert evaluator.after(found.action, found.before, found.arguments) == found.after
 
 
-@pytest.mark.parametrize(
-    "mutant", thorough_except(HARMFUL, "vote-twice", "change-two-servers", key=name_of), ids=name_of
-)
+@pytest.mark.parametrize("mutant", thorough_except(HARMFUL, "change-two-servers", key=name_of), ids=name_of)
 def test_a_harmful_mutant_is_not_proved(mutant: Mutant, monkeypatch: pytest.MonkeyPatch) -> None:
     """Z3 must not say that what is false is true: neither as it proves the real specification nor in another way."""
     rlimit = SHORT_RLIMIT if THOROUGH else 100_000  # most proofs take less

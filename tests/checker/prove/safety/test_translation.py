@@ -84,7 +84,7 @@ def runs(seed: int, length: int) -> Iterator[SpecExecution]:
 @pytest.mark.parametrize("seed", range(cases(10)))
 def test_propositions_are_true_of_the_same_states(seed: int) -> None:
     random = Random(seed)
-    for run in islice(runs(seed, 60), None, None, 12):
+    for run in islice(runs(seed, 60), None, None, 60 // cases(5, part=2)):
         for state in (run.state, changed(run.state, random), falsified(run.state, random)):
             for proposition in PROPOSITIONS:
                 expected = EVALUATOR.value(proposition.formula, state)

@@ -204,7 +204,7 @@ FAULTS = {
 }
 
 
-@pytest.mark.parametrize("machine", thorough_among(FAULTS, KnowsItsProcess))
+@pytest.mark.parametrize("machine", thorough_among(FAULTS, KnowsItsProcess, DependsOnItsClient, InTheOrderOfASet))
 def test_a_fault_is_found(machine: type) -> None:
     result = torture_machine(machine, COMMANDS)
     check, text = FAULTS[machine]

@@ -115,9 +115,9 @@ def count_of_calls() -> int:
     return system.calls
 
 
-@pytest.mark.parametrize("part", thorough_except(range(4), 0))
+@pytest.mark.parametrize("part", thorough_except(range(11), 0))
 def test_stop_before_every_system_call(part: int) -> None:
-    for stop_at in range(1 + part, count_of_calls() + 1, 4):
+    for stop_at in range(1 + part, count_of_calls() + 1, 11):
         for chance in range(5):
             life = Life()
             system = crashed(life, stop_at)
@@ -127,10 +127,10 @@ def test_stop_before_every_system_call(part: int) -> None:
                 directory.close()
 
 
-@pytest.mark.parametrize("part", thorough_except(range(4), 1))
+@pytest.mark.parametrize("part", thorough_except(range(11), 1))
 def test_kill_before_every_system_call_then_power_loss(part: int) -> None:
     """A restarted process must make the records of the killed one durable before it uses them."""
-    for stop_at in range(1 + part, count_of_calls() + 1, 4):
+    for stop_at in range(1 + part, count_of_calls() + 1, 11):
         life = Life()
         system = crashed(life, stop_at)
         if system is not None:
@@ -140,10 +140,10 @@ def test_kill_before_every_system_call_then_power_loss(part: int) -> None:
 
 
 @pytest.mark.parametrize("number", [errno.ENOSPC, thorough(errno.EIO)])
-@pytest.mark.parametrize("part", thorough_except(range(4), 2))
+@pytest.mark.parametrize("part", thorough_except(range(11), 2))
 def test_error_in_every_system_call(part: int, number: int) -> None:
     """The error is reported, nothing more is written, and no fsynced data is lost."""
-    for fail_at in range(1 + part, count_of_calls() + 1, 4):
+    for fail_at in range(1 + part, count_of_calls() + 1, 11):
         life = Life()
         system = MemoryFileSystem()
         system.fail_at = {fail_at: number}
