@@ -42,6 +42,7 @@ def test_a_new_directory_is_built_and_judged(mine: Path, capsys: pytest.CaptureF
     assert "raftproof judge adapter " in printed.err
 
 
+@pytest.mark.thorough
 def test_an_injected_fault_is_rejected_and_prevents_explorations(
     mine: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -50,6 +51,7 @@ def test_an_injected_fault_is_rejected_and_prevents_explorations(
     assert 'expected "run"' in capsys.readouterr().err
 
 
+@pytest.mark.thorough
 def test_adapter_options_replace_those_of_the_description(mine: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (mine / "adapter.toml").write_text('name = "x"\ntoolchain = "c"\narguments = ["a"]\noptions = ["b"]')
     for options, expected in (([], "a b"), (["--", "--c"], "a --c"), (["--"], "a")):

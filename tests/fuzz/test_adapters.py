@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
+import pytest
 
 from raftproof.adapter import AdapterJudgement, replay_schedule
 from raftproof.adapter.protocol import Adapter, AdapterError, ClusterSetup, StoppedError
@@ -80,6 +81,7 @@ def test_answers_of_adapters() -> None:
     fuzz(lambda data: recovered(Repeater(data)), [b"\n".join(recorder.lines)], (AdapterError,))
 
 
+@pytest.mark.thorough
 def test_a_first_start_that_is_rejected_ends_the_run() -> None:
     """The other servers have no state then. The scheduler once looked for a leader among them."""
     recorder = Recorder()

@@ -130,6 +130,7 @@ def test_each_part_of_the_disk_is_checked(fault: str) -> None:
     assert answers_of(checked(lying(fault)))["durable"] == "no"
 
 
+@pytest.mark.thorough
 def test_questions_that_need_a_working_cluster_are_not_asked() -> None:
     answers = answers_of(checked(Mistaken("delivers nothing")))
     answered = {"begin_again": "yes", "committed": "no", "pending": "not_applicable", "spare": "yes"}

@@ -137,6 +137,7 @@ for request in map(json.loads, sys.stdin):
 """
 
 
+@pytest.mark.thorough
 def test_an_adapter_that_ends_after_an_error_is_started_again() -> None:
     with closing(AdapterProcess([sys.executable, "-c", ENDS_AFTER_AN_ERROR])) as adapter:
         for _ in range(2):
@@ -181,6 +182,7 @@ def test_ctrl_c_keeps_a_violation_that_is_not_shrunk_yet() -> None:
     assert sampled(Changed(change)).verdict == "reject"
 
 
+@pytest.mark.thorough
 def test_the_suite_goes_on_after_an_invalid_response() -> None:
     judgement = sampled(failing_once("propose", {"nonsense": 1}))
     assert (judgement.verdict, [each.kind for each in judgement.findings]) == ("inconclusive", ["adapter"])

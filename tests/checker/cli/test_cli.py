@@ -323,6 +323,7 @@ def test_a_state_graph_in_a_file(ending: str, tmp_path: Path, capsys: pytest.Cap
         assert '0 -> 1 [label="s0 has an election timeout"];' in written
 
 
+@pytest.mark.thorough
 def test_a_state_graph_without_symmetry_and_json_alone_on_stdout(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -589,6 +590,7 @@ def test_failures_without_time_are_inconclusive(capsys: pytest.CaptureFixture[st
     assert "      2  ?       ?       ?        unknown\n" in out
 
 
+@pytest.mark.thorough
 def test_a_terminal_without_the_characters_still_gets_the_verdict() -> None:
     command = [sys.executable, "-m", "raftproof", *SMALL, "--mode", "reference"]
     environment = {**os.environ, "PYTHONIOENCODING": "latin-1"}
@@ -596,6 +598,7 @@ def test_a_terminal_without_the_characters_still_gets_the_verdict() -> None:
     assert (done.returncode, b"\nHOLDS:" in done.stdout) == (0, True)
 
 
+@pytest.mark.thorough
 def test_a_full_disk_is_one_line() -> None:
     shell = f"{sys.executable} -m raftproof mutants --list > /dev/full"
     done = subprocess.run(["bash", "-c", shell], capture_output=True, text=True, env=os.environ, check=False)
@@ -610,6 +613,7 @@ def test_a_file_that_cannot_be_opened_is_named(
     assert run(SMALL, capsys) == (2, "", "raftproof: /nowhere/x: No such file or directory\n")
 
 
+@pytest.mark.thorough
 def test_a_closed_pipe_is_no_traceback() -> None:
     shell = f"{sys.executable} -m raftproof mutants --list | head -1"
     done = subprocess.run(["bash", "-c", shell], capture_output=True, text=True, env=os.environ, check=False)

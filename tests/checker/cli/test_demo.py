@@ -26,6 +26,7 @@ def test_a_broken_core_gets_no_check_mark(monkeypatch: pytest.MonkeyPatch) -> No
     assert "✓" not in "".join(lines)
 
 
+@pytest.mark.thorough
 def test_the_faulty_raft_is_rejected_with_cause_and_effect() -> None:
     (verdict, cause, effect, *_), exit_code = demo.judge_faulty_raft()
     assert (exit_code, verdict.split(",")[0]) == (0, "  REJECT")

@@ -78,6 +78,7 @@ def test_a_message_with_own_fields_is_no_violation_and_replays(capsys: Capture) 
     assert run(shlex.split(out.split("To repeat it: raftproof ")[1]), capsys)[0] == 1
 
 
+@pytest.mark.thorough
 def test_harm_within_the_bounds_needs_no_luck(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
     monkeypatch.setattr("raftproof.raft.case_split.consequence_of", lambda *_: None)
     code, document = answer("check --mutant count-old-votes --writes 0 --crashes 0", capsys)

@@ -276,6 +276,7 @@ def test_the_suggested_options_reach_a_rule_that_never_ran(rule: str, capsys: Ca
     assert rule not in missing(missing("")[rule])
 
 
+@pytest.mark.thorough
 def test_the_list_has_a_command_for_each_exploration(capsys: Capture) -> None:
     _, out, _ = run(["check", "--list"], capsys)
     commands = [line for line in out.splitlines() if not line.startswith("#")]

@@ -88,6 +88,7 @@ def too_large(*failing: Case) -> FaultyTasks:
     return FaultyTasks(lambda task: OUT_OF_MEMORY if task.case in failing else None)
 
 
+@pytest.mark.thorough
 @settings(max_examples=cases(300, part=30))
 @given(tables.systems(), tables.properties(), st.sampled_from(["bfs", "subsumption"]))
 def test_random_systems(system: System, properties: list[Property], mode: str) -> None:
@@ -148,11 +149,13 @@ def test_one_unfinished_case_is_no_holds(limit: Limit | str) -> None:
     assert (result.verdict, result.complete, result.properties[0].verdict) == ("inconclusive", False, "inconclusive")
 
 
+@pytest.mark.thorough
 def test_a_case_that_cannot_be_divided_gets_all_memory() -> None:
     tasks = FaultyTasks(lambda task: None if task.limits == MEMORY else OUT_OF_MEMORY)
     assert CaseSplit(SMALL, tasks, MEMORY).run(2).complete
 
 
+@pytest.mark.thorough
 def test_a_checkpoint_survives_ctrl_c_a_full_disk_and_damage(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def explored_again(problem: RaftCheck = SMALL) -> int:
         tasks = FaultyTasks()

@@ -58,6 +58,7 @@ def graph_within_limit(system: System, properties: list[Property], symmetry: boo
         return None
 
 
+@pytest.mark.thorough
 @settings(max_examples=cases(200, part=20))
 @given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
 def test_as_many_nodes_and_edges_as_the_explorer_counts(
@@ -345,6 +346,7 @@ def as_shown(label: str) -> list[str]:
     return html.unescape(shown).removesuffix("\n").split("\n")
 
 
+@pytest.mark.thorough
 def test_dot_is_read_by_another_program() -> None:
     graph = nasty_graph()
     read = drawn(graph, NastyLabels())
@@ -435,6 +437,7 @@ def test_messages_in_flight_in_words(network: Network, contents: set[Any], texts
     assert messages_in_flight(graph, GlobalState((), frozenset(contents), None), PlainLabels()) == texts
 
 
+@pytest.mark.thorough
 def test_different_servers_have_different_texts() -> None:
     bounds = Bounds(servers=2, terms=1, writes=1, crashes=1, crash_points=True, reads=1, network=Network.FIFO)
     states = state_graph(raft_system(bounds), max_states=50_000).nodes(data="state")

@@ -146,6 +146,7 @@ def test_the_command_ends_at_its_limit(
     assert f"{option[2:].replace('-', '_')}={limit}" in out
 
 
+@pytest.mark.thorough
 def test_control_c_ends_a_search(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     def press(_: int, frame: FrameType | None) -> None:
         # Python discards an exception in other code that may be running, such as a callback of the garbage collector.

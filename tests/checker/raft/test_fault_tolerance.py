@@ -189,6 +189,7 @@ def test_pre_vote_does_not_make_servers_refuse_each_other_for_ever(variant: type
     assert answers(table)[3] == ["yes", answer, "no", "no"]
 
 
+@pytest.mark.thorough
 def test_messages_in_flight_are_lost() -> None:
     """Where a leader commits alone, a single survivor goes on only if it leads: the votes of the others are lost."""
     table = explore_failures((1, 2, 3), OneCommits, runs=SMALL)

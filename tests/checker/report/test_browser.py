@@ -115,6 +115,7 @@ def test_elect_commit_go_back_branch_and_reload(page: Page, url: str) -> None:
     expect(committed).to_have_count(2)
 
 
+@pytest.mark.thorough
 def test_the_keyboard_alone_is_enough_and_each_step_is_announced(page: Page, url: str) -> None:
     page.goto(url)
     page.keyboard.press("ArrowDown")
@@ -130,6 +131,7 @@ def test_the_keyboard_alone_is_enough_and_each_step_is_announced(page: Page, url
     expect(page.locator("#answer")).to_contain_text("step 1 of the behaviour is not possible")
 
 
+@pytest.mark.thorough
 def test_a_server_that_is_down_and_a_cut_link_bind_clicks_play_and_the_search(page: Page, url: str) -> None:
     page.goto(url)
     expect(page.get_by_label("Legend")).to_contain_text("a message arrives")
@@ -149,6 +151,7 @@ def test_a_server_that_is_down_and_a_cut_link_bind_clicks_play_and_the_search(pa
     assert "a shortest path" in search(page, "s0 is leader")
 
 
+@pytest.mark.thorough
 def test_a_loop_is_drawn_and_reopens_in_the_explorer(
     page: Page, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -163,6 +166,7 @@ def test_a_loop_is_drawn_and_reopens_in_the_explorer(
             assert_fits(page, name)
 
 
+@pytest.mark.thorough
 def test_two_leaders_are_found_in_a_mutant_and_not_in_raft(page: Page, url: str) -> None:
     page.goto(url)
     assert "no path leads there" in search(page, "two leaders")
@@ -208,6 +212,7 @@ def test_figure_8_by_clicks_and_as_a_report(page: Page, tmp_path: Path) -> None:
     assert requests == [report.as_uri()]
 
 
+@pytest.mark.thorough
 def test_a_saved_counterexample_opens_and_can_be_left(page: Page, tmp_path: Path) -> None:
     assert main(["mutants", "half-rounded-down", "--save", str(tmp_path)]) == 0
     saved = tmp_path / "half-rounded-down-election-safety"
@@ -229,6 +234,7 @@ def test_five_servers_with_thirty_messages_fit(page: Page) -> None:
         assert_fits(page, "five-servers")
 
 
+@pytest.mark.thorough
 def test_a_system_of_ones_own(page: Page) -> None:
     code = "from examples.lease_lock import PROPERTIES, lease_lock; from raftproof import explorer\n"
     code += "explorer(lease_lock(wrong=True), PROPERTIES, browser=False)"
@@ -240,6 +246,7 @@ def test_a_system_of_ones_own(page: Page) -> None:
         assert_fits(page, "own")
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("name", "command", "title"),
     [

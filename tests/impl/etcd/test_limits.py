@@ -57,6 +57,7 @@ def test_a_message_may_be_so_large_and_no_larger() -> None:
     run(scenario)
 
 
+@pytest.mark.thorough
 def test_a_large_answer_arrives() -> None:
     async def scenario(one: Served) -> None:
         for number in range(30):
@@ -144,6 +145,7 @@ def fill(one: Served) -> None:
         one.backend.apply(Put(b"k%06d" % number))
 
 
+@pytest.mark.thorough
 def test_others_get_their_turn_while_a_large_answer_is_written_as_json() -> None:
     async def scenario(one: Served) -> None:
         fill(one)

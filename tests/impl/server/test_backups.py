@@ -241,6 +241,7 @@ def test_invalid_files_are_refused_in_one_line(kind: str, tmp_path: Path, capsys
     assert not (tmp_path / "data").exists()
 
 
+@pytest.mark.thorough
 @pytest.mark.skipif(os.getuid() != 0, reason="only root can become another user")
 def test_a_file_without_permission(backup: Path) -> None:
     code = f"""

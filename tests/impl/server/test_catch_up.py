@@ -99,6 +99,7 @@ def test_the_leader_keeps_entries_only_within_its_limit(limit: dict[str, int]) -
         scenario()
 
 
+@pytest.mark.thorough
 @on_machines
 async def test_a_dead_follower_keeps_no_entries(cluster: Machines) -> None:
     await fall_behind(cluster)

@@ -231,6 +231,7 @@ def test_premises_prune_only_excluded_bindings(
     assert found == Plain(state, after).value(formula, OUTER)
 
 
+@pytest.mark.thorough
 def test_a_premise_that_is_evaluated_too_early_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
     """Control: the comparison above finds it if premises are evaluated before their variables are known."""
 

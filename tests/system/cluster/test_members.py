@@ -56,6 +56,7 @@ async def test_a_new_server_is_listed_as_a_learner_until_it_votes(cluster: Machi
     await until(lambda: cluster.voters(0) == cluster.voters(1) == {0, 1})
 
 
+@pytest.mark.thorough
 @on_machines
 async def test_distant_servers_become_voters_under_steady_writes(cluster: Machines) -> None:
     """The first server alone commits many times as fast as it can replicate. Then it is cut off, and dies."""
@@ -223,6 +224,7 @@ def has_names(cluster: Running) -> bool:
     return all(member.get("name") for member in cluster.client(2).call("cluster/member/list", {})["members"])
 
 
+@pytest.mark.thorough
 def test_a_failed_server_is_replaced(tmp_path: Path) -> None:
     """As in docs/guides/replace.md: lose a server and its data, remove it, add one, start it with etcd's options."""
     with running(tmp_path) as cluster:

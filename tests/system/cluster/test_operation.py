@@ -96,6 +96,7 @@ def test_every_option_of_etcd_is_known() -> None:
     assert not [name for name in others if lookup(WITHOUT_EFFECT | UNSUPPORTED, name) is None]
 
 
+@pytest.mark.thorough
 def test_kubeadms_options_probes_and_renewed_certificates(certificates: Path, tmp_path: Path) -> None:
     pki = shutil.copytree(certificates, tmp_path / "pki")
     ports = free_ports(6)

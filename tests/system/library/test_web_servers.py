@@ -70,6 +70,7 @@ def peers_for(names: str) -> dict[str, str]:
     return {name: f"http://127.0.0.1:{port}" for name, port in zip(names, free_ports(len(names)), strict=True)}
 
 
+@pytest.mark.thorough
 def test_a_cluster_of_both_is_ready_with_a_majority_and_stops_cleanly(tmp_path: Path) -> None:
     peers = peers_for("abc")
     with serving(SERVERS["fastapi"], "a", peers, tmp_path) as a:
@@ -86,6 +87,7 @@ def test_a_cluster_of_both_is_ready_with_a_majority_and_stops_cleanly(tmp_path: 
     assert "Traceback" not in (tmp_path / "log").read_text(encoding="utf-8")
 
 
+@pytest.mark.thorough
 def test_with_preload_requests_are_refused_and_do_not_hang(tmp_path: Path) -> None:
     with serving(f"{SERVERS['gunicorn']} --preload", "a", peers_for("a"), tmp_path) as port:
         assert "start the node after the fork" in wait_for(port, "/live", 500)

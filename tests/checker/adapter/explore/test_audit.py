@@ -2,6 +2,8 @@
 
 from itertools import count
 
+import pytest
+
 from raftimpl.core import types as core
 from raftproof.adapter.reference import ReferenceServer
 from raftproof.kit import Host
@@ -86,6 +88,7 @@ class RemembersSenders(ReferenceServer):
         super().receive(sender, message)
 
 
+@pytest.mark.thorough
 def test_an_unfinished_search_names_the_field_that_multiplies_the_states() -> None:
     bounds = Bounds(terms=1, writes=0)
     judgement = judged(adapter_of(RemembersSenders), bounds, max_states=10)

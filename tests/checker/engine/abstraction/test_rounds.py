@@ -291,6 +291,7 @@ def test_an_error_during_the_walks_also_leads_to_the_fallback() -> None:
     assert (result.verdict, result.clock_failure) == ("holds", "the clock returns None instead of an integer")
 
 
+@pytest.mark.thorough
 def test_rounds_are_limited() -> None:
     system = scripted({(at, "timeout"): (at + 1, at + 1, None) for at in range(150)}, processes=1)
     assert "without end" in check(system, []).clock_failure

@@ -110,6 +110,7 @@ def test_the_number_of_workers_changes_nothing(system: System, properties: list[
     assert one.counterexample == two.counterexample
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("workers", [1, 2])
 def test_many_batches(workers: int) -> None:
     result = check(monoraft(3, 2, 1, restarts=True), [], mode="bfs", symmetry=False, workers=workers)

@@ -166,6 +166,7 @@ print(walk.events)
 """
 
 
+@pytest.mark.thorough
 def test_a_walk_does_not_depend_on_hashes() -> None:
     printed = {
         subprocess.run(
@@ -227,6 +228,7 @@ def unheard(walk: RandomWalk, processes: int) -> int:
     return said - len({event.envelope for event in deliveries(walk)})
 
 
+@pytest.mark.thorough
 def test_messages_arrive_are_lost_repeated_and_reordered() -> None:
     calm = walks(chat(3), Faults(0, 0, 0))
     assert all(len(set(deliveries(walk))) == len(deliveries(walk)) for walk in calm)
@@ -265,6 +267,7 @@ def test_nothing_crosses_a_partition() -> None:
     assert min(crossing) >= 499
 
 
+@pytest.mark.thorough
 def test_partitions_come_and_go() -> None:
     spans = set()
     for seed in range(30):
@@ -282,6 +285,7 @@ def test_partitions_come_and_go() -> None:
 # Inputs
 
 
+@pytest.mark.thorough
 def test_inputs_are_drawn_by_kind() -> None:
     """A kind of two hundred inputs is no likelier than a kind of one; numbered ones that need their order go on."""
 
@@ -441,6 +445,7 @@ def test_an_invalid_simulation_raises_usage_error(request_: Callable[[], Any], t
 # Shrinking
 
 
+@pytest.mark.thorough
 def test_a_long_walk_is_shrunk_in_few_executions() -> None:
     """Thousands of events, of which twenty matter."""
     properties = [always("few", lambda states, ghost: states[0][1] + states[3][1] < 20, over="cluster")]

@@ -210,6 +210,7 @@ def test_the_verdict_is_that_of_brute_force(model: str, level: str, seed: int, s
 
 
 # Registers show no order of their writes, so only an invented value breaks read uncommitted.
+@pytest.mark.thorough
 @pytest.mark.parametrize(("model", "level"), [case for case in CASES if case != ("rw-register", "read-uncommitted")])
 def test_the_comparison_sees_both_verdicts(model: str, level: str) -> None:
     answers = Counter(

@@ -136,6 +136,7 @@ def forgets_to_return(entries: Entries, max_bytes: int) -> None:
     min(len(entries), max_bytes)
 
 
+@pytest.mark.thorough
 def test_a_replaced_result_must_keep_its_contract(monkeypatch: pytest.MonkeyPatch) -> None:
     """The proof once replaced any result of `count_within` by an integer, also None."""
     for module in (flow, raft):
@@ -209,6 +210,7 @@ def test_quorums_of_any_two_configurations_need_not_intersect(monkeypatch: pytes
     assert not is_proved(next(argument.quorum_parts()))
 
 
+@pytest.mark.thorough
 def test_other_servers_need_election_safety(monkeypatch: pytest.MonkeyPatch) -> None:
     """A second leader of the term would start heartbeat rounds, too."""
     monkeypatch.setattr(argument, "assume_safety", lambda *_: None)

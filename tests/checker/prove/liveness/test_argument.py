@@ -16,7 +16,7 @@ from raftproof.prove.liveness.behaviour import Server, State, server
 from raftproof.prove.liveness.laws import LAWS
 from raftproof.prove.liveness.logic import Claim, Lemma, RunFact, fact_of, needed_for
 from raftproof.prove.liveness.theorems import CONCLUSIONS, prove_theorem
-from tests.support.marks import thorough, thorough_except
+from tests.support.marks import thorough_except
 
 ASSUMED = [fact for assumption in assumptions.ASSUMPTIONS for fact in assumption.facts]
 
@@ -38,7 +38,7 @@ def is_proved(lemma: Lemma) -> bool:
     return not [goal for _ in path.explore(lemma.prove) for goal in path.goals]
 
 
-@pytest.mark.parametrize("name", ["Restrictions", thorough("Fault tolerance")])
+@pytest.mark.parametrize("name", ["Restrictions", "Fault tolerance"])
 def test_a_part_of_the_argument(name: str) -> None:
     outcome = prove_theorem(Raft, CodeOptions(), name).outcome
     assert (outcome.verdict, outcome.detail) == ("proved", "")

@@ -8,7 +8,7 @@ from random import Random
 from typing import Any, NamedTuple
 
 import pytest
-from hypothesis import assume, given
+from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
 from raftproof.errors import UsageError
@@ -40,7 +40,11 @@ from tests.checker.prove.quorum.brute_force import (
     trees,
     zones_of,
 )
+from tests.conftest import THOROUGH
 from tests.support.marks import thorough
+
+FEW_EXAMPLES = settings() if THOROUGH else settings(max_examples=8)
+"""For tests that call the solver many times per example."""
 
 LOSSES = st.tuples(st.integers(0, 2), st.integers(0, 2)).map(lambda counts: Loss(*counts))
 SMALL_LOSSES = st.sampled_from([Loss(), Loss(servers=1), Loss(zones=1), Loss(zones=1, servers=1)])
@@ -81,6 +85,7 @@ def test_overlaps(case: Case) -> None:
             assert [quorums[kind](chosen) for chosen in subsets(servers)].count(True) == 1, "a minimal quorum"
 
 
+@FEW_EXAMPLES
 @given(cases(has_down=True), LOSSES)
 def test_smallest_failures_and_resilience(case: Case, required: Loss) -> None:
     result = check_deployment(case.deployment, [required])
@@ -102,6 +107,7 @@ def test_smallest_failures_and_resilience(case: Case, required: Loss) -> None:
 PROBABILITIES = st.fractions(0, 1, max_denominator=10)
 
 
+@FEW_EXAMPLES
 @given(cases(has_down=True), st.lists(PROBABILITIES, min_size=8, max_size=8), PROBABILITIES)
 def test_availability(case: Case, of_servers: list[Fraction], of_zone: Fraction) -> None:
     by_server = dict(zip(case.deployment.servers, of_servers, strict=False))
@@ -265,6 +271,7 @@ def assert_plan_as_by_brute_force(change: Change) -> None:
         assert bool(names) != change._replace(spares=frozenset()).is_possible()
 
 
+@FEW_EXAMPLES
 @given(st.data(), st.sampled_from(RULES[:1] * 4 + RULES), SMALL_LOSSES)
 def test_plans_with_failed_and_temporary_servers(data: st.DataObject, rules: tuple[str, str], loss: Loss) -> None:
     first = NAMES[: data.draw(st.integers(2, 7))]
@@ -318,6 +325,7 @@ def placements(servers: int, zones: int) -> Iterator[dict[str, tuple[str, ...]]]
             yield read_zones(",".join(map(str, sizes)))
 
 
+@FEW_EXAMPLES
 @given(st.sampled_from(RULES), LOSSES)
 def test_the_smallest_deployment(rules: tuple[str, str], loss: Loss) -> None:
     def works(zones: dict[str, tuple[str, ...]]) -> bool:
@@ -345,6 +353,7 @@ def assert_first_failure(result: Any, unsafe: list[int]) -> None:
     assert found == unsafe[0] if unsafe else found is None or found > 8
 
 
+@FEW_EXAMPLES
 @given(SIZES, SIZES)
 def test_fast_quorums(rule: str, fast: str) -> None:
     unsafe = [
@@ -356,6 +365,7 @@ def test_fast_quorums(rule: str, fast: str) -> None:
     assert_first_failure(check_quorum_rule(rule, fast_rule=fast), unsafe)
 
 
+@FEW_EXAMPLES
 @given(SIZES, st.sampled_from(["(n - 1) // 3", "0", "1", "n // 5"]))
 def test_byzantine_quorums(rule: str, faulty: str) -> None:
     unsafe = [
@@ -364,6 +374,7 @@ def test_byzantine_quorums(rule: str, faulty: str) -> None:
     assert_first_failure(check_quorum_rule(rule, byzantine=faulty), unsafe)
 
 
+@FEW_EXAMPLES
 @given(SIZES, SIZES)
 def test_read_and_write_quorums(read: str, write: str) -> None:
     unsafe = [n for n in range(1, 9) if not all(a & b for a, b in product(sets_of(read, n), sets_of(write, n)))]

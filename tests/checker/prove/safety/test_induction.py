@@ -159,6 +159,7 @@ def test_an_invariant_that_is_not_one_leaves_safety_unproved() -> None:
     assert {verdict[proposition.name] for proposition in (*RAFT.safety, *RAFT.steps)} == {"inconclusive"}
 
 
+@pytest.mark.thorough
 def test_an_invariant_that_is_false_at_first_is_refuted_by_the_initial_state() -> None:
     proposition = Proposition("Somebody Leads", ~for_all([n], ~leader[n]), "False at first.")
     outcome = prove_raft(
