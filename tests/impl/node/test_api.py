@@ -185,7 +185,6 @@ async def test_a_leader_that_stops_transfers_leadership_and_watchers_see_it(clus
             await watcher.stop(transfer=False)
 
 
-@pytest.mark.thorough
 @with_cluster()
 async def test_two_voters_are_replaced_in_one_request(cluster: Cluster) -> None:
     for name in "abc":

@@ -38,9 +38,9 @@ def result_of(variant: type[Raft], theorem: str, compare: bool = False) -> CodeO
     [
         "Start",
         "Questions",
-        "Lemmas",
+        thorough("Lemmas"),
         "Quorums",
-        "Other servers",
+        thorough("Other servers"),
         "Induction",
         "Safety",
     ],
@@ -114,7 +114,6 @@ def test_a_search_by_position_is_proved() -> None:
     "variant",
     thorough_except(
         WRONG,
-        "TermIn32Bits",
         "ReturnsAList",
         "CommitsItsLogAtTheStart",
         "GarbageAtTheStart",
