@@ -9,7 +9,7 @@ import pytest
 
 from tests.thorough.parts import PARTS, select, subject_of
 
-EXPECTED_SKIPS = re.compile("shared/data|only root|may not mount|of .make library")
+EXPECTED_SKIPS = re.compile("shared/data|only root|may not mount|of .make release")
 """Reasons for a skip that no installed tool would remove. Any other skip leaves a part incomplete."""
 
 

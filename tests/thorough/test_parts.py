@@ -9,6 +9,7 @@ import pytest
 from tests.conftest import ROOT
 from tests.thorough import __main__ as runner
 from tests.thorough.parts import CORE, PARTS, SUBJECTS, is_within, select
+from tests.thorough.plugin import EXPECTED_SKIPS
 
 pytest_plugins = ["pytester"]
 
@@ -84,3 +85,9 @@ def test_a_run_that_is_killed_leaves_its_failures(pytester: pytest.Pytester, mon
     assert "assert (1 + 1) == 3" in failures
     assert Path("results/skipped.txt").read_text(encoding="utf-8") == "test_killed.py::test_skips: Skipped: needs Go\n"
     assert Path("results/durations.txt").read_text(encoding="utf-8").endswith(" s  test_killed.py::test_fails\n")
+
+
+def test_the_runner_expects_the_skips_that_the_weekly_workflow_allows() -> None:
+    """Otherwise a part that passes in the workflow could never be recorded as passed."""
+    workflow = (ROOT / ".github/workflows/weekly.yml").read_text(encoding="utf-8")
+    assert re.findall("ALLOWED_SKIPS: (.*)", workflow) == [EXPECTED_SKIPS.pattern]
