@@ -74,7 +74,7 @@ class Judge:
     def adapter(
         self, command: AdapterOrCommand, *, allow_inconclusive: bool = False, **options: Any
     ) -> AdapterJudgement:
-        """Drive a Raft library through faults, using its adapter.
+        """Drive a Raft library through faults, using its adapter. An adapter that breaks the protocol fails the test.
 
         Args:
             command: The command that starts the adapter, or an adapter in this process.
@@ -87,7 +87,10 @@ class Judge:
         __tracebackhide__ = True
         from raftproof import judge_adapter
 
-        return judged(lambda: judge_adapter(command, **options), allow_inconclusive)
+        judgement = judged(lambda: judge_adapter(command, **options), allow_inconclusive)
+        if judgement.adapter_errors:  # invalid input, as on the command line, so `allow_inconclusive` does not apply
+            pytest.fail(str(judgement), pytrace=False)
+        return judgement
 
     def threads(self, folder: str | Path, *, allow_inconclusive: bool = False, **options: Any) -> ThreadsJudgement:
         """Run a Go Raft with goroutines through seeded faults.

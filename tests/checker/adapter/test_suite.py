@@ -16,6 +16,7 @@ from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.oracle.errors import NoResponseError
+from raftproof.pytest_plugin import Judge
 from tests.checker.adapter.adapters import (
     COMMAND,
     Ask,
@@ -188,6 +189,12 @@ def test_the_suite_goes_on_after_an_invalid_response() -> None:
     assert (judgement.verdict, [each.kind for each in judgement.findings]) == ("inconclusive", ["adapter"])
     assert "nonsense" in judgement.adapter_errors[0]
     assert len(judgement.sampled) == len(sampled(ReferenceAdapter(), 10).sampled)
+
+
+def test_the_fixture_fails_on_an_invalid_response_even_if_inconclusive_is_allowed(judge: Judge) -> None:
+    broken = failing_once("propose", {"nonsense": 1})
+    with pytest.raises(pytest.fail.Exception, match=r"INCONCLUSIVE.*nonsense"):
+        judge.adapter(broken, allow_inconclusive=True, only=["random"], servers=1, effort=0.001, workers=1)
 
 
 def test_an_invalid_response_hides_no_violation() -> None:
