@@ -70,11 +70,21 @@ def pack_error(error: Exception) -> Exception | ErrorParts:
     """Prepare an exception for pickling, so that the caller can catch the same type with any number of workers."""
     if can_pickle(error) and str(pickle.loads(pickle.dumps(error))) == str(error):
         return error
-    # The caller cannot import a class that is defined inside a function, so it gets the nearest base class.
-    cls = next(base for base in type(error).__mro__ if issubclass(base, Exception) and can_pickle(base))
     arguments = error.args if can_pickle(error.args) else (str(error),)
     attributes = {name: value for name, value in vars(error).items() if can_pickle(value)}
-    return ErrorParts(cls, arguments, attributes)
+    # Fall back to the nearest base class if the class is local to a function, or needs a value that was dropped above.
+    candidates = [ErrorParts(type(error), arguments, attributes)]
+    bases = [base for base in type(error).__mro__[1:] if issubclass(base, Exception)]
+    candidates += [ErrorParts(base, (str(error),), attributes) for base in bases]
+    return next(filter(can_rebuild, candidates))
+
+
+def can_rebuild(parts: ErrorParts) -> bool:
+    try:
+        str(parts.rebuild())
+    except Exception:
+        return False
+    return can_pickle(parts)
 
 
 def can_pickle(value: object) -> bool:

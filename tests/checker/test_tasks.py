@@ -118,3 +118,21 @@ def test_an_exception_of_a_local_class_arrives_as_its_base_class() -> None:
     error = LocalError(lambda: None)
     received = send_from_a_worker(error)
     assert (type(received), str(received)) == (ModelError, str(error))
+
+
+class CallbackError(ModelError):
+    """The message depends on an attribute that cannot be pickled."""
+
+    def __init__(self) -> None:
+        self.describe = lambda: "the callback failed"
+
+    def __str__(self) -> str:
+        return self.describe()
+
+
+@pytest.mark.parametrize(
+    ("error", "base"), [(CallbackError(), ModelError), (ExceptionGroup("several", [CallbackError()]), Exception)]
+)
+def test_an_exception_that_cannot_be_rebuilt_keeps_its_message(error: Exception, base: type[Exception]) -> None:
+    received = send_from_a_worker(error)
+    assert (type(received), str(received)) == (base, str(error))
