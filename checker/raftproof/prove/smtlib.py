@@ -53,7 +53,7 @@ class CollectedQueries:
     def _add(self, theorem: str, commands: Iterable[str]) -> None:
         self.commands.setdefault(theorem, []).extend(commands)
 
-    def write(self, directory: Path, verdicts: Mapping[str, str] | None = None) -> list[ExportedFile]:
+    def write(self, directory: str | Path, verdicts: Mapping[str, str] | None = None) -> list[ExportedFile]:
         """Write one self-contained file for each theorem with at least one query, and return the files.
 
         `verdicts`, by theorem name, are added to the files as comments. Raises UsageError if writing fails.
@@ -64,7 +64,7 @@ class CollectedQueries:
                 continue
             # The number keeps files apart whose theorems differ only in punctuation.
             words = "-".join(re.findall("[a-z0-9]+", theorem.lower()))
-            path = directory / f"{len(files) + 1:03}-{words[:MAX_FILE_NAME_CHARACTERS]}.smt2"
+            path = Path(directory) / f"{len(files) + 1:03}-{words[:MAX_FILE_NAME_CHARACTERS]}.smt2"
             heading = comment(f"{theorem}: {verdicts[theorem]}" if verdicts and theorem in verdicts else theorem)
             write_file(path, "\n".join([heading, *PREAMBLE, *commands, ""]))
             files.append(ExportedFile(theorem, path, commands.count("(check-sat)")))
@@ -88,7 +88,7 @@ def collect_queries() -> Iterator[CollectedQueries]:
         ...     result = check_quorum_rule("2 * n // 3 + 1")
         >>> queries.commands["Any two quorums share a server"].count("(check-sat)")
         1
-        >>> files = queries.write(Path("queries"))  # doctest: +SKIP
+        >>> files = queries.write("queries")  # doctest: +SKIP
     """
     collected = CollectedQueries()
     token = COLLECTED.set(collected)

@@ -40,7 +40,7 @@ x = z3.Int("x")
 def export(prove: Callable[[], object], directory: Path) -> list[Path]:
     with collect_queries() as queries:
         prove()
-    return [file.path for file in queries.write(directory)]
+    return [file.path for file in queries.write(str(directory))]
 
 
 def export_queries(queries: list[Any], directory: Path) -> list[Path]:
