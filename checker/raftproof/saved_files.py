@@ -28,7 +28,7 @@ class FileKind(Enum):
 
     COUNTEREXAMPLE = ("raftproof/1", "a counterexample", "use raftproof replay {file}")
     REPORT = ("raftproof/1", "a --json report", "only files written by --save can be opened again")
-    ITF = ("ITF", "an ITF export for other tools", "use raftproof replay with the .json file that was saved beside it")
+    ITF = ("ITF", "an ITF export for other tools", "open the .html file that was saved beside it")
     ADAPTER_SCHEDULE = (
         "raftproof/schedule/1",
         "an adapter schedule",
@@ -42,6 +42,7 @@ class FileKind(Enum):
     TRACE = ("raftproof/trace/1", "a server trace", "use raftproof judge trace")
     ETCD_TRACE = ("", "an etcd trace", "use raftproof judge trace --format etcd")
     HISTORY = ("raftproof/history/1", "a client history", "use raftproof judge history")
+    CERTIFICATE = ("raftproof-certificate/1", "a proof certificate", "use raftproof prove raft --certificate {file}")
 
     def __init__(self, format: str, description: str, advice: str) -> None:
         self.format = format

@@ -28,6 +28,7 @@ OPENS = {
     "judge trace": {FileKind.TRACE, FileKind.ETCD_TRACE},
     "judge trace --format etcd": {FileKind.TRACE, FileKind.ETCD_TRACE},
     "judge history": {FileKind.HISTORY},
+    "prove raft --workers 1 --certificate": {FileKind.CERTIFICATE},
 }
 
 
@@ -47,6 +48,7 @@ def files(tmp_path_factory: pytest.TempPathFactory) -> Files:
         FileKind.TRACE: folder / "trace",
         FileKind.ETCD_TRACE: folder / "etcd",
         FileKind.HISTORY: ROOT / "tests/data/histories/etcd-revisions.jsonl",
+        FileKind.CERTIFICATE: ROOT / "checker/raftproof/prove/safety/certificate.json",
     }
 
 

@@ -14,11 +14,10 @@ from typing import Any, NamedTuple
 import msgspec
 import z3
 
-from raftproof.errors import FormatError
-from raftproof.files import read_file
 from raftproof.prove.queries import answer_of
 from raftproof.prove.safety.obligations import EncodedObligation, Encoding, Obligation, nearby_hypotheses
 from raftproof.prove.safety.symbolic import Symbolic
+from raftproof.saved_files import FileKind, read_saved
 from raftspec.logic import Specification
 
 
@@ -149,7 +148,7 @@ def is_proved(posed: EncodedObligation, support: Iterable[str], strategy: Strate
 
 # Stored proofs
 
-CERTIFICATE_SCHEMA = "raftproof-certificate/1"
+CERTIFICATE_SCHEMA = FileKind.CERTIFICATE.format
 
 BUILT_IN_CERTIFICATE = Path(__file__).with_name("certificate.json")
 """The certificate of the unchanged specification."""
@@ -168,13 +167,7 @@ class CertificateDocument(msgspec.Struct):
 
 def load_certificate(path: Path = BUILT_IN_CERTIFICATE) -> Certificate:
     """Read a certificate. Raises UsageError if the file cannot be read, FormatError if it is invalid."""
-    try:
-        document = msgspec.json.decode(read_file(path), type=CertificateDocument)
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-        raise FormatError(str(path), 0, f"invalid certificate: {error}") from error
-    if document.schema != CERTIFICATE_SCHEMA:
-        raise FormatError(str(path), 0, f"invalid schema {document.schema!r}: expected {CERTIFICATE_SCHEMA!r}")
-    return document.proofs
+    return read_saved(path, FileKind.CERTIFICATE, CertificateDocument).proofs
 
 
 def certificate_document(certificate: Certificate) -> dict[str, Any]:

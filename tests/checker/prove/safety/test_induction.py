@@ -250,10 +250,10 @@ def test_a_wrong_guard_written_into_the_specification(
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("", "invalid certificate"),
-        ("[]", "invalid certificate"),
-        ('{"schema": "x", "solver": "", "proofs": {}}', "invalid schema 'x'"),
-        ('{"schema": "raftproof-certificate/1", "solver": "", "proofs": {"a": 1}}', "invalid certificate"),
+        ("", "not a proof certificate"),
+        ("[]", "not a proof certificate"),
+        ('{"schema": "x", "solver": "", "proofs": {}}', "the format is 'x'"),
+        ('{"schema": "raftproof-certificate/1", "solver": "", "proofs": {"a": 1}}', "not a proof certificate"),
     ],
 )
 def test_an_invalid_certificate_raises_format_error(
