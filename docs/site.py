@@ -14,8 +14,7 @@ from raftproof.cli.main import main, parser_of
 
 PICTURE = re.compile(r'<picture>\s*<source [^>]* srcset="(.*?)">\s*<img src="(.*?)"(.*?)>\s*</picture>')
 STORY = re.compile(r"```sh\nraftproof (explorer [^`]*--html) (\S+)\n```\n\n```text\n[^`]*```")
-SOURCE_FILE = re.compile(r"\]\(\.\./\.\./((?:adapters|examples)/[^)]+)\)")
-LINK_TO_SOURCES = ("guides/adapter.md", "guides/library.md", "guides/threads.md", "findings/README.md")
+SOURCE_FILE = re.compile(r"\]\(\.\./\.\./((?:adapters|examples|tests)/[^)]+)\)")
 FRAME = '<iframe class="story" src="{0}" title="{0}"></iframe>\n<p><a href="{0}">Open it in the whole window</a></p>'
 WORKER_SHIM = "search/worker_from_disk.js"
 WORKER_FROM_TEXT = """if (location.protocol === "file:") {
@@ -30,8 +29,8 @@ def on_config(config: Any) -> None:
 
 
 def on_files(files: Any, config: Any) -> None:
-    """Add the linked files of adapters and examples, as text files that a browser shows."""
-    pages = "".join(Path(config.docs_dir, page).read_text(encoding="utf-8") for page in LINK_TO_SOURCES)
+    """Add the linked source files, as text files that a browser shows."""
+    pages = "".join(page.read_text(encoding="utf-8") for page in Path(config.docs_dir).rglob("*.md"))
     for path in sorted(set(SOURCE_FILE.findall(pages))):
         files.append(File.generated(config, f"{path}.txt", abs_src_path=str(Path(config.docs_dir).parent / path)))
 
@@ -60,14 +59,13 @@ def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
     """Convert what Markdown on GitHub shows in another way, or not at all."""
     # The site has a switch for dark mode, which <picture> does not know.
     markdown = PICTURE.sub(r'<img src="\2#only-light"\3><img src="\1#only-dark"\3>', markdown)
+    markdown = SOURCE_FILE.sub(r"](../\1.txt)", markdown)
     match page.file.src_uri:
         case "reference/commands.md":
             return markdown + commands()
         case "design/stories.md":
             page.meta["hide"] = ["navigation", "toc"]
             return STORY.sub(lambda found: f"{FRAME.format(found[2])}\n\n{found[0].partition('```text')[0]}", markdown)
-        case name if name in LINK_TO_SOURCES:
-            return SOURCE_FILE.sub(r"](../\1.txt)", markdown)
         case "design/claims.md":
             return re.sub(r"`([^`\n]+)`(, )?", lambda found: short(found[1]) + ("<br>" if found[2] else ""), markdown)
         case "reference/python.md":
