@@ -4,7 +4,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.protocol import Adapter, AdapterError, ClusterSetup
+from raftproof.adapter.protocol import Adapter, AdapterError, ClusterSetup, DeclaredOptions
 from raftproof.model import Network
 from raftproof.oracle.trace.safety import DURABILITY
 
@@ -32,6 +32,7 @@ class Capabilities(NamedTuple):
     network: Network
     can: frozenset[str]
     assumptions: tuple[str, ...] = ()
+    options: DeclaredOptions = {}  # noqa: RUF012
 
 
 def capabilities_of(adapter: Adapter, setup: ClusterSetup = ClusterSetup()) -> Capabilities:  # noqa: B008
@@ -49,4 +50,4 @@ def capabilities_of(adapter: Adapter, setup: ClusterSetup = ClusterSetup()) -> C
                 can |= {"change"}
     network, durability = cluster.validator.assumptions
     durability = DURABILITY[True] if "pending_writes" in can else durability
-    return Capabilities(cluster.implementation, cluster.network, can, (network, durability))
+    return Capabilities(cluster.implementation, cluster.network, can, (network, durability), cluster.declared_options)

@@ -89,6 +89,7 @@ class AdapterCluster:
         pending: The number of writes of each server that are not complete.
         failed: The servers that have had a failed write since their start. They may stop.
         stalled: The servers whose writes a schedule holds back. Macro steps complete those of all others.
+        lagging: The servers whose state machines a schedule holds back. Macro steps let all others apply entries.
         changes: The number of steps that have changed a state, a log or a disk.
         start: The first steps of all servers.
         executed: The events that were possible, with their results.
@@ -112,6 +113,7 @@ class AdapterCluster:
         self.has_pending_writes = setup.options.pending_writes
         # With pending writes, each write is an event, so no crash needs to be within a step.
         self.can = frozenset(response.can) - ({"crash_after"} if self.has_pending_writes else set())
+        self.declared_options = response.options
         self.network = setup.network or self.header.network
         self.messages = SentMessages(self.network)
         self.validator = (TraceValidator if checks == "specification" else SafetyValidator)(self.header, self.network)
@@ -124,6 +126,7 @@ class AdapterCluster:
         self.pending = dict.fromkeys(self.servers, 0)
         self.failed: set[str] = set()
         self.stalled: set[str] = set()
+        self.lagging: set[str] = set()
         self.changes = 0
         self.executed: list[Executed] = []
         self.steps: list[TraceStep] = []
@@ -176,6 +179,10 @@ class AdapterCluster:
     def writers(self) -> list[str]:
         """The servers with pending writes."""
         return [server for server, writes in self.pending.items() if writes]
+
+    def has_unapplied_entries(self, server: str) -> bool:
+        """Return whether a server has committed entries that wait for the request "apply"."""
+        return self.setup.options.lagging_apply and self.applied[server] < self.states[server].commit
 
     def supports(self, do: str) -> bool:
         return do not in self.unsupported and do not in self._undeclared
@@ -237,6 +244,8 @@ class AdapterCluster:
             return False
         if event.to == "learner" and "learners" not in self.can:
             return False
+        if event.do == "apply" and not self.has_unapplied_entries(event.server):
+            return False
         if event.do in WRITE_EVENTS:
             pending, synced = self.pending[event.server], self._synced[event.server]
             return {"sync": synced < pending, "complete": pending > 0, "fail": synced == 0 < pending}[event.do]
@@ -270,7 +279,8 @@ class AdapterCluster:
             case "restart":
                 self.crashed.discard(server)
             case "compact":
-                self.snapshots[server] = self.states[server].commit
+                is_behind = self.has_unapplied_entries(server)
+                self.snapshots[server] = self.applied[server] if is_behind else self.states[server].commit
             case "sync":
                 self._synced[server] += 1
             case "complete":

@@ -18,6 +18,7 @@ EVENT_WORDS: Mapping[EventKind, str] = {
     "compact": "compacts its log",
     "transfer": "is asked to transfer its leadership to",
     "check_quorum": "has not heard from a quorum",
+    "apply": "lets its state machine advance",
     "deliver": "receives",
     "crash": "crashes",
     "restart": "restarts",
@@ -55,7 +56,7 @@ def describe_input(event: ClusterEvent, message: Message | None) -> str:
 
 def describe_result(step: TraceStep, before: TraceState | None = None) -> str:
     """Return the effects of a step in short. Values that are as `before` are left out."""
-    return ", ".join(effects_of(step, before))
+    return ", ".join([*effects_of(step, before), *outputs_of(step)])
 
 
 def effects_of(step: TraceStep, before: TraceState | None) -> Iterator[str]:
@@ -73,6 +74,11 @@ def effects_of(step: TraceStep, before: TraceState | None) -> Iterator[str]:
     members = step.state.configuration
     if before and members is not None and members != before.configuration:
         yield f"uses the members {members}"
+
+
+def outputs_of(step: TraceStep) -> Iterator[str]:
+    if step.applied and step.event == "other":
+        yield f"applies entries up to {step.applied.keep + len(step.applied.entries)}"
     for answer in step.answers:
         yield f"answers {answer.read} with {counted(answer.applied, 'entry', 'entries')} applied"
     if step.sends:

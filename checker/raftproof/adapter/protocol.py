@@ -1,7 +1,7 @@
 """The protocol between raftproof and an adapter; docs/reference/adapter-protocol.md describes it."""
 
 from collections.abc import Collection, Mapping
-from typing import Any, Literal, NamedTuple, Protocol
+from typing import Annotated, Any, Literal, NamedTuple, Protocol
 
 import msgspec
 
@@ -10,7 +10,7 @@ from raftproof.model import Network
 from raftproof.oracle.steps import FORMAT, TraceHeader, TraceStep, WriteEvent
 from raftproof.wording import counted
 
-OptionalKind = Literal["compact", "read", "transfer", "check_quorum", "change_voters"]
+OptionalKind = Literal["compact", "read", "transfer", "check_quorum", "change_voters", "apply", "tick"]
 """The requests that an adapter gets only if it has declared them."""
 
 EventKind = Literal[
@@ -34,6 +34,40 @@ class ClusterOptions(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unk
     """The maximum number of entries in one AppendEntries."""
     pending_writes: bool = False
     """Whether writes wait for the requests "sync", "complete" and "fail". Otherwise they complete within their step."""
+    lagging_apply: bool = False
+    """Whether committed entries wait for the request "apply". Otherwise they are applied as soon as they commit."""
+    ticks: bool = False
+    """Whether the library's own timers run, driven by the request "tick". Otherwise requests fire them directly."""
+    library: tuple[tuple[str, int], ...] = ()
+    """The name and the value of each option that the adapter has declared, unless the option has its default."""
+
+
+class RunMode(NamedTuple):
+    """A switch of `ClusterOptions`: the capability that it requires, and its name in reports."""
+
+    capability: Capability
+    title: str
+
+
+MODES: Mapping[str, RunMode] = {
+    "pre_vote": RunMode("pre_vote", "PreVote"),
+    "pending_writes": RunMode("pending_writes", "pending writes"),
+    "lagging_apply": RunMode("apply", "lagging state machines"),
+    "ticks": RunMode("tick", "ticks"),
+}
+
+DeclaredOptions = Mapping[str, Annotated[tuple[int, ...], msgspec.Meta(min_length=1)]]
+"""For each option of a library, the values that a run may draw. The first value is the default."""
+
+
+class DeclaredClock(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The timers of a library, in ticks."""
+
+    heartbeat_ticks: Annotated[int, msgspec.Meta(ge=1)]
+    min_election_ticks: Annotated[int, msgspec.Meta(ge=1)]
+    max_election_ticks: Annotated[int, msgspec.Meta(ge=1)]
+    max_drift: Annotated[float, msgspec.Meta(ge=0)] = 0.0
+    """How much faster one server's clock may run than another's: 0.2 means 20%."""
 
 
 NO_OPTIONS = ClusterOptions()
@@ -72,14 +106,17 @@ class ClusterSetup(NamedTuple):
         request = {"do": "begin", "servers": list(self.members), "seed": self.seed}
         if self.spares:
             request["spares"] = list(self.spares)
-        return {**request, **msgspec.to_builtins(self.options)}
+        request |= msgspec.to_builtins(self.options)
+        if request.pop("library", None):
+            request["options"] = dict(self.options.library)
+        return request
 
     def __str__(self) -> str:
         text = counted(len(self.members), "server")
         if self.spares:
             text += f" and {counted(len(self.spares), 'spare')}"
-        text += ", PreVote" if self.options.pre_vote else ""
-        return text + (", pending writes" if self.options.pending_writes else "")
+        modes = [mode.title for name, mode in MODES.items() if getattr(self.options, name)]
+        return ", ".join([text, *modes, *(f"{name}={value}" for name, value in self.options.library)])
 
 
 class ClusterEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -160,6 +197,10 @@ class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_un
     implementation: str | None = msgspec.field(default=None, name="peer")
     header: TraceHeader | None = None
     can: tuple[Capability, ...] = ()
+    options: DeclaredOptions = {}
+    clock: DeclaredClock | None = None
+    kit: str | None = None
+    """The language and the version of the kit that the adapter was built with."""
 
 
 class AdapterError(RaftproofError):
@@ -215,6 +256,10 @@ def fault_of(response: AdapterResponse, request: Mapping[str, Any]) -> str:
         return f"the header's format is {header.format!r}, expected {FORMAT!r}"
     if header is not None and (list(header.servers) != request["servers"] or header.learners):
         return f"the header's servers are {', '.join(header.servers)}, not those of the request"
+    if "apply" in response.can and "applied" not in response.can:
+        return 'the capability "apply" requires the capability "applied"'
+    if "tick" in response.can and response.clock is None:
+        return 'the capability "tick" requires the field "clock"'
     return ""
 
 
@@ -234,9 +279,12 @@ def begin_run(adapter: Adapter, setup: ClusterSetup) -> AdapterResponse:
         raise UnsupportedSetupError(adapter.name, str(setup), response.unsupported)
     if response.header is None:
         raise AdapterError(f"{adapter.name} cannot begin a run with {setup}: {response.error}")
-    for option, words in (("pre_vote", "PreVote"), ("pending_writes", "pending writes")):
-        if getattr(setup.options, option) and option not in response.can:
-            raise UnsupportedSetupError(adapter.name, words, f'expected "{option}" in "can"')
+    for name, mode in MODES.items():
+        if getattr(setup.options, name) and mode.capability not in response.can:
+            raise UnsupportedSetupError(adapter.name, mode.title, f'expected "{mode.capability}" in "can"')
+    for name, value in setup.options.library:
+        if name not in response.options:
+            raise UnsupportedSetupError(adapter.name, f"{name}={value}", f'expected "{name}" in "options"')
     if response.header.pending_writes != setup.options.pending_writes:
         raise AdapterError(f'{adapter.name}: invalid response to begin: expected "pending_writes" as in the request')
     return response

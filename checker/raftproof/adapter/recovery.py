@@ -157,6 +157,7 @@ class Recovery:
         cluster = self._cluster
         cluster.messages.set_all_aside()
         cluster.stalled.clear()
+        cluster.lagging.clear()
         for server in sorted(cluster.failed.difference(self._down)):  # it may have stopped without saying so
             cluster.execute_at("crash", server)
         for server in sorted(cluster.crashed.difference(self._down)):

@@ -29,7 +29,7 @@ class ReferenceServer(Server):
     """A server of the core. Its state machine is the list of its entries, and so is a snapshot."""
 
     header: ClassVar[Mapping[str, str]] = {"network": "duplicating", "configuration_from": "appended"}
-    can = ("run", "crash_after", "pre_vote", "batch", "hears_leader", "learners")
+    can = ("run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "apply")
     left_out = ("ReferenceServer.raft", "ReferenceServer.names")  # they never change
 
     def __init__(self, variant: type[Raft], host: Host) -> None:
@@ -46,9 +46,11 @@ class ReferenceServer(Server):
         self.server = self.raft.start(self.names.index(self.host.name), self.disk)
         self.machine = whole(self.disk.log)[: self.server.commit_index]
         self.reads: frozenset[int] = frozenset()
+        self.unapplied: list[core.Apply | core.Restore | core.ReadReady] = []
+        """The queue of the state machine. A read waits here for the entries before it."""
 
     def crash(self) -> None:
-        del self.server, self.machine, self.reads
+        del self.server, self.machine, self.reads, self.unapplied
 
     def timeout(self) -> None:
         self._step(core.ElectionTimeout())
@@ -70,7 +72,7 @@ class ReferenceServer(Server):
         self._step(core.ClientRequest(None, change))
 
     def compact(self) -> None:
-        if self.machine:
+        if self.machine and not any(isinstance(output, core.Restore) for output in self.unapplied):
             self._step(core.Compact(len(self.machine), saved(self.machine)))
 
     def read(self, name: str) -> None:
@@ -86,6 +88,12 @@ class ReferenceServer(Server):
     def check_quorum(self) -> None:
         self._step(core.CheckQuorum())
 
+    def apply(self) -> None:
+        if self.unapplied:
+            self._run_state_machine(self.unapplied.pop(0))
+        while self.unapplied and isinstance(self.unapplied[0], core.ReadReady):
+            self._run_state_machine(self.unapplied.pop(0))
+
     def _step(self, input: core.Input) -> None:
         self.server, outputs = self.raft.step(self.server, input)
         self._execute(outputs)
@@ -97,10 +105,17 @@ class ReferenceServer(Server):
                     self.disk = persisted(self.disk, output)
                 case core.Send():
                     self.host.send(self.names[output.to], output.message)
-                case core.Apply() | core.Restore():
-                    self.machine = applied_after(self.machine, [output])
-                case core.ReadReady() if output.request_id in self.reads:  # as in a driver, a client must wait
-                    self.host.answer(f"r{output.request_id}", len(self.machine))
+                case core.Apply() | core.Restore() | core.ReadReady():
+                    if self.unapplied or (self.host.lagging_apply and isinstance(output, core.Apply)):
+                        self.unapplied.append(output)
+                    else:
+                        self._run_state_machine(output)
+
+    def _run_state_machine(self, output: core.Apply | core.Restore | core.ReadReady) -> None:
+        if not isinstance(output, core.ReadReady):
+            self.machine = applied_after(self.machine, [output])
+        elif output.request_id in self.reads:  # as in a driver, a client must wait
+            self.host.answer(f"r{output.request_id}", len(self.machine))
 
     # Observations
 

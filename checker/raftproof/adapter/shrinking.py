@@ -5,7 +5,7 @@ from contextlib import suppress
 
 from msgspec.structs import replace
 
-from raftproof.adapter.protocol import ClusterEvent
+from raftproof.adapter.protocol import MODES, ClusterEvent
 from raftproof.adapter.replay import Schedule
 from raftproof.engine.shrinking import shrink
 from raftproof.findings.budget import LimitReachedError
@@ -68,7 +68,7 @@ class ScheduleShrinker:
 def complexity(schedule: Schedule) -> tuple[int, ...]:
     setup = schedule.setup
     faults = sum((event.crash_after is not None) + event.hears_leader for event in schedule.events)
-    options = setup.options.pre_vote + setup.options.pending_writes
+    options = sum(getattr(setup.options, mode) for mode in MODES) + len(setup.options.library)
     return len(schedule.events), len(setup.servers), len(schedule.down or ()), options, faults
 
 
@@ -108,9 +108,12 @@ def simpler_events(schedule: Schedule) -> Iterator[Schedule]:
 def simpler_setups(schedule: Schedule) -> Iterator[Schedule]:
     setup = schedule.setup
     down = schedule.down or ()
-    for option in ("pending_writes", "pre_vote"):
+    for option in ("lagging_apply", "pending_writes", "pre_vote"):
         if getattr(setup.options, option):
             yield schedule._replace(setup=setup._replace(options=replace(setup.options, **{option: False})))
+    for drawn in setup.options.library:
+        others = tuple(other for other in setup.options.library if other != drawn)
+        yield schedule._replace(setup=setup._replace(options=replace(setup.options, library=others)))
     for server in down:
         yield schedule._replace(down=tuple(other for other in down if other != server))
     named = {name for event in schedule.events for name in (event.server, event.member, *event.add, *event.remove)}

@@ -21,14 +21,26 @@ ARGUMENTS: Mapping[str, tuple[str, ...]] = {
     "read": ("read",),
     "transfer": ("member",),
     "check_quorum": (),
+    "apply": (),
+    "advance_clock": (),
 }
-"""The requests that call the method of the same name, with these fields."""
+"""The methods that requests call, each with the fields that become its arguments."""
+
+METHODS = {"tick": "advance_clock"}
+"""The method for a request, if it has another name."""
 
 OPTIONAL = ("applied", "change", "change_voters", "compact", "read", "transfer", "check_quorum")
 
 WRITE_REQUESTS = ("sync", "complete", "fail")
 
-EVENTS = {"restart": "start", "deliver": "receive", "change": "propose", "change_voters": "propose"}
+EVENTS = {
+    "restart": "start",
+    "deliver": "receive",
+    "change": "propose",
+    "change_voters": "propose",
+    "apply": "other",
+    "tick": "other",
+}
 """The event of the step for a request, if it has another name."""
 
 QUIET_EVENTS = ("timeout", "heartbeat", "propose", "other")
@@ -86,7 +98,8 @@ class ObservedServer:
         elif request["do"] in WRITE_REQUESTS:
             getattr(self, f"_{request['do']}")()
         else:
-            getattr(self.server, request["do"])(*(request[field] for field in ARGUMENTS[request["do"]]))
+            method = METHODS.get(request["do"], request["do"])
+            getattr(self.server, method)(*(request[field] for field in ARGUMENTS[method]))
         self._complete_at_once()
 
     def _sync(self) -> None:
@@ -274,8 +287,10 @@ class Cluster:
         can = [*server.can, *(name for name in OPTIONAL if hasattr(server, name))]
         if request.get("pending_writes") and not hasattr(server, "store"):
             return {"unsupported": "no pending writes"}
+        declared = {"options": dict(server.declared_options), "clock": dict(server.declared_clock)}
         return {
             "peer": self.name,
+            **{name: value for name, value in declared.items() if value},
             "header": header | ({"pending_writes": True} if request.get("pending_writes") else {}),
             "can": [*can, "pending_writes"] if hasattr(server, "store") else can,
             "steps": [step for member in self.members.values() for step in member.steps({"do": "restart"})],
@@ -313,7 +328,9 @@ def respond(member: ObservedServer, request: Mapping[str, Any]) -> Json:
     do = request["do"]
     if do in member.server.unsupported:
         return {"unsupported": member.server.unsupported[do]}
-    if do not in ("deliver", "restart", *WRITE_REQUESTS) and not (do in ARGUMENTS and hasattr(member.server, do)):
+    method = METHODS.get(do, do)
+    has_method = method in ARGUMENTS and hasattr(member.server, method)
+    if do not in ("deliver", "restart", *WRITE_REQUESTS) and not has_method:
         return {"unsupported": f"this adapter does not know {do}"}
     try:
         return {"steps": member.steps(request)}

@@ -26,6 +26,9 @@ class Host:
         seed: For the random numbers of the library.
         pre_vote: Whether the library should use PreVote.
         batch: The maximum number of entries in one AppendEntries, or None.
+        options: This run's value for each of the server's `declared_options`. `Server.__init__` adds the defaults.
+        lagging_apply: Whether committed entries must wait for `apply`.
+        ticks: Whether the library's own timers run, driven by `advance_clock`.
         hears_leader: Whether the server has heard from a leader recently, for the present message.
         writes: The pending writes, the oldest first.
         stored: How many of them are on the disk.
@@ -38,6 +41,9 @@ class Host:
         self.seed: int = begin.get("seed", 0)
         self.pre_vote: bool = begin.get("pre_vote", False)
         self.batch: int | None = begin.get("batch")
+        self.options: dict[str, int] = begin.get("options", {})
+        self.lagging_apply: bool = begin.get("lagging_apply", False)
+        self.ticks: bool = begin.get("ticks", False)
         self.writes: list[Any] = []
         self.stored = 0
         self.prepare({})
@@ -88,6 +94,11 @@ class Server(ABC):
     - `transfer(member)`: transfer the leadership.
     - `check_quorum()`: no quorum has answered for an election timeout.
 
+    Two more methods are used only if `can` lists their capability:
+
+    - `apply()`, for "apply": with `host.lagging_apply`, apply the oldest committed entry that is waiting.
+    - `advance_clock()`, for "tick": with `host.ticks`, let one tick pass. This requires `declared_clock`.
+
     A library whose writes complete later passes each to `host.write`. The capability "pending_writes" needs:
 
     - `store(write)`: put a write on the disk, and do not tell the library.
@@ -102,6 +113,12 @@ class Server(ABC):
     can: ClassVar[Sequence[str]] = ("run",)
     """Its other capabilities: "run", "learners", and "crash_after", "pre_vote", "batch", "hears_leader" of `Host`."""
 
+    declared_options: ClassVar[Mapping[str, Sequence[int]]] = {}
+    """For each option of the library, the values that a run may draw, the default first. Include tiny limits."""
+
+    declared_clock: ClassVar[Mapping[str, float]] = {}
+    """The library's timers: "heartbeat_ticks", "min_election_ticks", "max_election_ticks" and "max_drift"."""
+
     unsupported: ClassVar[Mapping[str, str]] = {}
     """Requests for which the library has no feature, such as "crash", each with the reason."""
 
@@ -110,6 +127,7 @@ class Server(ABC):
 
     def __init__(self, host: Host) -> None:
         self.host = host
+        host.options = {name: values[0] for name, values in self.declared_options.items()} | host.options
 
     @abstractmethod
     def start(self) -> None:

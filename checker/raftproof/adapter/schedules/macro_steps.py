@@ -39,7 +39,7 @@ def deliver_until_quiet(
 ) -> Iterator[None]:
     """Deliver the waiting messages within a group, the oldest first; yield after each. All others keep waiting.
 
-    Before each, the pending writes of the group complete, except those of stalled disks.
+    Before each delivery, the group completes its writes and applies its entries, unless the schedule holds them back.
     `deliver` replaces the delivery of a message. If it does nothing, the message is set aside.
     """
     messages = cluster.messages
@@ -48,6 +48,8 @@ def deliver_until_quiet(
     for _ in range(MAX_DELIVERIES):
         if cluster.has_pending_writes:
             yield from complete_writes(cluster, group)
+        if cluster.setup.options.lagging_apply:
+            yield from apply_entries(cluster, group)
         inside = [message for message in messages.waiting if message.to in order and message.sender in order]
         if not inside or cluster.is_stopped or quiet >= QUIET_DELIVERIES * len(group):
             return
@@ -68,6 +70,20 @@ def complete_writes(cluster: AdapterCluster, group: Sequence[str]) -> Iterator[N
             if server in cluster.stalled or not (cluster.pending[server] and cluster.execute_at("complete", server)):
                 break
             yield
+
+
+def apply_entries(cluster: AdapterCluster, group: Sequence[str]) -> Iterator[None]:
+    """Let the state machines of a group catch up, except the lagging ones; yield after each request."""
+    for server in group:
+        for _ in range(MAX_DELIVERIES):
+            before = cluster.applied[server]
+            if server in cluster.lagging or not cluster.has_unapplied_entries(server):
+                break
+            cluster.execute_at("apply", server)
+            if cluster.applied[server] == before:  # the entry may be waiting for a stalled disk
+                break
+            yield
+            yield from complete_writes(cluster, [server])
 
 
 def step_down(cluster: AdapterCluster, server: str) -> None:
