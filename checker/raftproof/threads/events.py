@@ -55,7 +55,7 @@ class RunEvent(Struct, frozen=True, gc=False):
     | recover, recovery_ends | `servers` are down. If `ok`, the others must apply `command` or a later one |
     | waiter | after a failed recovery, a goroutine waits at `place` for `text`; `ok`: it holds a lock |
     | fault, resume | a fault, of the message of `call` or at `place`; `ok`: under a lock. A pause ends |
-    | leadership | the server says that it is in `term`; `ok`: it leads |
+    | leadership | the server says that it is in `term`; `ok`: it leads. It was asked `age` microseconds earlier |
     | propose, promise | it gets `command`; it says that this will be at `index` in `term` |
     | vote | it grants its vote in `term` to `peer` |
     | apply | of `command` at `index`. For the first time of an index, `servers` have the command on their disks |
@@ -73,6 +73,7 @@ class RunEvent(Struct, frozen=True, gc=False):
         "restore", "call", "deliver", "reply", "return", "state", "unreadable",
     ]  # fmt: skip
     time: int = 0
+    age: int = 0
     server: int = 0
     peer: int = 0
     servers: tuple[int, ...] = ()

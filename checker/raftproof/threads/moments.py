@@ -185,6 +185,8 @@ class MomentBuilder:
         self._led = {(e.server, e.term) for e in events if e.kind == "leadership" and e.ok}
         self._own_votes = {(e.server, e.state.term) for e in events if e.state and e.state.vote == e.server}
         """By server and term: those that the run has yet to show."""
+        self._proposed = {(e.server, e.command) for e in events if e.kind == "propose"}
+        self._role_since = [0] * servers  # the time at which each server's current term and role were first seen
         self._position = 0
         transient = transient_states(events)
         for self._position, event in enumerate(events):
@@ -197,19 +199,27 @@ class MomentBuilder:
         before = self.views[event.server]
         moment = ServerMoment(self._position, event, before, after or before, input, place=event.place)
         self.moments.append(moment)
-        self.views[event.server] = moment.after
+        self._set_view(event, moment.after)
         if input:
             self._steps[event.server].append(moment)
         return moment
 
+    def _set_view(self, event: RunEvent, after: ObservedState) -> None:
+        before, self.views[event.server] = self.views[event.server], after
+        if (before.term, before.role) != (after.term, after.role):
+            self._role_since[event.server] = event.time
+
     def _extend(self, moment: ServerMoment, event: RunEvent, after: ObservedState) -> None:
-        moment.after = self.views[moment.server] = after
+        moment.after = after
+        self._set_view(event, after)
         moment.position, moment.place = self._position, event.place or moment.place
 
     def _change(self, event: RunEvent, after: ObservedState) -> None:
         """Add a change without an input. Directly after a reply, it is the effect of that reply."""
         last = self._steps[event.server][-1]
         is_effect = last.event.kind == "return" and last.event.time + 2 >= event.time and not last.sends
+        if after.role == "leader" != last.after.role:
+            is_effect &= isinstance(last.message, trace.RequestVoteResponse)
         if is_effect and last.after.term in (last.before.term, after.term):
             self._extend(last, event, after)
         else:
@@ -238,7 +248,7 @@ class MomentBuilder:
             self._handle(call, event, after).is_guessed |= event.call != call.id and call.reply is not None
         elif self._campaigns_in(event.server, before, after):
             self._add(event, after._replace(role="candidate"), "timeout")
-        elif len(after.log) > len(before.log) and after.log[: len(before.log)] == before.log:
+        elif self._appends_own_entries(event.server, before, after):
             self._lead(event, after.term)
             self._add(event, after._replace(role=self.views[event.server].role), "propose")
         elif after.log != before.log or after.offset > before.commit or after.vote not in (before.vote, NOBODY):
@@ -246,6 +256,15 @@ class MomentBuilder:
             self._add(event, after, "other").is_guessed = True
         elif after != before:
             self._change(event, after)
+
+    def _appends_own_entries(self, server: int, before: ObservedState, after: ObservedState) -> bool:
+        """Return whether a log only grows, by commands that this server was given or by no-ops of its own term."""
+        is_own = [
+            (server, entry.command) in self._proposed
+            or (not entry.command and (entry.term, server) == (after.term, after.vote))
+            for entry in after.log[len(before.log) :]
+        ]
+        return bool(is_own) and all(is_own) and after.log[: len(before.log)] == before.log
 
     def _campaigns_in(self, server: int, before: ObservedState, after: ObservedState) -> bool:
         """Some servers keep their own vote when they enter a later term as followers."""
@@ -296,13 +315,14 @@ class MomentBuilder:
             self._change(event, view._replace(role="leader"))
 
     def _on_leadership(self, event: RunEvent) -> None:
+        """Use an answer of the server, which was true at some moment between the question and this event."""
         view = self.views[event.server]
-        if not self.is_readable and event.term != view.term:
-            self._change(event, view._replace(term=event.term, role="follower"))
-        if event.ok:
-            self._lead(event, event.term)
-        elif (view.role, view.term) == ("leader", event.term):
-            self._change(event, view._replace(role="follower"))
+        is_current = event.age == 0 or event.time - event.age > self._role_since[event.server] + 1
+        if not self.is_readable and (event.term > view.term or (event.term < view.term and is_current)):
+            view = view._replace(term=event.term, vote=NOBODY, role="follower")
+            self._change(event, view)
+        if view.term == event.term and event.ok != (view.role == "leader") and (event.ok or is_current):
+            self._change(event, view._replace(role="leader" if event.ok else "follower"))
         self._add(event)
 
     def _on_promise(self, event: RunEvent) -> None:
@@ -348,8 +368,9 @@ class MomentBuilder:
     def _on_reply(self, event: RunEvent) -> None:
         assert event.message
         call, view = self._calls[event.call], self.views[event.server]
-        if not self.is_readable and event.message.ok and call.request.term > view.term:
-            view = view._replace(term=call.request.term, role="follower")
+        term = max(event.message.term, call.request.term if event.message.ok else 0)
+        if not self.is_readable and term > view.term and not isinstance(call.request, trace.PreVote):
+            view = view._replace(term=term, vote=NOBODY, role="follower")
         if call.handling is None:
             self._handle(call, event, view).is_guessed = view != call.receiver_before
         assert call.handling

@@ -171,7 +171,7 @@ class RunMonitor:
         first = self._promises.setdefault((event.index, event.term), position)
         if first != position:
             commands = f"{command_name(self._events[first].command)} and {command_name(event.command)}"
-            reason = f"{server_name(event.server)} gives both {commands} index {event.index} in term {event.term}"
+            reason = f"{server_name(event.server)} accepts both {commands} as entry {event.index} in term {event.term}"
             yield unsafe(properties.LOG_MATCHING, reason, first, position)
 
     def _check_apply(self, position: int, event: RunEvent) -> Iterator[RunViolation]:
@@ -215,7 +215,7 @@ class RunMonitor:
         promise = self._promise_of.get(event.command)
         if promise is not None and (promised := self._events[promise]).index != event.index:
             index = f"index {promised.index}" if promised.index > 0 else "no valid index"
-            told = f"{server_name(promised.server)} has given it {index}"
+            told = f"{server_name(promised.server)} returned {index} for this command"
             yield unsafe(
                 properties.DOES_AS_REQUESTED, f"{self._applying(position, event.index)}, but {told}", promise, position
             )

@@ -46,7 +46,7 @@ ACTIVITIES = {
     "crash": "crashes",
     "snapshot": "snapshots",
     "transfer": "transfers",
-    "promise": "told indexes",
+    "promise": "accepted commands",
     "vote": "votes",
 }
 FAULT_NAMES = {"lose": "lost messages", "delay": "late messages", "pause": "pauses"}

@@ -87,7 +87,7 @@ def doubts(suite: ThreadsSuite) -> Iterator[SkippedPart]:
         if not found:
             yield SkippedPart(f"{symptom.rule} was violated, but {NOT_REPEATED}")
     seen = suite.totals.statistics
-    if suite.plan.tells_indexes and seen["commits"] and not seen["told indexes"]:
+    if suite.plan.tells_indexes and seen["commits"] and not seen["accepted commands"]:
         yield SkippedPart("commands were applied, but no server has ever said that it accepts one")
     seeds: dict[str, list[int]] = {}
     for seed, reason in sorted(suite.totals.doubts.items()):

@@ -64,7 +64,7 @@ def test_unreadable_fields_lose_the_cause_but_not_the_story() -> None:
     text = report_text(report_of([events[0], RunEvent("unreadable"), *events[1:]]))
     assert "not named" in text
     assert "deviates" not in text
-    for event in ("s1 becomes leader of term 2", "s0 gives x1 index 1 in term 1", "s1 applies x2 at index 1"):
+    for event in ("s1 becomes leader of term 2", "s0 accepts x1 as entry 1 in term 1", "s1 applies x2 at index 1"):
         assert event in text
 
 

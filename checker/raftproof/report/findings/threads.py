@@ -18,7 +18,6 @@ from raftproof.report.findings.content import (
 )
 from raftproof.report.narration.threads import TimelineNarrator, shown_state
 from raftproof.threads.events import command_name, server_name
-from raftproof.threads.moments import ObservedState
 from raftproof.threads.reproductions import FEATURES, RunReproduction
 from raftproof.threads.verdict import ThreadsJudgement
 from raftproof.wording import counted, listed
@@ -65,7 +64,7 @@ def shown_reproduction(found: RunReproduction, judgement: ThreadsJudgement, is_l
         size=size,
         rows=[*rows, *(advice_rows(found, judgement) if is_lab else ())],
         steps=steps,
-        end=[server_text(*each, found.is_readable) for each in enumerate(found.end)],
+        end=[server_text(found, server) for server in range(len(found.end))],
         narrate=lambda: narration,
         saved=found.saved,
         details={
@@ -108,9 +107,9 @@ def circumstance_rows(found: RunReproduction, is_lab: bool) -> Iterator[ReportRo
     if found.needs:
         yield ReportRow("with", listed(found.needs))
     if is_lab and found.harsh_needs:
-        yield ReportRow("course", f"its faults do not suffice for this schedule: it has {listed(found.harsh_needs)}")
+        yield ReportRow("course", f"this run has {listed(found.harsh_needs)}, which the course's tests never inject")
     elif is_lab:
-        yield ReportRow("course", "its own faults suffice: its tests inject all of these kinds")
+        yield ReportRow("course", "the course's tests inject the same kinds of faults, so they can fail this way")
     yield ReportRow("cluster", counted(found.schedule.servers, "server"))
 
 
@@ -118,11 +117,7 @@ def origin_rows(found: RunReproduction, judgement: ThreadsJudgement) -> Iterator
     if found.found_by == REPLAY:
         return
     share = f"{judgement.occurrences[found.symptom]:,} of {counted(judgement.checked, 'run')} show it"
-    schedule = found.schedule
-    size = f"{counted(len(schedule.steps), 'step')} and {counted(len(schedule.faults), 'single fault')}"
-    yield ReportRow(
-        "found by", f"{found.found_by}; {share}; {f'shrunk to {size}' if found.original_size else 'not shrunk'}"
-    )
+    yield ReportRow("found by", f"{found.found_by}; {share}{'' if found.original_size else '; not shrunk'}")
 
 
 def advice_rows(found: RunReproduction, judgement: ThreadsJudgement) -> Iterator[ReportRow]:
@@ -134,11 +129,14 @@ def advice_rows(found: RunReproduction, judgement: ThreadsJudgement) -> Iterator
         yield ReportRow("advice", "no command was found in the persister; if you do not persist yet, give --part B")
 
 
-def server_text(server: int, view: ObservedState, is_readable: bool) -> str:
+def server_text(found: RunReproduction, server: int) -> str:
+    view = found.end[server]
+    history = [event.kind for event in found.events if event.server == server and event.kind in ("start", "crash")]
+    role = "crashed" if history[-1:] == ["crash"] else view.role
     state = shown_state(view)
     cut = ["..."] if state.offset > view.offset else []
     entries = [f"{entry.term}:{command_name(entry.command, no_op='no-op')}" for entry in view.log[state.offset :]]
     log = "[" + ", ".join([*cut, *entries]) + "]"
     earlier = f" after a snapshot up to entry {view.offset}" if view.offset else ""
-    known = f"commit {state.commit}, log" if is_readable else "applied"
-    return f"{server_name(server)}: {state.role}, term {state.term}, {known} {log}{earlier}"
+    known = f"commit {state.commit}, log" if found.is_readable else "applied"
+    return f"{server_name(server)}: {role}, term {state.term}, {known} {log}{earlier}"

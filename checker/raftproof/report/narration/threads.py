@@ -32,12 +32,14 @@ def duration_text(microseconds: int) -> str:
     return f"{microseconds / MILLISECOND:.{1 if microseconds < 10 * MILLISECOND else 0}f} ms"
 
 
-def is_vote_unknown(moment: ServerMoment) -> bool:
-    """Return whether a server answers a current vote request with a reply that could not be decoded."""
+def is_effect_unknown(moment: ServerMoment) -> bool:
+    """Return whether the usual sentence would rest on a guess: a term or a vote that could not be decoded or seen."""
     request = moment.message
+    if isinstance(request, trace.Other):
+        return request.term == 0 < moment.before.term
     if not isinstance(request, trace.RequestVote | trace.PreVote) or request.term < moment.before.term:
         return False
-    return any(isinstance(sent, trace.Other) for sent in moment.sends)
+    return not any(isinstance(sent, trace.RequestVoteResponse | trace.PreVoteResponse) for sent in moment.sends)
 
 
 def shown_state(view: ObservedState) -> ShownState:
@@ -114,7 +116,7 @@ class TimelineNarrator:
             told.message = self._add_message(moment.message, moment.sent_at)
             if moment.count > 1 and isinstance(moment.message, trace.AppendEntries):
                 told.text = f"stores {entries_text(len(before.log) + 1, len(after.log))} from {moment.message.sender}"
-            elif is_vote_unknown(moment):
+            elif is_effect_unknown(moment):
                 told.text = f"gets {message_text(moment.message)} from {moment.message.sender}"
         if learns and moment.input != "start" and moment.count == 1:
             told.text += f"; its commit index is {after.commit}"
@@ -178,7 +180,8 @@ def input_text(moment: ServerMoment, is_readable: bool) -> str:
     if moment.input == "propose":
         commands = [command_name(entry.command) for entry in after.log[len(before.log) :]]
         added = listed(commands) if len(commands) <= 3 else f"{len(commands)} commands"
-        although = "" if after.role == "leader" else ", although it does not lead"
+        # Roles are inferred, but a server that has not voted for itself cannot have won its term.
+        although = "" if after.role == "leader" or after.vote == moment.server else ", although it has not won its term"
         return f"appends {added} as {entries_text(len(before.log) + 1, len(after.log))}{although}"
     if after.log != before.log:
         return f"changes its log, which now ends at index {len(after.log)}"
@@ -202,7 +205,7 @@ def event_text(event: RunEvent) -> str:
         "apply": f"applies {command_name(event.command)} at index {event.index}",
         "snapshot": f"takes a snapshot up to entry {event.index}",
         "restore": f"gives its state machine a snapshot up to entry {event.index}",
-        "promise": f"gives {command_name(event.command)} index {event.index} in term {event.term}",
+        "promise": f"accepts {command_name(event.command)} as entry {event.index} in term {event.term}",
         "leadership": f"says that it {'leads' if event.ok else 'is in'} term {event.term}",
         "vote": f"votes for {server_name(event.peer)} in term {event.term}",
         "transfer": f"is asked to hand over to {server_name(event.peer)}",

@@ -108,7 +108,7 @@ def test_the_command_line_reports_saves_and_replays(tmp_path: Path, capsys: Capt
     assert main(["judge", "lab", str(folder), "--runs", "100", "--save", str(found), "--json", str(document)]) == 1
     text = capsys.readouterr().out
     assert re.search(r"cause +commit-of-old-terms, in event \d+, before raft\.go:\d+ \(sendEntries\)", text)
-    assert "its own faults suffice" in text
+    assert "inject the same kinds of faults" in text
     assert "Raft forbids this: commit-of-old-terms" in (found / "report.html").read_text()
     reproduction = json.loads(document.read_text())["details"]["findings"][0]["reproductions"][0]
     assert (reproduction["rule"], reproduction["course_faults_suffice"]) == ("State Machine Safety", True)
@@ -292,3 +292,19 @@ def test_a_flaky_test_of_the_course_becomes_a_command(capsys: Capture) -> None:
     assert main([*command, str(passing)]) == 0
     assert main([*command, str(finding.main.seeds[0])]) == 1
     assert re.search(r"debug output of the test\n(.*\n)*.*raft_test\.go:\d+: server 0 leads", capsys.readouterr().out)
+
+
+def test_a_late_answer_of_getstate_invents_no_events(tmp_path: Path, capsys: Capture) -> None:
+    changes = {
+        'defer r.mu.Unlock()\n\treturn r.CurrentTerm, r.role == "leader"': (
+            'term, leads := r.CurrentTerm, r.role == "leader"\n'
+            "r.mu.Unlock(); time.Sleep(20 * time.Millisecond); return term, leads"
+        ),
+        "sorted[(len(sorted)-1)/2]": "sorted[len(sorted)-1]",
+    }
+    options = ["--part", "B", "--servers", "3", "--runs", "40", "--fail-fast", "--workers", "1"]
+    assert main(["judge", "lab", str(lab_with(tmp_path, changes)), *options]) == 1
+    text = " ".join(capsys.readouterr().out.split())
+    assert set(re.findall(r"deviates: (\S+)", text)) == {"commit-without-a-quorum"}
+    assert "although" not in text
+    assert "steps down, in term" not in text

@@ -16,6 +16,7 @@ import (
 type event struct {
 	Kind     string   `json:"kind"`
 	Time     int64    `json:"time"`
+	Age      int64    `json:"age,omitempty"`
 	Server   int      `json:"server"`
 	Peer     int      `json:"peer,omitempty"`
 	Servers  []int    `json:"servers,omitempty"`

@@ -96,6 +96,7 @@ func (h *Host) askSoon() {
 }
 
 func (h *Host) askLeadership() {
+	asked := time.Now()
 	leave := h.enter(0)
 	term, isLeader := h.server.Leadership()
 	leave()
@@ -103,7 +104,8 @@ func (h *Host) askLeadership() {
 	if term != h.term || isLeader != h.isLeader {
 		h.term, h.isLeader = term, isLeader
 		h.observe(0)
-		h.cluster.record(event{Kind: "leadership", Server: h.ID, Term: term, OK: isLeader})
+		age := time.Since(asked).Microseconds()
+		h.cluster.record(event{Kind: "leadership", Server: h.ID, Term: term, OK: isLeader, Age: age})
 		h.cluster.noteLeadership(h)
 	}
 }
