@@ -45,7 +45,7 @@ TASKS_AHEAD = 32
 """Tasks for each worker that are submitted before their results are needed."""
 
 BEFORE_WORKER_EXITS: list[Callable[[], None]] = []
-"""A worker calls these when it is cancelled, from another thread than that of its task."""
+"""A worker calls these when it is cancelled or has no more tasks, possibly from another thread."""
 
 
 class WorkerLostError(ChildProcessError):
@@ -319,11 +319,17 @@ def stop(worker: subprocess.Popen[bytes]) -> None:
 def work(lifeline: int) -> None:
     """Execute the tasks on stdin, and write their outcomes to stdout. Stop when the pipe `lifeline` is closed."""
 
+    exiting = threading.Lock()  # both threads may want to exit, and neither may cut the other's clean-up short
+
+    def exit_now() -> None:
+        with exiting:
+            for clean_up in BEFORE_WORKER_EXITS:
+                clean_up()
+            os._exit(0)  # freeing gigabytes of small objects would take long
+
     def exit_with_parent() -> None:
         os.read(lifeline, 1)
-        for clean_up in BEFORE_WORKER_EXITS:
-            clean_up()
-        os._exit(0)
+        exit_now()
 
     threading.Thread(target=exit_with_parent, daemon=True).start()
     with open(os.dup(0), "rb") as tasks, open(os.dup(1), "wb") as outcomes:
@@ -333,7 +339,7 @@ def work(lifeline: int) -> None:
             # Pickled twice: the parent reads the outcome to its end, even if it then cannot load it.
             pickle.dump(pickle.dumps(call(*pickle.load(tasks))), outcomes)
             outcomes.flush()
-    os._exit(0)  # freeing gigabytes of small objects would take long
+    exit_now()
 
 
 class RayTasks(RemoteTasks):

@@ -6,6 +6,7 @@ From the outside in:
 - `self_check` tests the adapter, whose `capabilities` say what is possible. `schedules` and `explore` choose events.
 - `recovery` decides liveness.
 - `findings` explains the faults, with `replay` and `shrinking`. `descriptions` puts events into words.
+- `coverage` finds the inputs that were never sent, and the library's code that never ran.
 - `cluster` is the one driver: it sends each event to the adapter, and each step of the response to the oracle.
   `network` has its messages.
 - `protocol` has the requests and responses, `process` the child process that answers them.

@@ -8,22 +8,6 @@ from raftproof.adapter.protocol import Adapter, AdapterError, ClusterSetup, Decl
 from raftproof.model import Network
 from raftproof.oracle.trace.safety import DURABILITY
 
-WANTED = (
-    "change",
-    "learners",
-    "change_voters",
-    "compact",
-    "read",
-    "transfer",
-    "check_quorum",
-    "pre_vote",
-    "hears_leader",
-    "batch",
-    "crash_after",
-    "applied",
-)
-"""The capabilities without which less is tested. The report names those that the adapter lacks."""
-
 
 class Capabilities(NamedTuple):
     """The name of an adapter's library, its network, its field "can", and the premises of its traces."""

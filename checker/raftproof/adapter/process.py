@@ -15,6 +15,7 @@ from typing import Any
 
 import msgspec
 
+from raftproof.adapter.coverage.recording import CoverageRecording
 from raftproof.adapter.protocol import AdapterError, StoppedError, shown
 from raftproof.errors import UsageError
 from raftproof.lines import MAX_LINE_BYTES
@@ -35,6 +36,9 @@ TIME_CHECKS = 10
 EXIT_TIMEOUT_S = 1.0
 """Time in which an adapter must end by itself after its stdin or stdout is closed."""
 
+RECORDING_TIMEOUT_S = 20.0
+"""Additional time for an adapter that writes its coverage data when it ends."""
+
 STDERR_TIMEOUT_S = 10.0
 """Timeout for the end of stderr: a child process in another session may keep it open."""
 
@@ -46,7 +50,12 @@ class AdapterProcess:
     After an error the process is replaced at the next "begin".
     """
 
-    def __init__(self, command: str | Sequence[str], timeout: float = RESPONSE_TIMEOUT_S) -> None:
+    def __init__(
+        self,
+        command: str | Sequence[str],
+        timeout: float = RESPONSE_TIMEOUT_S,
+        recording: CoverageRecording | None = None,
+    ) -> None:
         try:
             self._words = shlex.split(command) if isinstance(command, str) else list(command)
         except ValueError as error:
@@ -57,6 +66,7 @@ class AdapterProcess:
         if not 0 < timeout < MAX_RESPONSE_TIMEOUT_S:
             raise UsageError(f"the timeout must be more than 0 and below 1,000,000, not {timeout}")
         self.timeout = timeout
+        self.recording = recording
         self._start()
 
     def _start(self) -> None:
@@ -65,8 +75,11 @@ class AdapterProcess:
         self._has_said_error = False
         pipe = subprocess.PIPE
         program = self._words[0]
+        environment = self.recording.prepare_process() if self.recording else None
         try:  # in its own session, so that its children can be killed too
-            process = subprocess.Popen(self._words, stdin=pipe, stdout=pipe, stderr=pipe, start_new_session=True)
+            process = subprocess.Popen(
+                self._words, stdin=pipe, stdout=pipe, stderr=pipe, env=environment, start_new_session=True
+            )
         except FileNotFoundError as error:
             raise UsageError(f"cannot start the adapter: program {program!r} not found") from error
         except OSError as error:
@@ -179,13 +192,22 @@ class AdapterProcess:
             return "closed its stdout"
         return f"ended with exit code {code}" if code >= 0 else f"was ended by {signal_name(-code)}"
 
-    def stop_if_busy(self) -> None:
-        """Kill a process that owes a response; any other ends when its stdin does. Another thread may call this."""
+    def release(self) -> None:
+        """Kill a process that owes a response, or let an idle one write its coverage data.
+
+        Any other process ends when its stdin does. Another thread may call this.
+        """
         if self._has_failed:
+            kill(self._process)
+        elif self.recording and self.recording.is_active:
+            with suppress(OSError, subprocess.TimeoutExpired):
+                self._stdin.close()
+                self._process.wait(RECORDING_TIMEOUT_S)
             kill(self._process)
 
     def close(self) -> None:
         """End the process and its children: first by closing its stdin, then by SIGKILL."""
+        self.release()
         with suppress(OSError):
             self._stdin.close()
         with suppress(subprocess.TimeoutExpired):

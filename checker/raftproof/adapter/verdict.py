@@ -6,7 +6,8 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from raftproof.adapter import recovery
-from raftproof.adapter.capabilities import WANTED, Capabilities
+from raftproof.adapter.capabilities import Capabilities
+from raftproof.adapter.coverage.inputs import BASIC_REQUESTS, InputCounts, UnseenInput, find_unseen_inputs
 from raftproof.adapter.explore.search import ExplorationSummary
 from raftproof.adapter.findings.baseline import BaselineEntry, is_accepted
 from raftproof.adapter.findings.reproductions import Reproduction
@@ -25,9 +26,7 @@ from raftproof.wording import counted, listed
 ENOUGH_STEPS = 30_000
 """In this number of steps of random runs with three servers or more, every activity occurs many times."""
 
-ALWAYS_LEFT_OUT = SkippedPart(
-    "as for every library", "the lengths of timeouts, the limits of messages, and races within a server"
-)
+ALWAYS_LEFT_OUT = SkippedPart("as for every library", "the real disk and network code, and races within a server")
 
 
 class SampledPart(NamedTuple):
@@ -48,6 +47,8 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         questions: The answers to the test of the adapter.
         explorations: The explorations that have run, also the incomplete ones.
         sampled: The scripts and the random runs.
+        sent_inputs: How often the sampled runs and their recoveries contained each kind of input.
+        unseen_inputs: The kinds of input that were never sent or always refused, each with the reason.
         queue_steps: With pending writes, the steps that the queue model has (True), and those beyond it.
         deviation_counts: The number of steps with each kind of deviation, also with the accepted ones.
         baseline: The accepted deviations.
@@ -60,6 +61,8 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     questions: tuple[QuestionResult, ...] = ()
     explorations: tuple[ExplorationSummary, ...] = ()
     sampled: tuple[SampledPart, ...] = ()
+    sent_inputs: Mapping[str, int] = field(default_factory=dict)
+    unseen_inputs: tuple[UnseenInput, ...] = ()
     queue_steps: Mapping[bool, int] = field(default_factory=Counter)
     deviation_counts: Mapping[DeviationKind, int] = field(default_factory=dict)
     baseline: tuple[BaselineEntry, ...] = ()
@@ -84,6 +87,7 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
     for result in results:
         for guard, example in result.examples.items():
             examples.setdefault(guard, example)  # the report says "first in ...", so keep the earliest
+    inputs: InputCounts = sum((result.inputs for result in results), Counter())
     judgement = AdapterJudgement(
         subject=suite.capabilities.library,
         checked=sum(result.steps for result in results),
@@ -99,6 +103,8 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         questions=tuple(suite.questions),
         explorations=tuple(result.exploration for result in results if result.exploration),
         sampled=sampled_parts(results),
+        sent_inputs={kind: inputs[kind, True] + inputs[kind, False] for kind, _ in sorted(inputs)},
+        unseen_inputs=unseen_inputs(suite, inputs),
         skipped=tuple(dict.fromkeys(left_out(suite))),
         statistics=dict(sum((result.statistics for result in results), Counter())),
         queue_steps=sum((result.queue_steps for result in results), Counter()),
@@ -132,6 +138,14 @@ def sampled_parts(results: Sequence[BatchResult]) -> tuple[SampledPart, ...]:
         SampledPart(name, sum(r.runs for r in own), sum(r.recoveries for r in own), sum(r.requests for r in own))
         for name, own in parts.items()
     )
+
+
+def unseen_inputs(suite: AdapterSuite, inputs: InputCounts) -> tuple[UnseenInput, ...]:
+    unsupported = {do: reason for result in suite.results for do, reason in result.unsupported.items()}
+    unseen = find_unseen_inputs(inputs, suite.capabilities, unsupported)
+    # The self-check draws nothing, and the inputs of a single exploration are defined by its bounds.
+    has_drawn = bool(inputs) and suite.plan.single is None
+    return tuple(input for input in unseen if has_drawn or input.reason in ("not declared", "unsupported"))
 
 
 def doubts(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
@@ -172,7 +186,7 @@ def sampled_steps(results: Sequence[BatchResult]) -> int:
 def never_happened(suite: AdapterSuite) -> list[str]:
     """Return the activities that no run has had, although the adapter takes their requests."""
     refused = {do for result in suite.results for do in result.unsupported}
-    undeclared = {*WANTED, "pending_writes"} - suite.capabilities.can
+    undeclared = set(NEEDED_REQUESTS.values()) - BASIC_REQUESTS - suite.capabilities.can
     lacking = {*undeclared, *refused, *(["restart"] if "crash" in refused else [])}
     happened = {name for result in suite.results for name in +result.statistics}
     return [name for name, do in NEEDED_REQUESTS.items() if do not in lacking and name not in happened]
@@ -181,10 +195,8 @@ def never_happened(suite: AdapterSuite) -> list[str]:
 def left_out(suite: AdapterSuite) -> Iterator[SkippedPart]:
     yield from left_out_by_options(suite)
     can = suite.capabilities.can
-    if lacking := [name for name in WANTED if name not in can]:
-        yield SkippedPart(
-            f"all that needs {listed(lacking, 'or')}", f"the adapter lacks {'it' if len(lacking) == 1 else 'them'}"
-        )
+    if "applied" not in can:
+        yield SkippedPart("the state machine", 'the adapter does not report it ("applied")')
     if "run" not in can:
         yield SkippedPart("explorations", 'the adapter has no state hash ("run")')
     for result in suite.results:

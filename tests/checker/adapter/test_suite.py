@@ -48,7 +48,7 @@ def plain(request: Mapping[str, Any], ask: Ask) -> Any:
 def test_the_report_names_missing_capabilities() -> None:
     judgement = sampled(Changed(plain), only=())
     assert judgement.is_accepted, str(judgement)
-    assert any(line.startswith("all that needs change, learners, ") for line in judgement.left_out)
+    assert ("removal of the leader", "not declared", 'capability "change"') in judgement.unseen_inputs
     assert any("no state hash" in line for line in judgement.left_out)
 
 

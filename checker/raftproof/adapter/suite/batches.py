@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.coverage.inputs import InputCounts, count_inputs
 from raftproof.adapter.explore.search import ExplorationSummary, LibraryExploration
 from raftproof.adapter.findings.baseline import BaselineEntry, is_accepted
 from raftproof.adapter.findings.reproductions import (
@@ -127,6 +128,7 @@ class BatchResult:
     runs: int = 0
     recoveries: int = 0
     statistics: Counter[str] = field(default_factory=Counter)
+    inputs: InputCounts = field(default_factory=Counter)
     queue_steps: Counter[bool] = field(default_factory=Counter)
     deviations: Counter[DeviationKind] = field(default_factory=Counter)
     examples: dict[str, Deviation] = field(default_factory=dict)
@@ -351,6 +353,7 @@ class BatchRunner:
         cluster = run.cluster
         result = self.result
         result.unsupported |= cluster.unsupported
+        result.inputs.update(count_inputs(cluster))
         result.examples = cluster.validator.deviations | result.examples
         result.steps += cluster.validator.checked
         result.queue_steps += cluster.validator.queue_steps

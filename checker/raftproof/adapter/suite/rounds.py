@@ -14,6 +14,7 @@ from itertools import count
 from typing import Literal, get_args
 
 from raftproof.adapter.capabilities import Capabilities
+from raftproof.adapter.coverage.recording import CoverageRecording
 from raftproof.adapter.findings.baseline import BaselineEntry
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.process import AdapterProcess
@@ -87,15 +88,15 @@ class SuitePlan:
 
 
 @cache
-def adapter_of_worker(command: str, timeout: float) -> AdapterProcess:
+def adapter_of_worker(command: str, timeout: float, recording: CoverageRecording | None) -> AdapterProcess:
     """Start one adapter in each worker. It ends with the worker, even if it hangs."""
-    adapter = AdapterProcess(command, timeout)
-    BEFORE_WORKER_EXITS.append(adapter.stop_if_busy)
+    adapter = AdapterProcess(command, timeout, recording)
+    BEFORE_WORKER_EXITS.append(adapter.release)
     return adapter
 
 
-def run_in_worker(command: str, timeout: float, batch: SuiteBatch) -> BatchResult:
-    return BatchRunner(adapter_of_worker(command, timeout), batch).run()
+def run_in_worker(command: str, timeout: float, recording: CoverageRecording | None, batch: SuiteBatch) -> BatchResult:
+    return BatchRunner(adapter_of_worker(command, timeout, recording), batch).run()
 
 
 class AdapterSuite:
@@ -263,7 +264,7 @@ class AdapterSuite:
         adapter = self._adapter
         is_parallel = len(batches) > 1 and (tasks.width > 1 or not tasks.shares_memory)
         if is_parallel and isinstance(adapter, AdapterProcess):
-            run = partial(run_in_worker, adapter.name, adapter.timeout)
+            run = partial(run_in_worker, adapter.name, adapter.timeout, adapter.recording)
             for batch, result in tasks.completed(run, batches, tasks.width, in_new_process=False):
                 yield batch, result or BatchResult(batch.part, error="its worker has died")
             return

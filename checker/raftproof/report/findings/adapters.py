@@ -26,6 +26,7 @@ from raftproof.report.findings.content import (
     shown_findings,
     statistics_remark,
 )
+from raftproof.report.findings.unseen import unseen_input_sections
 from raftproof.report.narration.recordings import narrate_schedule
 from raftproof.report.narration.records import Narration
 from raftproof.wording import counted, listed
@@ -39,6 +40,8 @@ def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
         "questions": judgement.questions,
         "explorations": [asdict(each) | {"bounds": each.bounds.to_dict()} for each in judgement.explorations],
         "sampled": [part._asdict() for part in judgement.sampled],
+        "inputs_sent": judgement.sent_inputs,
+        "inputs_never_sent": [unseen._asdict() for unseen in judgement.unseen_inputs],
         "steps_within_queue_model": judgement.queue_steps[True],
         "steps_beyond_queue_model": judgement.queue_steps[False],
         "deviation_kinds": [kind._asdict() | {"count": count} for kind, count in judgement.deviation_counts.items()],
@@ -100,6 +103,8 @@ def checks_of(judgement: AdapterJudgement) -> Iterator[JunitCase]:
         yield JunitCase("adapter", each.question, outcome, each.reason, each.advice)
     for summary in judgement.explorations:
         yield JunitCase("explored", summary.name, "" if summary.ending == "complete" else "skipped", summary.reason)
+    for kind, reason, detail in judgement.unseen_inputs:
+        yield JunitCase("never_sent", kind, "skipped", f"{reason}: {detail}" if detail else reason)
     if not judgement.findings:  # any part may have met a finding
         yield from (JunitCase("sampled", part.name) for part in judgement.sampled)
 
@@ -224,6 +229,7 @@ def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
         yield CoverageSection("Pending writes were judged", [ReportRow(label, text) for label, text in rows])
     if judgement.baseline:
         yield CoverageSection("Accepted deviations", list(baseline_facts(judgement)))
+    yield from unseen_input_sections(judgement.unseen_inputs)
     yield from left_out_sections(judgement)
 
 

@@ -1,0 +1,5 @@
+"""What a run of the suite did not see, so that a reader can tell how much its verdict means.
+
+- `inputs`: the kinds of input that were never sent, and why.
+- `recording`: makes each adapter process record which of its code runs.
+"""

@@ -1,0 +1,46 @@
+"""Make adapter processes record which of their code runs, with the coverage tool of their own language.
+
+Both tools are switched on by environment variables and write their data when the process exits, so neither the
+protocol nor the kits are involved. Each process gets its own directory, which shows whether any data was lost.
+"""
+
+import json
+import os
+from pathlib import Path
+from tempfile import mkdtemp
+from typing import NamedTuple
+
+GO_METADATA = "covmeta.*"
+"""A program that was built with `go build -cover` writes this file when it starts."""
+
+GO_COUNTERS = "covcounters.*"
+PYTHON_DATA = "arcs"
+
+
+class CoverageRecording(NamedTuple):
+    """The directory for the data of all processes, and the library's packages if the user has named them."""
+
+    directory: Path
+    packages: tuple[str, ...] = ()
+
+    @property
+    def is_active(self) -> bool:
+        """Whether the adapter may have data to write when it exits."""
+        return bool(self.packages or self.files(GO_METADATA))
+
+    def files(self, pattern: str) -> list[Path]:
+        return sorted(self.directory.glob(f"*/{pattern}"))
+
+    def prepare_process(self) -> dict[str, str]:
+        """Create the directory for one more process; return the environment in which to start the process."""
+        directory = Path(mkdtemp(dir=self.directory))
+        environment = os.environ | {"GOCOVERDIR": str(directory)}
+        if self.packages:  # tracing slows Python down, so it is not the default
+            sources = [Path(name).stem if Path(name).is_file() else name for name in self.packages]
+            settings = {"branch": True, "parallel": True, "source": sources, "data_file": str(directory / PYTHON_DATA)}
+            lines = [f"{name} = {json.dumps(value, ensure_ascii=False)}" for name, value in settings.items()]
+            configuration = directory / "coverage.toml"
+            configuration.write_text("\n".join(["[tool.coverage.run]", *lines]), encoding="utf-8")
+            environment["COVERAGE_PROCESS_START"] = str(configuration)
+            environment.pop("COVERAGE_PROCESS_CONFIG", None)  # set if raftproof itself is measured, and would win
+        return environment
