@@ -1,6 +1,6 @@
 """The one driver of an adapter: it sends events, keeps the reported states and messages, and has each step judged."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal, NamedTuple, get_args
 
 from msgspec.structs import replace
@@ -90,6 +90,7 @@ class AdapterCluster:
         failed: The servers that have had a failed write since their start. They may stop.
         stalled: The servers whose writes a schedule holds back. Macro steps complete those of all others.
         lagging: The servers whose state machines a schedule holds back. Macro steps let all others apply entries.
+        interruption: Macro steps call it before each delivery. It may execute events, and returns whether to deliver.
         changes: The number of steps that have changed a state, a log or a disk.
         start: The first steps of all servers.
         executed: The events that were possible, with their results.
@@ -127,6 +128,7 @@ class AdapterCluster:
         self.failed: set[str] = set()
         self.stalled: set[str] = set()
         self.lagging: set[str] = set()
+        self.interruption: Callable[[Message], bool] | None = None
         self.changes = 0
         self.executed: list[Executed] = []
         self.steps: list[TraceStep] = []

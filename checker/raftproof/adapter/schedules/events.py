@@ -19,8 +19,8 @@ from typing import Literal, NamedTuple
 from msgspec.structs import replace
 
 from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.protocol import ClusterEvent, EventKind, OptionalKind
-from raftproof.adapter.schedules.random_steps import changes
+from raftproof.adapter.protocol import ClusterEvent, EventKind
+from raftproof.adapter.schedules.swarm import Swarm
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.model import Network
 from raftproof.oracle.steps import Message, PreVote, RequestVote
@@ -32,9 +32,6 @@ LONGEST_PHASE = 80
 
 INPUT_RATES: Mapping[EventKind, float] = {"propose": 1.0, "heartbeat": 0.5, "timeout": 0.1}
 """Relative frequencies of the inputs."""
-
-OPTIONAL_RATES: Mapping[OptionalKind, float] = {"read": 1.0, "compact": 1.0, "transfer": 0.1, "check_quorum": 0.1}
-"""The same for the inputs that an adapter must declare."""
 
 WRITE_KINDS: tuple[EventKind, ...] = ("complete", "sync", "fail")
 
@@ -49,9 +46,6 @@ MAJORITY_LOSS_FACTOR = 0.2
 
 MAX_CRASH_AFTER = 5
 """A server that crashes within a step does so after at most this many effects."""
-
-CHANGE_CHANCE = 0.1
-"""Probability that an input changes the members, if there are spare servers."""
 
 RANDOM_INPUT_CHANCE = 0.03
 """Probability of an input for a random server, even one without meaning, such as a heartbeat timeout at a follower."""
@@ -109,10 +103,13 @@ class FaultPhase:
         self.holds_messages = rng.chance(0.5)
         """Whether messages on cut links keep waiting; otherwise they are set aside."""
 
-        self.optional_chance = rng.one_of((0.0, 0.1, 0.4)) if cluster.can & OPTIONAL_RATES.keys() else 0.0
-        """The chance that an input is one of those that an adapter must declare."""
+        self.swarm_chance = rng.one_of((0.05, 0.2, 0.6))
+        """The chance that an input is one of the run's features, rather than a write or a timeout."""
 
-        self.write_chances = write_chances(rng, cluster) if cluster.has_pending_writes else {}
+        self.apply_chances = draw_speeds(rng, cluster) if cluster.setup.options.lagging_apply else {}
+        """For each server, the chance that its state machine applies a waiting entry."""
+
+        self.write_chances = draw_speeds(rng, cluster) if cluster.has_pending_writes else {}
         """For each server, the chance that something happens to its pending writes."""
         self.write_rates = [1, rng.one_of((0, 0, 1)), rng.one_of((0, 0, 0.05))] if self.write_chances else []
         """The relative frequencies of WRITE_KINDS."""
@@ -138,8 +135,8 @@ def favourite(rng: Rng, cluster: AdapterCluster) -> str:
     return rng.one_of(cluster.servers)
 
 
-def write_chances(rng: Rng, cluster: AdapterCluster) -> dict[str, float]:
-    """Most disks are fast. One is slow or stalled, often that of a leader."""
+def draw_speeds(rng: Rng, cluster: AdapterCluster) -> dict[str, float]:
+    """Draw the chance that each disk or state machine makes progress. One is slow or stalled, often a leader's."""
     chances = dict.fromkeys(cluster.servers, rng.one_of((0.3, 0.9)))
     chances[rng.one_of([*cluster.running_leaders() * 2, *cluster.servers])] = rng.one_of((0.0, 0.03, 0.1))
     return chances
@@ -182,6 +179,7 @@ class EventScheduler:
     def __init__(self, cluster: AdapterCluster, seed: int) -> None:
         self._cluster = cluster
         self._rng = Rng(seed)
+        self._swarm = Swarm(cluster, self._rng)
         self._now = cluster.next_number - 1
         self._leaderless_tries = 0
         self._phase = FaultPhase(self._rng, cluster, self._now)
@@ -197,10 +195,10 @@ class EventScheduler:
         crash = self._crash()
         if crash is not None:
             return crash
-        event = self._write() or self._repeat() or self._deliver() or self._input()
+        event = self._write() or self._apply() or self._repeat() or self._deliver() or self._input()
         if self._is_vote_request(event) and self._rng.chance(HEARS_LEADER_CHANCE):
             event = replace(event, hears_leader=True)
-        if self._rng.chance(self._phase.crash_within_chance):
+        if event.do != "crash" and self._rng.chance(self._phase.crash_within_chance):
             event = replace(event, crash_after=1 + self._rng.below(MAX_CRASH_AFTER - 1))
         return event
 
@@ -245,12 +243,23 @@ class EventScheduler:
                 return ClusterEvent(self._now, WRITE_KINDS[self._rng.weighted(phase.write_rates)], server)
         return None
 
+    def _apply(self) -> ClusterEvent | None:
+        """Maybe let a lagging state machine advance."""
+        cluster = self._cluster
+        for server, chance in self._phase.apply_chances.items():
+            # Half the chance, because a request has no effect while the entry waits for a stalled disk.
+            if server not in cluster.crashed and cluster.has_unapplied_entries(server) and self._rng.chance(chance / 2):
+                return ClusterEvent(self._now, "apply", server)
+        return None
+
     def _repeat(self) -> ClusterEvent | None:
         """Maybe deliver an old message: a duplicate, or one that was set aside."""
         old = self._cluster.messages.old
         rng = self._rng
         if old and rng.chance(self._phase.repeat_chance):
             sent = old[max(rng.below(len(old)) for _ in range(OLD_MESSAGE_DRAWS))]
+            if rng.chance(0.3):
+                sent = self._swarm.draw_old_messages()[0]
             return self._delivery(sent) if self._arrives(sent) else None
         return None
 
@@ -294,14 +303,8 @@ class EventScheduler:
         rng = self._rng
         cluster = self._cluster
         up = cluster.running
-        if cluster.setup.spares and cluster.running_leaders() and rng.chance(CHANGE_CHANCE):
-            leader = cluster.running_leaders()[0]
-            configurations = cluster.configurations(cluster.logs[leader])
-            if possible := list(changes(configurations, cluster.servers, "learners" in cluster.can)):
-                member, to = rng.one_of(possible)
-                return ClusterEvent(self._now, "change", leader, member=member, to=to)
-        if self._phase.optional_chance and rng.chance(self._phase.optional_chance):
-            return self._optional_input()
+        if rng.chance(self._phase.swarm_chance * (1.0 if cluster.running_leaders() else 0.25)):
+            return replace(self._swarm.draw_input(), number=self._now)
         if rng.chance(RANDOM_INPUT_CHANCE):
             return ClusterEvent(self._now, rng.one_of(tuple(INPUT_RATES)), rng.one_of(up))
         choices = self._fitting_inputs()
@@ -312,18 +315,6 @@ class EventScheduler:
         if chosen.kind == "timeout" and not cluster.running_leaders():
             self._leaderless_tries += 1
         return ClusterEvent(self._now, chosen.kind, chosen.server)
-
-    def _optional_input(self) -> ClusterEvent:
-        """Draw one of the inputs that the adapter has declared, mostly for a leader."""
-        rng = self._rng
-        cluster = self._cluster
-        kinds = [kind for kind in OPTIONAL_RATES if kind in cluster.can]
-        kind = kinds[rng.weighted([OPTIONAL_RATES[kind] for kind in kinds])]
-        server = rng.one_of(
-            cluster.running_leaders() if cluster.running_leaders() and rng.chance(0.7) else cluster.running
-        )
-        member = rng.one_of(cluster.servers) if kind == "transfer" else None
-        return ClusterEvent(self._now, kind, server, member=member)
 
     def _fitting_inputs(self) -> list[WeightedInput]:
         """Return proposals and heartbeats for the leaders, and election timeouts for the other running servers."""

@@ -58,7 +58,8 @@ def deliver_until_quiet(
             first = min(inside, key=lambda message: (messages.origin_of(message).source, order[message.to]))
         changes = cluster.changes
         messages.set_aside(first)
-        (deliver or cluster.deliver)(first)
+        if cluster.interruption is None or cluster.interruption(first):
+            (deliver or cluster.deliver)(first)
         quiet = quiet + 1 if cluster.changes == changes else 0
         yield
 

@@ -1,54 +1,57 @@
-"""Random macro steps, with all requests that the adapter knows, and with messages that arrive many steps late.
+"""Random macro steps: elections and replication within random groups, mixed with the inputs of a run's `Swarm`.
 
-As with single events, each run leaves out some kinds of steps, so that the others meet more often.
+Macro steps make progress with few requests, but deliver messages in order. So a run may also *interrupt* them: before
+any delivery, an old message can return, an input can arrive, or the message can be lost.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import islice
-from typing import Any, Literal, cast
+from typing import Literal
 
 from raftproof.adapter.cluster import AdapterCluster
-from raftproof.adapter.protocol import EventKind, Membership, OptionalKind
+from raftproof.adapter.protocol import EventKind
 from raftproof.adapter.schedules.macro_steps import campaign, complete, deliver_until_quiet, replicate, split, step_down
+from raftproof.adapter.schedules.swarm import Swarm
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.oracle.steps import Message, TraceConfiguration, TracedEntry
 
 MacroKind = Literal[
-    "elect", "replicate", "short term", "bad link", "shuffle", "late", "backlog", "split", "reboot",
-    "slow writes", "lost writes", "failed writes", "timeout", "propose", "change", OptionalKind,
+    "elect", "replicate", "input", "short term", "bad link", "shuffle", "late", "backlog", "split",
+    "slow writes", "lost writes", "failed writes", "slow apply",
 ]  # fmt: skip
 
-RATES: Mapping[MacroKind, float] = {
-    "elect": 3,
-    "replicate": 3,
-    "short term": 8,
+BASIC_RATES: Mapping[MacroKind, float] = {"elect": 2, "replicate": 3}
+"""The relative frequencies of the macro steps that every run uses."""
+
+OPTIONAL_RATES: Mapping[MacroKind, float] = {
+    "short term": 6,
     "bad link": 1.5,
-    "propose": 2,
     "late": 2,
     "backlog": 1.5,
     "shuffle": 1,
     "split": 0.5,
-    "timeout": 0.7,
-    "change": 3,
-    "read": 2,
-    "compact": 2,
-    "reboot": 1,
-    "transfer": 0.5,
-    "check_quorum": 0.3,
-    "change_voters": 2,
-    "slow writes": 8,
-    "lost writes": 2,
-    "failed writes": 1,
 }
-"""The relative frequencies of the kinds of macro steps."""
+"""The relative frequencies of the macro steps from which a run selects."""
 
-IN_EVERY_RUN = ("elect", "replicate")
+WRITE_RATES: Mapping[MacroKind, float] = {"slow writes": 8, "lost writes": 2, "failed writes": 1}
+"""The relative frequencies of the macro steps that need a server with pending writes."""
 
-OF_LEADERS = ("replicate", "bad link", "shuffle", "propose", "change", "change_voters", "transfer", "check_quorum")
+OF_LEADERS = ("replicate", "bad link", "shuffle")
 
-OF_WRITERS = ("slow writes", "lost writes", "failed writes")
-"""They need a server with pending writes."""
+Interruption = Literal["old message", "input", "loss"]
+
+INTERRUPTION_RATES: Mapping[Interruption, float] = {"old message": 1, "input": 2, "loss": 1}
+
+INTERRUPTION_CHANCES = (0.0, 0.0, 0.05, 0.15)
+"""A run draws one of these as the chance that a delivery is interrupted."""
+
+MAX_INTERRUPTIONS = 6
+"""The limit for one macro step. Interruptions cause further messages, so the step might otherwise never end."""
+
+BURSTS = (1, 1, 1, 1, 2, 3)
+WRITE_BURSTS = (1, 1, 2, 3, 5, 10)
+"""How many inputs of one kind arrive before any message does. Bursts fill queues and windows, and split votes."""
 
 NEW_STALLS_CHANCE = 0.3
 """Before each macro step. A disk must be stalled for several, so that a new leader replaces its pending entries."""
@@ -58,8 +61,7 @@ REQUESTS_OF_A_TERM: tuple[EventKind, ...] = ("propose", "change", "change", "cha
 PREFIXES = (0, 0, 1, 1, 2, 3, 5)
 """The numbers of deliveries, or of visible changes, after which a macro step may end early."""
 
-MAX_LATE = 4
-"""The most old messages in one macro step."""
+MAX_BACKLOG = 8
 
 BAD_LINK_EVENTS = 30
 
@@ -108,16 +110,16 @@ class RandomMacroSteps:
         self._groups: dict[str, list[str]] = {}
         self._same_group_chance = self._rng.one_of((0.0, 0.5, 0.8))
         """A server that keeps its group leaves the others far behind."""
-        self._rates = {
-            kind: rate
-            for kind, rate in RATES.items()
-            if self._is_possible(kind) and (kind in IN_EVERY_RUN or self._rng.chance(0.8 if kind == "change" else 0.6))
-        }
-
-    def _is_possible(self, kind: MacroKind) -> bool:
-        if kind in OF_WRITERS:
-            return self._cluster.has_pending_writes
-        return self._cluster.supports(kind) and (bool(self._cluster.setup.spares) or not kind.startswith("change"))
+        self._swarm = swarm = Swarm(cluster, self._rng)
+        self._rates = {**BASIC_RATES, **swarm.select(OPTIONAL_RATES, heavy_use=1.5)}
+        self._rates["input"] = sum(swarm.input_rates.values()) * self._rng.one_of((0.4, 1, 2))
+        if cluster.has_pending_writes:
+            self._rates |= swarm.select(WRITE_RATES, heavy_use=1)
+        if cluster.setup.options.lagging_apply:
+            self._rates["slow apply"] = 2
+        self._interruption_rates = swarm.select(INTERRUPTION_RATES)
+        self._interruption_chance = self._rng.one_of(INTERRUPTION_CHANCES)
+        self._interruptions = 0
 
     def maybe_warm_up(self) -> None:
         """Some runs begin with a healthy cluster, which may have a learner. By chance, that would take many steps."""
@@ -138,67 +140,111 @@ class RandomMacroSteps:
         for server in sorted(cluster.crashed):  # the run may continue a schedule of single events
             cluster.execute_at("restart", server)
         cluster.messages.set_all_aside()
-        leaders = cluster.running_leaders()
-        kinds = [kind for kind in self._rates if leaders or kind not in OF_LEADERS]
-        if cluster.has_pending_writes:
-            kinds = [kind for kind in kinds if cluster.writers or kind not in OF_WRITERS]
-            self._maybe_stall_other_disks(leaders)
-        kind = kinds[rng.weighted([self._rates[kind] for kind in kinds])]
-        server = self._actor(kind, leaders)
+        if cluster.has_pending_writes and rng.chance(NEW_STALLS_CHANCE):
+            cluster.stalled = self._swarm.draw_slow_servers()
+        if cluster.setup.options.lagging_apply and rng.chance(NEW_STALLS_CHANCE):
+            cluster.lagging = self._swarm.draw_slow_servers()
+        kind = self._draw_kind()
+        server = self._draw_actor(kind)
         if kind == "bad link":  # its most unusual states last only until the next message
             yield from self._bad_link(server)
         else:
             prefix = rng.one_of(PREFIXES) if rng.chance(self._prefix_chance) else None
-            complete(islice(self._begin(kind, server), prefix))
+            self._interruptions = 0
+            cluster.interruption = self._maybe_interrupt
+            try:
+                complete(islice(self._begin(kind, server), prefix))
+            finally:
+                cluster.interruption = None
         if "read" in cluster.can:
             self._read_at_stale_leaders()
 
-    def _maybe_stall_other_disks(self, leaders: Sequence[str]) -> None:
-        rng = self._rng
-        servers = self._cluster.servers
-        if rng.chance(NEW_STALLS_CHANCE):
-            some = [server for server in servers if rng.chance(0.4)]
-            self._cluster.stalled = set(rng.one_of(((), leaders[:1], leaders[:1], [rng.one_of(servers)], some)))
+    def _draw_kind(self) -> MacroKind:
+        cluster = self._cluster
+        rates = {kind: rate for kind, rate in self._rates.items() if kind not in WRITE_RATES or cluster.writers}
+        if not cluster.running_leaders():
+            rates = {kind: rate for kind, rate in rates.items() if kind not in OF_LEADERS}
+            rates["input"] /= 4  # most inputs have no effect without a leader
+        return self._swarm.draw(rates)
 
-    def _actor(self, kind: MacroKind, leaders: Sequence[str]) -> str:
+    def _draw_actor(self, kind: MacroKind) -> str:
         rng = self._rng
         servers = self._cluster.servers
-        if kind in OF_WRITERS:
+        leaders = self._cluster.running_leaders()
+        if kind in WRITE_RATES:
             return rng.one_of(self._cluster.writers)
-        if kind in OF_LEADERS or (kind in ("read", "compact") and leaders and rng.chance(0.7)):
+        if kind in OF_LEADERS:
             return rng.one_of(leaders)
+        if kind == "slow apply":
+            return rng.one_of(list(filter(self._cluster.has_unapplied_entries, servers)) or servers)
         members = self._members_of(leaders[0] if leaders else rng.one_of(servers))
         others = [server for server in servers if server not in leaders and members.is_voter(server)]
         return rng.one_of(others if kind in ("elect", "short term") and others and rng.chance(0.7) else servers)
 
     def _begin(self, kind: MacroKind, server: str) -> Iterator[object]:
         """Execute the first events of a macro step; return the rest."""
-        cluster = self._cluster
-        if server not in self._groups or not self._rng.chance(self._same_group_chance):
-            self._groups[server] = self._group(server)
-        group = self._groups[server]
-        composite: dict[MacroKind, Callable[[], Iterator[object]]] = {
+        if kind == "input":
+            return self._send_burst()
+        group = self._usual_group(server)
+        macro_steps: dict[MacroKind, Callable[[], Iterator[object]]] = {
             "elect": partial(self._elect, server, group),
             "replicate": partial(self._replicate, server, group),
             "short term": partial(self._short_term, server),
             "shuffle": partial(self._shuffle, server, group),
             "late": self._deliver_late,
             "backlog": self._deliver_backlog,
-            "split": partial(random_split, cluster, self._rng),
+            "split": partial(random_split, self._cluster, self._rng),
             "slow writes": partial(self._write_slowly, server, group),
+            "lost writes": partial(self._send_and_settle, "crash", server, group),
+            "failed writes": partial(self._send_and_settle, "fail", server, group),
+            "slow apply": partial(self._send_and_settle, "apply", server, group),
         }
-        if kind in composite:
-            return composite[kind]()
-        if kind in ("reboot", "lost writes"):
-            cluster.reboot(server)
-        elif kind == "failed writes":
-            cluster.execute_at("fail", server)
-        else:
-            if kind.startswith("change") and self._rng.chance(0.5):  # most leaders refuse it before a commit
-                complete(replicate(cluster, server, group, self._patience))
-            request = cast(EventKind, kind)
-            cluster.execute_at(request, server, **self._arguments(request, server))
+        return macro_steps[kind]()
+
+    # Inputs
+
+    def _send(self, kind: EventKind | None = None, server: str | None = None) -> None:
+        event = self._swarm.draw_input(kind, server)
+        self._cluster.execute(event)
+        if event.do == "crash":  # to the others, a server outside their group is as good as down
+            self._cluster.execute_at("restart", event.server)
+
+    def _send_and_settle(self, kind: EventKind, server: str, group: Sequence[str]) -> Iterator[None]:
+        self._send(kind, server)
+        return deliver_until_quiet(self._cluster, group)
+
+    def _send_burst(self) -> Iterator[None]:
+        """Send one or more inputs of one kind, and deliver the resulting messages within a group."""
+        cluster = self._cluster
+        rng = self._rng
+        kind = self._swarm.draw(self._swarm.input_rates)
+        server = self._swarm.draw_server(kind)
+        group = self._usual_group(server)
+        leaders = cluster.running_leaders()
+        if leaders and server not in leaders and kind != "timeout":  # the server may forward the input
+            group = list(dict.fromkeys([server, *self._usual_group(rng.one_of(leaders))]))
+        if kind in ("change", "change_voters", "read") and leaders and rng.chance(0.5):
+            # Most leaders refuse or postpone these inputs until they have committed an entry of their own term.
+            complete(replicate(cluster, server if server in leaders else leaders[0], group, self._patience))
+        self._send(kind, server)
+        for _ in range(rng.one_of(WRITE_BURSTS if kind == "propose" else BURSTS) - 1):
+            self._send(kind, server if kind in ("propose", "change", "change_voters") else rng.one_of(group))
         return deliver_until_quiet(cluster, group)
+
+    def _maybe_interrupt(self, message: Message) -> bool:
+        """Maybe let something happen just before a message arrives. Return False if the message is lost."""
+        if self._interruptions >= MAX_INTERRUPTIONS or not self._rng.chance(self._interruption_chance):
+            return True
+        self._interruptions += 1
+        interruption = self._swarm.draw(self._interruption_rates)
+        if interruption == "input":
+            self._send(server=self._rng.one_of((None, message.to, message.sender)))
+        elif interruption == "old message":
+            for old in self._swarm.draw_old_messages(message.to):
+                self._cluster.deliver(old)
+        return interruption != "loss"
+
+    # Macro steps
 
     def _replicate(self, leader: str, group: Sequence[str]) -> Iterator[None]:
         self._cluster.execute_at("heartbeat", leader)
@@ -220,9 +266,8 @@ class RandomMacroSteps:
             return iter(())
         if rng.chance(0.5):
             complete(replicate(cluster, server, self._group(server, is_quorum=True), self._patience))
-            kinds: list[EventKind] = [kind for kind in REQUESTS_OF_A_TERM if kind in self._rates]
-            kind = rng.one_of(kinds) if kinds else "propose"
-            cluster.execute_at(kind, server, **self._arguments(kind, server))
+            kinds: list[EventKind] = [kind for kind in REQUESTS_OF_A_TERM if kind in self._swarm.input_rates]
+            self._send(rng.one_of(kinds) if kinds else "propose", server)
         reached = {rng.one_of(cluster.servers) for _ in range(rng.one_of((0, 0, 1, 1, 1, 2)))} - {server}
         if reached:
             complete(replicate(cluster, server, [server, *sorted(reached)], self._patience))
@@ -264,22 +309,10 @@ class RandomMacroSteps:
                     cluster.deliver(delivered[-1])
                     yield
 
-    def _arguments(self, kind: EventKind, server: str) -> dict[str, Any]:
-        cluster = self._cluster
-        rng = self._rng
-        configurations = cluster.configurations(cluster.logs[server])
-        voters = configurations[-1].voters
-        if kind == "transfer":
-            return {"member": rng.one_of(sorted(voters) or [server])}
-        if kind == "change_voters":
-            moved = {member for member, _ in changes(configurations, cluster.servers, False) if rng.chance(0.5)}
-            return {"add": tuple(sorted(moved - voters)), "remove": tuple(sorted(moved & voters))}
-        if kind == "change":
-            possible = list(changes(configurations, cluster.servers, "learners" in cluster.can)) or [(server, "voter")]
-            # There are more ways to remove a server than to add one.
-            member, to = possible[rng.weighted([1 if to == "removed" else len(voters) for _, to in possible])]
-            return {"member": member, "to": to}
-        return {}
+    def _usual_group(self, server: str) -> list[str]:
+        if server not in self._groups or not self._rng.chance(self._same_group_chance):
+            self._groups[server] = self._group(server)
+        return self._groups[server]
 
     def _members_of(self, server: str) -> TraceConfiguration:
         return self._cluster.configurations(self._cluster.logs[server])[-1]
@@ -305,15 +338,23 @@ class RandomMacroSteps:
         return voters[:size]
 
     def _read_at_stale_leaders(self) -> None:
-        """Read at each leader that has missed a commit. It reaches all servers that do not know better."""
+        """Read through each leader that has missed a commit, because such a read is the most likely to be stale.
+
+        The leader then hears everything that could mislead it: its old messages, and the servers that know no better.
+        """
         cluster = self._cluster
         for leader in cluster.running_leaders():
             state = cluster.states[leader]
-            if state.commit < len(cluster.committed_log) and state.term not in self._stale_terms:
+            is_due = state.term not in self._stale_terms or self._rng.chance(0.1)
+            if state.commit < len(cluster.committed_log) and is_due:
                 self._stale_terms.add(state.term)
                 cluster.messages.set_all_aside()
-                cluster.execute_at("read", leader)
                 unaware = [server for server in cluster.servers if cluster.states[server].term <= state.term]
+                cluster.execute_at("read", leader)
+                if "read" in self._swarm.input_rates:
+                    cluster.execute_at("read", self._rng.one_of(unaware))
+                    for message in self._swarm.draw_replay(leader):
+                        cluster.deliver(message)
                 complete(deliver_until_quiet(cluster, unaware))
 
     def _shuffle(self, leader: str, group: Sequence[str]) -> Iterator[None]:
@@ -331,15 +372,14 @@ class RandomMacroSteps:
                 yield
 
     def _deliver_late(self) -> Iterator[None]:
-        """Deliver some old messages. Rare types, such as snapshots, are chosen as often as others."""
+        """Deliver some old messages, and the responses to the last one."""
         cluster = self._cluster
-        rng = self._rng
-        old = cluster.messages.old
-        if not old:
+        if self._rng.chance(0.25):
+            late = self._swarm.draw_replay(self._rng.one_of(cluster.servers))
+        else:
+            late = self._swarm.draw_old_messages()
+        if not late:
             return iter(())
-        wanted = rng.one_of(list(dict.fromkeys(map(type, old))))
-        candidates = [message for message in old if type(message) is wanted]
-        late = [rng.one_of(candidates) for _ in range(1 + rng.below(MAX_LATE))]
         for message in late:
             cluster.deliver(message)
         return deliver_until_quiet(cluster, (late[-1].sender, late[-1].to))
@@ -353,26 +393,6 @@ class RandomMacroSteps:
         chosen = self._rng.one_of(held)
         link = (chosen.sender, chosen.to)
         backlog = sorted((each for each in held if (each.sender, each.to) == link), key=cluster.messages.origin_of)
-        for message in backlog[-2 * MAX_LATE :]:
+        for message in backlog[-MAX_BACKLOG:]:
             cluster.deliver(message)
         return deliver_until_quiet(cluster, link)
-
-
-def changes(
-    configurations: Sequence[TraceConfiguration], servers: Sequence[str], with_learners: bool
-) -> Iterator[tuple[str, Membership]]:
-    """Yield the changes that a careful operator may request, after these configurations.
-
-    A server only moves from learner to voter to removed, and the last voter stays.
-    """
-    now = configurations[-1]
-    for server in servers:
-        if now.is_voter(server) or server in now.learners:
-            if now.voters != {server}:
-                yield server, "removed"
-            if server in now.learners:
-                yield server, "voter"
-        elif not any(earlier.is_voter(server) or server in earlier.learners for earlier in configurations):
-            yield server, "voter"
-            if with_learners:
-                yield server, "learner"

@@ -12,8 +12,6 @@ from dataclasses import dataclass, field
 from itertools import cycle, islice, zip_longest
 from typing import Any, NamedTuple
 
-from msgspec.structs import replace
-
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.coverage.inputs import InputCounts, count_inputs
 from raftproof.adapter.explore.search import ExplorationSummary, LibraryExploration
@@ -33,6 +31,7 @@ from raftproof.adapter.schedules.events import random_events
 from raftproof.adapter.schedules.macro_steps import complete, split
 from raftproof.adapter.schedules.random_steps import holders_of, random_macro_steps, random_split
 from raftproof.adapter.schedules.scripted import ScriptedCluster
+from raftproof.adapter.schedules.swarm import draw_options
 from raftproof.adapter.suite.activity import statistics_of
 from raftproof.adapter.suite.parts import SCRIPTS, ExplorationPart, RandomPart, ScriptPart, ShrinkingPart, SuitePart
 from raftproof.adapter.suite.situations import Features, RecoveryStarts
@@ -253,7 +252,7 @@ class BatchRunner:
                 if corpus and rng.chance(0.5):
                     self._run(rng.one_of(corpus), PLAYERS[part.method], length // 2)
                 else:
-                    options = replace(part.setup.options, batch=1 if part.limits_batch and rng.chance(0.6) else None)
+                    options = draw_options(part.setup.options, part.capabilities.can, part.capabilities.options, rng)
                     setup = part.setup._replace(seed=rng.below(2**31), options=options)
                     self._run(Schedule(setup, ()), PLAYERS[part.method], length)
             rarest = self._recover_from_unusual_states(RECOVERY_SHARE * cycle_requests)

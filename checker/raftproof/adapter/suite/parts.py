@@ -44,38 +44,33 @@ class RandomShare(NamedTuple):
     members: int
     spares: int
     weight: float
-    pre_vote: bool = False
     pending_writes: bool = False
 
     def is_possible(self, can: Collection[str]) -> bool:
-        needs = {"change": self.spares, "pre_vote": self.pre_vote, "pending_writes": self.pending_writes}
+        needs = {"change": self.spares, "pending_writes": self.pending_writes}
         return all(name in can for name, is_needed in needs.items() if is_needed)
 
 
 RANDOM_SHARES = (
-    RandomShare("macro steps", 3, 0, 3),
-    RandomShare("macro steps", 3, 1, 3),
-    RandomShare("events", 3, 0, 2),
+    RandomShare("macro steps", 3, 0, 7),
+    RandomShare("macro steps", 3, 1, 7),
+    RandomShare("events", 3, 0, 2.5),
     RandomShare("macro steps", 4, 0, 1),
-    RandomShare("macro steps", 3, 0, 1, pre_vote=True),
-    RandomShare("macro steps", 1, 2, 0.7),
-    RandomShare("macro steps", 2, 1, 1),
+    RandomShare("macro steps", 1, 2, 1.5),
+    RandomShare("macro steps", 2, 1, 3),
     RandomShare("macro steps", 5, 0, 1.5),
     RandomShare("macro steps", 4, 1, 1.5),
-    RandomShare("events", 3, 0, 0.7, pre_vote=True),
     RandomShare("events", 3, 2, 1),
-    RandomShare("macro steps", 3, 1, 0.7, pre_vote=True),
     RandomShare("events", 5, 0, 0.7),
     RandomShare("macro steps", 7, 0, 1.5),
     RandomShare("events", 2, 0, 0.3),
     RandomShare("events", 1, 0, 0.1),
-    RandomShare("macro steps", 3, 0, 6, pending_writes=True),
-    RandomShare("events", 3, 0, 4, pending_writes=True),
-    RandomShare("macro steps", 3, 1, 3, pending_writes=True),
-    RandomShare("macro steps", 5, 0, 2, pending_writes=True),
-    RandomShare("macro steps", 1, 2, 1.5, pending_writes=True),
-    RandomShare("macro steps", 3, 0, 1, pre_vote=True, pending_writes=True),
-    RandomShare("events", 2, 1, 1, pending_writes=True),
+    RandomShare("macro steps", 3, 0, 4, pending_writes=True),
+    RandomShare("events", 3, 0, 2, pending_writes=True),
+    RandomShare("macro steps", 3, 1, 2, pending_writes=True),
+    RandomShare("macro steps", 5, 0, 1, pending_writes=True),
+    RandomShare("macro steps", 1, 2, 1, pending_writes=True),
+    RandomShare("events", 2, 1, 0.7, pending_writes=True),
 )
 """The most productive first. Most bugs show with three servers, and there each request does the most."""
 
@@ -135,8 +130,8 @@ class RandomPart(NamedTuple):
     method: RandomMethod
     setup: ClusterSetup
     weight: float
-    limits_batch: bool
-    """Whether some of the runs ask for one entry in a message."""
+    capabilities: Capabilities
+    """Each run draws its modes and library options from these."""
 
     def __str__(self) -> str:
         return f"random {self.method}, {self.setup}"
@@ -178,14 +173,11 @@ def random_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int |
     weights: dict[tuple[RandomMethod, ClusterSetup], float] = {}
     for share in RANDOM_SHARES:
         if share.is_possible(capabilities.can):
-            options = ClusterOptions(share.pre_vote, pending_writes=share.pending_writes)
+            options = ClusterOptions(pending_writes=share.pending_writes)
             sized = setup.resized(servers or share.members, share.spares)._replace(options=options)
             weights[share.method, sized] = weights.get((share.method, sized), 0) + share.weight
     total = sum(weights.values())
-    return [
-        RandomPart(method, sized, weight / total, "batch" in capabilities.can)
-        for (method, sized), weight in weights.items()
-    ]
+    return [RandomPart(method, sized, weight / total, capabilities) for (method, sized), weight in weights.items()]
 
 
 def explorations_for(capabilities: Capabilities, servers: int | None) -> list[Exploration]:

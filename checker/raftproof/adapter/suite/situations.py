@@ -1,8 +1,8 @@
-"""Choose the states from which to run a recovery, and the servers that stay down.
+"""Abstract states: choose the states that get a recovery, and from which further runs continue.
 
-A recovery needs a replay, so only a few of all states can get one. A standstill mostly rests on two servers that wait
-for each other. So a state is described by a *feature* for each pair of live servers, and those with the rarest features
-come first, as with the coverage of a fuzzer.
+Both need a replay, so only a few of all states can be chosen. Most bugs involve two servers, for example two that wait
+for each other. So a state is described by a *feature* for each live server and each pair of them, and the states with
+the rarest features come first, as with the coverage of a fuzzer.
 """
 
 import heapq
@@ -17,10 +17,13 @@ from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import ClusterEvent, EventKind
 from raftproof.adapter.recovery import last_position, removed_servers, required_quorums
 from raftproof.adapter.replay import Schedule
-from raftproof.oracle.steps import TraceConfiguration, TracedEntry
+from raftproof.oracle.steps import PreVoteResponse, RequestVoteResponse, TraceConfiguration, TracedEntry
 
 RECOVERY_REQUESTS = 50
 """The usual cost of a recovery, without the replay of its prefix."""
+
+RECENT_EVENTS = 25
+"""Adapters do not report pending reads, votes and transfers, so they are inferred from this many of the last events."""
 
 Features = Counter[int]
 """For each feature, the number of recoveries that have begun with it."""
@@ -66,8 +69,7 @@ class RecoveryStarts:
         self._prefixes: dict[Situation, Schedule] = {}
 
     def add(self, cluster: AdapterCluster) -> None:
-        """Offer the present state of a cluster, that after a restart of its leaders, and that after snapshots
-        of their followers.
+        """Offer the present state of a cluster, and the states after a restart of its leaders or after snapshots.
 
         A restart loses a leader's role and often its commit index, and a snapshot the entries that a leader may ask
         about. Many standstills are not possible without one of them.
@@ -78,11 +80,14 @@ class RecoveryStarts:
             return
         if leaders and cluster.supports("crash"):
             self._keep(situation_with([], cluster.snapshots), cluster, events_at("crash", leaders, cluster))
-        commits = {server: cluster.states[server].commit for server in cluster.running if server not in leaders}
-        compacting = [server for server, commit in commits.items() if commit > cluster.snapshots[server]]
-        if leaders and compacting and cluster.supports("compact"):
-            compacted = situation_with(leaders, cluster.snapshots | commits)
-            self._keep(compacted, cluster, events_at("compact", compacting, cluster))
+        if not cluster.supports("compact"):
+            return
+        followers = [server for server in cluster.running if server not in leaders]
+        for servers in (followers, leaders):
+            commits = {server: cluster.states[server].commit for server in servers}
+            if compacting := [server for server in servers if commits[server] > cluster.snapshots[server]]:
+                compacted = situation_with(leaders, cluster.snapshots | commits)
+                self._keep(compacted, cluster, events_at("compact", compacting, cluster))
 
     def _keep(self, situation: Situation, cluster: AdapterCluster, more: Sequence[ClusterEvent] = ()) -> bool:
         known = self._prefixes.get(situation)
@@ -158,6 +163,8 @@ class ClusterFeatures:
             )
             for one, other in permutations(cluster.servers, 2)
         }
+        self._committed = {server: configurations[0] for server, configurations in in_use.items()}
+        self._pending = [(pair, number_of(feature)) for pair, feature in pending_features(cluster)]
         self._live_sets = live_sets_of(cluster)
         is_changing = len(set(latest.values())) > 1
         self._blocked = frozenset(
@@ -173,8 +180,37 @@ class ClusterFeatures:
         for (one, other), relation in self._relations.items():
             detail = replication_feature(cluster, one, other, snapshots) if one in leaders else self._servers[one]
             pairs.append(((one, other), number_of((relation, detail))))
+            if cluster.states[other].last < snapshots[one]:  # the snapshot may also change the receiver's membership
+                membership = (status_in(self._committed[one], other), status_in(self._committed[other], other))
+                pairs.append(((one, other), number_of((membership, bool(self._committed[one].outgoing)))))
+        pairs += self._pending
         pre_vote = cluster.setup.options.pre_vote
         return Situation(tuple(pairs), frozenset(leaders), self._live_sets, self._blocked, pre_vote)
+
+
+def pending_features(cluster: AdapterCluster) -> Iterator[tuple[Pair, Hashable]]:
+    """Yield features for the work that servers have begun and not finished: reads, elections, transfers and applies."""
+    states = cluster.states
+    reads = dict.fromkeys(cluster.servers, 0)
+    exchanges: dict[Pair, Hashable] = {}
+    for event, before, message, _, steps, _ in cluster.executed[max(0, len(cluster.executed) - RECENT_EVENTS) :]:
+        server = event.server
+        if event.do == "read" or reads[server]:
+            reads[server] = max(0, reads[server] + (event.do == "read") - sum(len(step.answers) for step in steps))
+        if event.do == "transfer" and event.member and before.term == states[server].term:
+            exchanges[server, event.member] = "transfer"
+        elif isinstance(message, RequestVoteResponse | PreVoteResponse) and states[server].role != "leader":
+            exchanges[server, message.sender] = message.granted, compared(message.term, states[server].term)
+    for (one, other), exchange in exchanges.items():
+        is_ahead = compared(states[one].term, states[other].term), compared(states[one].last, states[other].last)
+        yield (one, other), (exchange, states[one].role, states[other].role, is_ahead)
+    for server, state in states.items():
+        if reads[server]:
+            yield (server, server), ("reads", reads[server] > 1, state.role, state.commit < len(cluster.committed_log))
+        if cluster.has_unapplied_entries(server):
+            unapplied = cluster.logs[server][cluster.applied[server] : state.commit]
+            changes = sum(entry.configuration is not None for entry in unapplied)
+            yield (server, server), ("unapplied changes", min(changes, 2), state.role)
 
 
 def has_candidate(
