@@ -6,10 +6,15 @@ use raft::StateRole;
 
 pub fn entry(entry: &pb::Entry) -> Entry {
     if entry.get_entry_type() == EntryType::EntryConfChange {
-        return Entry { term: entry.term, data: "change".into(), members: serde_json::from_slice(&entry.context).ok() };
+        return Entry {
+            term: entry.term,
+            data: "change".into(),
+            members: serde_json::from_slice(&entry.context).ok(),
+            change: None,
+        };
     }
     let data = if entry.data.is_empty() { "no-op".into() } else { String::from_utf8_lossy(&entry.data).into_owned() };
-    Entry { term: entry.term, data, members: None }
+    Entry { term: entry.term, data, members: None, change: None }
 }
 
 pub fn entries_in(snapshot: &pb::Snapshot) -> Vec<Entry> {

@@ -1,15 +1,17 @@
 //! The protocol of an adapter: requests become calls of a `Server`, and their effects become steps.
 
 use std::any::Any;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::panic::{catch_unwind, set_hook, AssertUnwindSafe};
+use std::rc::Rc;
 use std::sync::Mutex;
 
 use serde::Deserialize;
 use serde_json::{json, Value};
 
+use crate::changes::Configurations;
 use crate::words::{change_json, disk_json, message_json, state_json};
-use crate::{dump, Disk, Entry, Host, Id, Library, Server, Setup, State, Write};
+use crate::{dump, Body, Disk, Entry, Host, Id, Library, Server, Setup, State, Write};
 
 const IN_EVERY_ADAPTER: [&str; 6] = ["restart", "crash", "deliver", "timeout", "heartbeat", "propose"];
 const OF_WRITES: [&str; 3] = ["sync", "complete", "fail"];
@@ -26,6 +28,13 @@ struct Request {
     pre_vote: bool,
     pending_writes: bool,
     batch: Option<usize>,
+    /// Wide enough for both signed and unsigned 64-bit seeds.
+    seed: i128,
+    lagging_apply: bool,
+    ticks: bool,
+    options: BTreeMap<String, i64>,
+    add: Vec<String>,
+    remove: Vec<String>,
     server: String,
     value: String,
     member: String,
@@ -45,6 +54,10 @@ fn restart() -> Request {
 
 fn id_of(name: &str) -> Id {
     name.parse().expect("the name of a server is a number")
+}
+
+fn ids_of(names: &[String]) -> Vec<Id> {
+    names.iter().map(|name| id_of(name)).collect()
 }
 
 /// Respond to the requests on stdin, until it ends. `new` returns a server with an empty disk.
@@ -110,14 +123,29 @@ impl<S: Server, New: Fn(&Setup) -> S> Cluster<S, New> {
             "format": "raftproof/trace/1", "servers": self.begun.servers, "network": self.library.network,
             "configuration_from": self.library.configuration_from, "pending_writes": self.begun.pending_writes,
         });
-        json!({"peer": self.library.name, "header": header, "can": self.library.can, "steps": steps})
+        json!({
+            "peer": self.library.name, "header": header, "can": self.library.can, "steps": steps,
+            "options": BTreeMap::from_iter(self.library.options.clone()), "clock": self.library.clock,
+            "kit": concat!("rust ", env!("CARGO_PKG_VERSION")),
+        })
     }
 
     fn member(&self, name: &str) -> Member<S> {
-        let first_members = self.begun.servers.iter().map(|name| id_of(name)).collect();
-        let setup = Setup { id: id_of(name), first_members, pre_vote: self.begun.pre_vote, batch: self.begun.batch };
+        let defaults = self.library.options.iter().map(|(name, values)| (name.to_string(), values[0]));
+        let setup = Setup {
+            id: id_of(name),
+            first_members: ids_of(&self.begun.servers),
+            pre_vote: self.begun.pre_vote,
+            batch: self.begun.batch,
+            seed: self.begun.seed as u64,
+            pending_writes: self.begun.pending_writes,
+            lagging_apply: self.begun.lagging_apply,
+            ticks: self.begun.ticks,
+            options: Rc::new(defaults.chain(self.begun.options.clone()).collect()),
+        };
+        let configurations = Configurations::new(&setup.first_members);
         let queue = WriteQueue { is_pending: self.begun.pending_writes, ..WriteQueue::default() };
-        Member { server: (self.new)(&setup), setup, is_up: false, known: Known::default(), queue }
+        Member { server: (self.new)(&setup), setup, is_up: false, known: Known::default(), queue, configurations }
     }
 
     /// Lead a new server through a history and some inputs. Return the results of the inputs, up to a failure.
@@ -165,13 +193,18 @@ impl<S: Server> Sent<S> {
         Sent { all: Vec::new(), ids: None }
     }
 
-    fn add(&mut self, from: Id, to: Id, message: S::Message) -> Value {
+    fn add(&mut self, from: Id, to: Id, message: S::Message, configurations: &Configurations) -> Value {
+        let (term, mut body) = S::describe(&message);
+        if let Body::AppendEntries { prev_index, entries, .. } = &mut body {
+            configurations.resolve_sent(*prev_index, entries);
+        }
         let mut id = self.all.len();
         if let Some(ids) = &mut self.ids {
-            id = *ids.entry(dump::parsed(&format!("{:?}", (from, to, &message)), &[]).to_string()).or_insert(id);
+            // The body is part of the key, because the same change gives different members after different logs.
+            let content = dump::parsed(&format!("{:?}", (from, to, &message)), &[]);
+            id = *ids.entry(format!("{content}{body:?}")).or_insert(id);
         }
         if id == self.all.len() {
-            let (term, body) = S::describe(&message);
             self.all.push(Envelope { to, message, described: message_json(id, from, to, term, &body) });
         }
         self.all[id].described.clone()
@@ -210,6 +243,7 @@ struct Member<S> {
     is_up: bool,
     known: Known,
     queue: WriteQueue,
+    configurations: Configurations,
 }
 
 impl<S: Server> Member<S> {
@@ -246,6 +280,9 @@ impl<S: Server> Member<S> {
             "heartbeat" => self.server.heartbeat(&mut host),
             "propose" => self.server.propose(&mut host, &request.value),
             "change" => self.server.change(&mut host, id_of(&request.member), &request.to),
+            "change_voters" => self.server.change_voters(&mut host, &ids_of(&request.add), &ids_of(&request.remove)),
+            "apply" => self.server.apply(&mut host),
+            "tick" => self.server.tick(&mut host),
             "compact" => self.server.compact(&mut host),
             "read" => self.server.read(&mut host, request.read.as_deref().unwrap_or_default()),
             "transfer" => self.server.transfer(&mut host, id_of(&request.member)),
@@ -286,11 +323,15 @@ impl<S: Server> Member<S> {
         self.queue.stored = 0;
     }
 
-    fn look(&self) -> Known {
+    fn look(&mut self) -> Known {
         let server = &self.server;
         let (disk, pending) =
             if self.queue.is_pending { (server.disk(), self.queue.writes.len()) } else { Default::default() };
-        Known { state: server.state(), log: server.log(), applied: server.applied(), disk, pending }
+        let mut known = Known { state: server.state(), log: server.log(), applied: server.applied(), disk, pending };
+        for log in [&mut known.disk.log, &mut known.applied, &mut known.log] {
+            self.configurations.resolve_log(log);
+        }
+        known
     }
 
     /// Execute a request with the same inputs to the library as `step`, but report nothing.
@@ -320,7 +361,8 @@ impl<S: Server> Member<S> {
         let event = match request.r#do.as_str() {
             "restart" => "start",
             "deliver" => "receive",
-            "change" => "propose",
+            "change" | "change_voters" => "propose",
+            "apply" | "tick" => "other",
             same => same,
         };
         if event == "start" {
@@ -331,11 +373,15 @@ impl<S: Server> Member<S> {
         let mut step = self.step_to(now, event);
         step["read"] = request.read.clone().into();
         step["answers"] = host.answers.iter().map(|(read, count)| json!({"read": read, "applied": count})).collect();
-        step["sends"] = host.sent.into_iter().map(|(to, message)| sent.add(self.setup.id, to, message)).collect();
+        step["sends"] = host
+            .sent
+            .into_iter()
+            .map(|(to, message)| sent.add(self.setup.id, to, message, &self.configurations))
+            .collect();
         if event == "receive" {
             step["message"] = sent.all[request.message].described.clone();
         }
-        (has_effect || !["timeout", "heartbeat", "propose"].contains(&event)).then_some(step)
+        (has_effect || !["timeout", "heartbeat", "propose", "other"].contains(&event)).then_some(step)
     }
 
     /// The server has lost a write before it sent anything. So only the earlier writes of the step count.

@@ -1,13 +1,17 @@
 //! The kit has all of an adapter but the calls of the library: the protocol of docs/reference/adapter-protocol.md, and
 //! the hash of a server's state for explorations. Implement [`Server`], and call [`serve`].
 
+mod changes;
 mod cluster;
 mod dump;
 mod words;
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::rc::Rc;
 
+pub use changes::{Change, Membership};
 pub use cluster::serve;
 pub use words::{Body, Disk, Entry, Members, State};
 
@@ -28,6 +32,36 @@ pub struct Library {
     pub network: &'static str,
     /// "applied" or "appended": when a membership change counts.
     pub configuration_from: &'static str,
+    /// For each option of the library, the values that a run may draw, the default first. Include tiny limits.
+    /// Every combination must be valid. [`Setup::option`] returns the value for the current run.
+    pub options: Vec<(&'static str, Vec<i64>)>,
+    /// The library's timers, which the capability "tick" requires.
+    pub clock: Option<Clock>,
+}
+
+/// The timers of a library, in ticks. Both bounds of the election timeout are inclusive.
+#[derive(Clone, Copy, serde::Serialize)]
+pub struct Clock {
+    pub heartbeat_ticks: usize,
+    pub min_election_ticks: usize,
+    pub max_election_ticks: usize,
+    /// How much faster one server's clock may run than another's: 0.2 means 20%.
+    pub max_drift: f64,
+}
+
+impl Clock {
+    /// Return a reproducible election timeout that varies with the seed, the server and the term.
+    pub fn election_ticks(&self, setup: &Setup, term: u64) -> usize {
+        // The mixer of SplitMix64. The standard hasher may change with the compiler, which would break saved schedules.
+        let mixed = [setup.seed, setup.id, term].iter().fold(0u64, |state, value| {
+            let bits = (state ^ value).wrapping_add(0x9e3779b97f4a7c15);
+            let bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58476d1ce4e5b9);
+            let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d049bb133111eb);
+            bits ^ (bits >> 31)
+        });
+        let choices = self.max_election_ticks - self.min_election_ticks + 1;
+        self.min_election_ticks + (mixed % choices as u64) as usize
+    }
 }
 
 impl Library {
@@ -39,6 +73,8 @@ impl Library {
             left_out: Vec::new(),
             network: "duplicating",
             configuration_from: "applied",
+            options: Vec::new(),
+            clock: None,
         }
     }
 }
@@ -95,8 +131,15 @@ pub trait Server: Debug + Sized {
     fn applied(&self) -> Vec<Entry> {
         Vec::new()
     }
-    /// Make a server a "voter" or a "learner", or "removed".
+    /// Make a server a "voter" or a "learner", or "removed". The request may demote a voter, or add a server that was
+    /// removed earlier. To refuse it, do nothing.
     fn change(&mut self, host: &mut Host<Self>, member: Id, to: &str) {}
+    /// Add and remove several voters at once, by joint consensus.
+    fn change_voters(&mut self, host: &mut Host<Self>, add: &[Id], remove: &[Id]) {}
+    /// With [`Setup::lagging_apply`], apply the oldest waiting entry or batch, and tell the library. Needs "applied".
+    fn apply(&mut self, host: &mut Host<Self>) {}
+    /// With [`Setup::ticks`], let one tick pass. This needs [`Library::clock`].
+    fn tick(&mut self, host: &mut Host<Self>) {}
     /// Replace the applied entries by a snapshot.
     fn compact(&mut self, host: &mut Host<Self>) {}
     /// Begin a linearizable read, which ends with [`Host::answer`]. This needs "applied".
@@ -131,6 +174,22 @@ pub struct Setup {
     pub pre_vote: bool,
     /// The most entries in one AppendEntries. None leaves it to the adapter.
     pub batch: Option<usize>,
+    /// The seed for the library's random numbers.
+    pub seed: u64,
+    /// Whether the writes passed to [`Host::write`] complete in later steps.
+    pub pending_writes: bool,
+    /// Whether committed entries, including membership changes, must wait for [`Server::apply`].
+    pub lagging_apply: bool,
+    /// Whether the library's own timers run, driven by [`Server::tick`]. The adapter must not touch them then.
+    pub ticks: bool,
+    options: Rc<BTreeMap<String, i64>>,
+}
+
+impl Setup {
+    /// Return this run's value of an option. Panics unless [`Library::options`] declares the option.
+    pub fn option(&self, name: &str) -> i64 {
+        *self.options.get(name).unwrap_or_else(|| panic!("the adapter does not declare the option {name}"))
+    }
 }
 
 /// The surroundings of a server during one input.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::{json, Value};
 
-use crate::Id;
+use crate::{Change, Id};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct State {
@@ -35,16 +35,23 @@ pub struct Entry {
     pub data: String,
     /// The members after the change, if the entry is one.
     pub members: Option<Members>,
+    /// If this is set, the kit computes `members` from it.
+    pub change: Option<Change>,
 }
 
 impl Entry {
     pub fn new(term: u64, data: &str) -> Self {
-        Entry { term, data: data.into(), members: None }
+        Entry { term, data: data.into(), members: None, change: None }
     }
 
     /// Return the entry of a membership change.
     pub fn change(term: u64, members: Members) -> Self {
-        Entry { term, data: "change".into(), members: Some(members) }
+        Entry { members: Some(members), ..Entry::new(term, "change") }
+    }
+
+    /// Return the entry of a membership change that stores only the difference from the previous configuration.
+    pub fn relative_change(term: u64, change: Change) -> Self {
+        Entry { change: Some(change), ..Entry::new(term, "change") }
     }
 }
 
