@@ -180,6 +180,12 @@ AVAILABILITY = RaftProperty(
     "Live servers that are a quorum of the last committed configuration, and of each pending one, can commit a new "
     "write, even if all messages in flight are lost.",
 )
+LEADER_STABILITY = RaftProperty(
+    "Leader Stability",
+    "Without faults, a leader of the newest term that is connected to a quorum stays in office and keeps each live "
+    "voter from campaigning, unless it is removed, demoted or asked to transfer its leadership.",
+    "section 5.2",
+)
 
 CATALOGUE = {value.name: value for value in tuple(globals().values()) if isinstance(value, RaftProperty)}
 """All properties above, by name."""

@@ -66,7 +66,7 @@ class CheckedCluster(AdapterCluster):
         return self.steps[before:]
 
     def expect_recovery(self, otherwise: str) -> None:
-        recover(self)
+        recover(self, tests_leader=False)
         expect(self.violation is None, f"{otherwise}: {self.violation and self.violation.reason}")
 
 

@@ -15,7 +15,7 @@ from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.findings.reproductions import violation_symptom
 from raftproof.adapter.findings.saved import write_schedule
 from raftproof.adapter.protocol import Adapter, ClusterOptions, ClusterSetup
-from raftproof.adapter.recovery import MAX_LOOP_EVENTS, recover
+from raftproof.adapter.recovery.run import MAX_LOOP_EVENTS, recover
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.adapter.replay import FinishedRun, Schedule, replay
 from raftproof.kit import Cluster, Host

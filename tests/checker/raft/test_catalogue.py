@@ -4,7 +4,8 @@ import inspect
 import re
 
 from raftimpl.core.checks import INVARIANTS
-from raftproof.adapter import cluster as run
+from raftproof.adapter import cluster
+from raftproof.adapter.recovery import run as recovery
 from raftproof.oracle.trace import properties as trace_properties
 from raftproof.raft import Bounds, safety
 from raftproof.raft.properties import on_request
@@ -17,7 +18,7 @@ MODEL_CHECKED = (*safety(Bounds()), *on_request(Bounds()))
 def test_the_catalogue_has_exactly_the_checked_properties() -> None:
     proved = {each.name for each in (*RAFT.safety, *RAFT.steps)}
     explored = {each.name for each in MODEL_CHECKED}
-    source = inspect.getsource(trace_properties) + inspect.getsource(run)
+    source = "".join(map(inspect.getsource, (trace_properties, cluster, recovery)))
     constants = set(re.findall(r"\bproperties\.([A-Z_]+)\b", source)) - {"CATALOGUE"}
     judged = {getattr(properties, constant).name for constant in constants}
     assert proved | explored | judged | set(INVARIANTS) == set(properties.CATALOGUE)

@@ -1,0 +1,24 @@
+"""Liveness: after the last fault, a connected majority must elect a leader, commit, and bring its members up to date.
+
+A *recovery* begins in any state. All messages in flight are lost, some servers stay down, and the others restart. From
+then on the schedule is fair. A recovery that does not reach its goals in far more rounds than a correct library needs
+is a *standstill*.
+
+`quorums` decides who must recover, `goals` defines what they must achieve, `fairness` delivers the messages and fires
+the timers, and `run` combines the three.
+"""
+
+from raftproof.adapter.recovery.fairness import NEEDED_REQUESTS
+from raftproof.adapter.recovery.quorums import last_position, members_of, removed_servers, required_quorums
+from raftproof.adapter.recovery.run import FULL_PATIENCE, Standstill, recover
+
+__all__ = [
+    "FULL_PATIENCE",
+    "NEEDED_REQUESTS",
+    "Standstill",
+    "last_position",
+    "members_of",
+    "recover",
+    "removed_servers",
+    "required_quorums",
+]

@@ -1,0 +1,218 @@
+"""The fair schedule of a recovery.
+
+It consists of rounds. In each round, all messages between live servers arrive in order, all their writes complete,
+their state machines catch up, and timers fire.
+
+An election mends almost every fault of a leader, at the price of an outage. So the schedule never deposes an
+*established* leader (see `is_established`): that leader must reach the goals itself.
+"""
+
+from abc import ABC, abstractmethod
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from itertools import count
+
+from msgspec.structs import replace
+
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.recovery.quorums import (
+    is_established,
+    last_position,
+    lasting_voters,
+    may_be_transferring,
+    must_recover,
+    once_removed_servers,
+    removed_servers,
+)
+from raftproof.adapter.schedules.macro_steps import complete, deliver_until_quiet
+from raftproof.oracle import steps as msg
+
+NEEDED_REQUESTS = ("timeout", "heartbeat", "propose")
+
+FIRST_QUIET_ROUNDS = 3
+MAX_QUIET_ROUNDS = 24
+"""The slow timers fire after this many rounds without a change. The number doubles, so that a server that disturbs the
+leader again and again leaves it enough time in between."""
+
+MAX_IGNORED_MESSAGES = 6
+"""A server that was once removed counts as shut down after it has ignored this many messages in a row."""
+
+FROM_LEADER = (msg.AppendEntries, msg.Heartbeat, msg.InstallSnapshot)
+
+
+class FairSchedule(ABC):
+    """Delivers the messages of a recovery. A subclass decides how timers fire.
+
+    Attributes:
+        down: The servers that stay down.
+        live: The servers that take part, as of the last call of `is_recovery_owed`.
+    """
+
+    needed_requests: tuple[str, ...]
+
+    def __init__(self, cluster: AdapterCluster, down: tuple[str, ...]) -> None:
+        self.cluster = cluster
+        self.down = down
+        self.live: list[str] = []
+        self._ignored_messages = dict.fromkeys(cluster.servers, 0)
+
+    @abstractmethod
+    def run_round(self, is_late: bool) -> bool:
+        """Run one round; return False if an established leader was lost. `is_late` is true after half the rounds."""
+
+    def end_faults(self) -> None:
+        cluster = self.cluster
+        cluster.messages.set_all_aside()
+        cluster.stalled.clear()
+        cluster.lagging.clear()
+        for server in sorted(cluster.failed.difference(self.down)):  # it may have stopped without saying so
+            cluster.execute_at("crash", server)
+        for server in sorted(cluster.crashed.difference(self.down)):
+            cluster.execute_at("restart", server)
+
+    def is_recovery_owed(self) -> bool:
+        """Update `live`, and return whether Raft promises that these servers recover."""
+        cluster = self.cluster
+        gone = {*self.down, *cluster.crashed, *removed_servers(cluster)}
+        # Some libraries stop for good when they apply their own removal, even if a later entry adds them again.
+        if mute := {server for server, ignored in self._ignored_messages.items() if ignored >= MAX_IGNORED_MESSAGES}:
+            gone |= mute & once_removed_servers(cluster)
+        self.live = [server for server in cluster.servers if server not in gone]
+        is_possible = cluster.violation is None and all(map(cluster.supports, self.needed_requests))
+        return is_possible and must_recover(cluster, frozenset(self.live))
+
+    def leaders(self) -> list[str]:
+        return [server for server in self.cluster.running_leaders() if server in self.live]
+
+    def established_leader(self) -> str | None:
+        return next((leader for leader in self.leaders() if is_established(self.cluster, leader, self.live)), None)
+
+    def neglected_voters(self, since: int) -> list[str]:
+        """Return the live voters to which an established leader has sent nothing from the event number `since` on."""
+        leader = self.established_leader()
+        if leader is None:
+            return []
+        messages = self.cluster.messages
+        voters = lasting_voters(self.cluster, leader) - {leader}
+        latest = {server: messages.latest.get((leader, server)) for server in self.live if server in voters}
+        return [server for server, sent in latest.items() if sent is None or messages.origin_of(sent).source < since]
+
+    def deliver_all(self) -> None:
+        messages = self.cluster.messages
+        for message in list(messages.waiting):
+            if message.to not in self.live or message.sender not in self.live:
+                messages.set_aside(message)
+        first = len(self.cluster.executed)
+        complete(deliver_until_quiet(self.cluster, self.live, self._deliver))
+        for executed in self.cluster.executed[first:]:
+            if any(step.sends for step in executed.steps):
+                self._ignored_messages[executed.event.server] = 0
+            elif isinstance(executed.message, (*FROM_LEADER, msg.RequestVote, msg.PreVote)):
+                self._ignored_messages[executed.event.server] += 1
+
+    @abstractmethod
+    def _deliver(self, message: msg.Message) -> None:
+        """Deliver a message, and note who has heard whom."""
+
+
+class FiredTimers(FairSchedule):
+    """Fires the timers with the requests "heartbeat", "timeout" and "check_quorum".
+
+    - Each leader has a heartbeat timeout in each round, also a leader of an old term.
+    - Without a leader, the servers have election timeouts in turns, and now and then all at once. The turns grow, since
+      a server may need several.
+    - After some rounds without a change, all other timers fire. A follower's election timer does not fire while the
+      messages of a leader reset it (Figure 2), or while an established leader fails to send them.
+    """
+
+    needed_requests = NEEDED_REQUESTS
+
+    def __init__(self, cluster: AdapterCluster, down: tuple[str, ...]) -> None:
+        super().__init__(cluster, down)
+        self._turns = self._election_turns()
+        self._quiet_rounds = 0
+        self._period = FIRST_QUIET_ROUNDS
+        self._period_start = cluster.next_number
+        self._heard: dict[str, set[str]] = defaultdict(set)
+        """Since the slow timers have last fired: the leaders that a server has heard, or the followers of a leader."""
+
+    def run_round(self, is_late: bool) -> bool:
+        cluster = self.cluster
+        changes = cluster.changes
+        self.deliver_all()
+        leaders = self.leaders()
+        for leader in leaders:
+            cluster.execute_at("heartbeat", leader)
+        if not leaders:
+            self._heard.clear()
+            for server in next(self._turns):
+                cluster.execute_at("timeout", server)
+        self.deliver_all()
+        self._quiet_rounds = self._quiet_rounds + 1 if cluster.changes == changes else 0
+        if self._quiet_rounds < self._period:
+            return True
+        self._quiet_rounds = 0
+        self._period = min(2 * self._period, MAX_QUIET_ROUNDS)
+        keeps_leader = all(self._fire_slow_timers(server, is_late) for server in self.live)
+        self._heard.clear()
+        self._period_start = cluster.next_number
+        return keeps_leader
+
+    def _election_turns(self) -> Iterator[Sequence[str]]:
+        """Yield the servers whose election timers fire in a round.
+
+        Each has a turn, the best log first; then all at once; then each has two turns in a row, and so on.
+        """
+        logs = self.cluster.logs
+        for turns in count(1):
+            for server in sorted(self.live, key=lambda server: last_position(logs[server]), reverse=True):
+                yield from ([server] for _ in range(turns) if server in self.live)
+            yield self.live
+
+    def _fire_slow_timers(self, server: str, is_late: bool) -> bool:
+        """Return False if an established leader has stepped down, which would hide whatever it has failed to do.
+
+        For a leader's "timeout", many adapters let a whole election timeout pass without messages, which the leader
+        takes for a lost quorum. So an established leader gets it only to give up a transfer, or as a last resort.
+        """
+        cluster = self.cluster
+        state = cluster.states[server]
+        if state.role != "leader":
+            cluster.execute_at("heartbeat", server)
+            if not self._heard[server] and server not in self.neglected_voters(self._period_start):
+                cluster.execute_at("timeout", server)
+        elif server != self.established_leader() and not self._hears_quorum(server):
+            cluster.execute_at("check_quorum", server)
+            cluster.execute_at("timeout", server)
+        elif may_be_transferring(cluster, state.term):
+            cluster.execute_at("timeout", server)
+        elif is_late:
+            cluster.execute_at("timeout", server)
+            if cluster.states[server].role != "leader" and server in lasting_voters(cluster, server):
+                return False
+        self.deliver_all()
+        return True
+
+    def _hears_quorum(self, leader: str) -> bool:
+        configuration = self.cluster.configurations(self.cluster.logs[leader])[-1]
+        return configuration.is_quorum(frozenset({leader, *self._heard[leader]}))
+
+    def _deliver(self, message: msg.Message) -> None:
+        cluster = self.cluster
+        receiver = message.to
+        event = cluster.messages.delivery(message, cluster.next_number)
+        leads = cluster.states[receiver].role == "leader"
+        is_vote_request = isinstance(message, msg.RequestVote | msg.PreVote)
+        if is_vote_request and tells_hearing(cluster):
+            event = replace(event, hears_leader=self._hears_quorum(receiver) if leads else bool(self._heard[receiver]))
+        cluster.execute(event)
+        after = cluster.states[receiver]
+        if leads != (after.role == "leader"):
+            self._heard[receiver].clear()
+        if message.term == after.term and (isinstance(message, FROM_LEADER) or (leads and not is_vote_request)):
+            self._heard[receiver].add(message.sender)
+
+
+def tells_hearing(cluster: AdapterCluster) -> bool:
+    """Return whether a recovery tells the receiver of a vote request that it hears a leader."""
+    return cluster.setup.options.pre_vote and "hears_leader" in cluster.can

@@ -1,0 +1,178 @@
+"""The goals of a recovery, and the client requests that test them."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Literal, NamedTuple
+
+from raftproof.adapter.recovery.fairness import FairSchedule, tells_hearing
+from raftproof.adapter.recovery.quorums import last_position, members_of
+
+Goal = Literal["election", "commit", "catch-up", "apply", "joint consensus", "read", "stability", "change", "transfer"]
+
+PROBLEMS: dict[Goal, str] = {
+    "election": "no leader is elected",
+    "commit": "the leader {} commits no write",
+    "catch-up": "server {} does not catch up",
+    "apply": "server {} does not apply a committed write",
+    "joint consensus": "the leader {} does not leave joint consensus",
+    "read": "server {} answers no read",
+    "stability": "the leader {} does not keep its followers",
+    "change": "the leader {} accepts no membership change",
+    "transfer": "server {} campaigns at the request of its leader, but is not elected",
+}
+
+
+class UnmetGoal(NamedTuple):
+    """A goal of a recovery, and the server that has not reached it."""
+
+    goal: Goal
+    server: str = ""
+    evidence: str = ""
+
+
+class PendingWrite(NamedTuple):
+    """The write of a recovery: the term of its leader, and the index at which it is expected."""
+
+    term: int
+    at: int
+
+
+class RecoveryGoals:
+    """Acts as the client of a recovering cluster."""
+
+    def __init__(self, schedule: FairSchedule) -> None:
+        self._schedule = schedule
+        self._cluster = schedule.cluster
+        self._start = len(self._cluster.executed)
+        self._write: PendingWrite | None = None
+        self._readers: list[str] | None = None
+
+    def request_next(self) -> UnmetGoal | None:
+        """Return the first goal that is not reached, and send the requests of clients that it needs."""
+        cluster = self._cluster
+        leader = next(iter(self._schedule.leaders()), None)
+        if leader is None:
+            return UnmetGoal("election")
+        state = cluster.states[leader]
+        configuration = cluster.configurations(cluster.logs[leader])[-1]
+        members = [server for server in self._schedule.live if server in members_of(configuration)]
+        if self._write is None:  # a follower must not depend on new writes to get the old ones
+            committed = cluster.logs[leader][: state.commit]
+            if behind := [server for server in members if cluster.logs[server][: state.commit] != committed]:
+                return UnmetGoal("catch-up", behind[0])
+        if unmet := self._request_write(leader, members):
+            return unmet
+        if configuration.outgoing and "change_voters" in cluster.can:
+            return UnmetGoal("joint consensus", leader)
+        return self._request_reads(leader, members) if "read" in cluster.can else None
+
+    def _request_write(self, leader: str, members: Sequence[str]) -> UnmetGoal | None:
+        """All members must store, commit and apply a new write. A follower that is stuck is named before its leader."""
+        cluster = self._cluster
+        states = cluster.states
+        if self._write is None or self._write.term != states[leader].term:
+            self._write = PendingWrite(states[leader].term, states[leader].last + 1)
+        while any(entry.configuration for entry in cluster.logs[leader][self._write.at - 1 : self._write.at]):
+            self._write = self._write._replace(at=self._write.at + 1)  # the leader's own entry is not the write
+        term, index = self._write
+        if states[leader].last < index:
+            cluster.execute_at("propose", leader)
+        if states[leader].last < index:
+            return UnmetGoal("commit", leader)
+        stages: list[tuple[Goal, list[str]]] = [
+            ("catch-up", [each for each in members if last_position(cluster.logs[each][:index]) != (term, index)]),
+            ("commit", [leader] if states[leader].commit < index else []),
+            ("catch-up", [each for each in members if states[each].commit < index]),
+            ("apply", [each for each in members if "applied" in cluster.can and cluster.applied[each] < index]),
+        ]
+        return next((UnmetGoal(goal, behind[0]) for goal, behind in stages if behind), None)
+
+    def _request_reads(self, leader: str, members: Sequence[str]) -> UnmetGoal | None:
+        """Read at the leader and at one more member. That one may refuse; but if it asks the leader, it must answer."""
+        cluster = self._cluster
+        if self._readers is None:
+            self._readers = [leader, *[server for server in members if server != leader][-1:]]
+        while self._readers:
+            reader = self._readers[0]
+            first = len(cluster.steps)
+            cluster.execute_at("read", reader)
+            is_accepted = reader == leader or any(step.sends for step in cluster.steps[first:])
+            self._schedule.deliver_all()
+            if is_accepted and reader in members and not self._has_answered(reader):
+                return UnmetGoal("read", reader)
+            self._readers.pop(0)
+        return None
+
+    def _has_answered(self, server: str) -> bool:
+        """Return whether a server has answered a read of the recovery. The answer to an older read does not count."""
+        own = [executed for executed in self._cluster.executed[self._start :] if executed.event.server == server]
+        reads = {executed.event.value for executed in own if executed.event.do == "read"}
+        return any(answer.read in reads for executed in own for step in executed.steps for answer in step.answers)
+
+    def try_transfer(self) -> UnmetGoal | None:
+        """Followers that ignore candidates while they hear a leader must not ignore its successor (thesis, 4.2.3)."""
+        cluster = self._cluster
+        leader = self._schedule.established_leader()
+        if leader is None or self._schedule.down or not tells_hearing(cluster) or "transfer" not in cluster.can:
+            return None
+        voters = cluster.configurations(cluster.logs[leader])[-1].voters
+        successor = next((server for server in self._schedule.live if server in voters and server != leader), None)
+        if successor is None or len(voters) < 3:  # with two, it needs the leader's own vote, which may come later
+            return None
+        self._schedule.deliver_all()
+        cluster.execute_at("transfer", leader, member=successor)
+        self._schedule.deliver_all()
+        is_waiting = cluster.states[successor].role in ("candidate", "pre-candidate")
+        return UnmetGoal("transfer", successor) if is_waiting else None
+
+
+class HeartbeatTrial:
+    """Tests whether the heartbeats of an idle leader reach all voters."""
+
+    goal: Goal = "stability"
+    evidence = "its heartbeats reach all voters only once it has been elected again"
+
+    def succeeds(self, schedule: FairSchedule, leader: str, since: int) -> bool:
+        schedule.cluster.execute_at("heartbeat", leader)
+        return not schedule.neglected_voters(since)
+
+
+@dataclass(frozen=True)
+class ChangeTrial:
+    """Tests whether a leader still accepts a membership change."""
+
+    member: str
+    to: Literal["voter", "removed"]
+    goal: Goal = "change"
+    evidence = "it accepts the same request once it has been elected again"
+
+    def succeeds(self, schedule: FairSchedule, leader: str, since: int) -> bool:
+        cluster = schedule.cluster
+        cluster.execute_at("change", leader, member=self.member, to=self.to)
+        steps = (step for executed in cluster.executed if executed.event.number >= since for step in executed.steps)
+        return any(entry.configuration for step in steps if step.log for entry in step.log.entries)
+
+
+LeaderTrial = HeartbeatTrial | ChangeTrial
+"""A request to a recovered leader that a correct library may refuse, as long as it refuses in every term.
+
+For example, a library with an external failure detector needs no heartbeats. `succeeds` sends the request, and returns
+whether it has had its effect from the event number `since` on.
+"""
+
+
+def choose_change_trial(schedule: FairSchedule) -> ChangeTrial | None:
+    """Return a harmless change if the run has requested others, which may have left the leader blocked."""
+    cluster = schedule.cluster
+    leader = schedule.established_leader()
+    requests = [event for event in cluster.events if event.do in ("change", "change_voters")]
+    if leader is None or not requests or not cluster.supports("change"):
+        return None
+    live = set(schedule.live)
+    members = members_of(cluster.configurations(cluster.logs[leader])[-1])
+    invited = {server for event in requests if event.to != "removed" for server in (event.member, *event.add) if server}
+    if not live >= members | invited:  # the leader may wait for an absent server, or protect its quorum
+        return None
+    if followers := members - {leader}:
+        return ChangeTrial(max(followers), "removed")
+    return ChangeTrial(max(live - members), "voter") if live - members else None

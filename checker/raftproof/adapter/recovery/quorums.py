@@ -1,0 +1,66 @@
+"""Decide which servers must recover, and which leader must stay in office."""
+
+from collections.abc import Collection, Sequence
+from itertools import pairwise
+
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.oracle import steps as msg
+
+
+def removed_servers(cluster: AdapterCluster) -> set[str]:
+    """Return the servers whose removal is committed. An operator shuts them down, so they count as down."""
+    *earlier, now = cluster.configurations(cluster.committed_log)
+    return {server for each in earlier for server in members_of(each)} - members_of(now)
+
+
+def once_removed_servers(cluster: AdapterCluster) -> set[str]:
+    """Return the servers that a committed entry has removed, including those that have been added again since."""
+    changes = pairwise(map(members_of, cluster.configurations(cluster.committed_log)))
+    return {server for before, after in changes for server in before - after}
+
+
+def members_of(configuration: msg.TraceConfiguration) -> frozenset[str]:
+    return configuration.voters | configuration.outgoing | configuration.learners
+
+
+def configurations_in_use(cluster: AdapterCluster, server: str) -> set[msg.TraceConfiguration]:
+    """Return the configurations that a server may use now or later: the last that it knows as committed, and on."""
+    state = cluster.states[server]
+    used = set(cluster.configurations(cluster.logs[server], since=state.commit))
+    return used | {state.configuration} if state.configuration and state.configuration.voters else used
+
+
+def required_quorums(cluster: AdapterCluster, live: Collection[str]) -> set[msg.TraceConfiguration]:
+    """Return the configurations of which some servers must be a quorum, or Raft does not promise that they recover."""
+    committed = cluster.configurations(cluster.committed_log)[-1]
+    if not cluster.setup.spares and not any(entry.configuration for log in cluster.logs.values() for entry in log):
+        return {committed}
+    used = {server: configurations_in_use(cluster, server) for server in live}
+    members = {member for each in (committed, *set().union(*used.values())) for member in members_of(each)}
+    return {committed}.union(*(each for server, each in used.items() if server in members))
+
+
+def must_recover(cluster: AdapterCluster, live: frozenset[str]) -> bool:
+    return all(configuration.is_quorum(live) for configuration in required_quorums(cluster, live))
+
+
+def lasting_voters(cluster: AdapterCluster, leader: str) -> frozenset[str]:
+    """Return the servers that are voters in every configuration that a leader may use."""
+    return frozenset.intersection(*(configuration.voters for configuration in configurations_in_use(cluster, leader)))
+
+
+def is_established(cluster: AdapterCluster, server: str, live: Collection[str]) -> bool:
+    """Return whether a server leads in the newest term of the live servers, and is neither removed nor demoted."""
+    state = cluster.states[server]
+    is_newest = state.role == "leader" and all(cluster.states[other].term <= state.term for other in live)
+    return is_newest and server in lasting_voters(cluster, server)
+
+
+def may_be_transferring(cluster: AdapterCluster, term: int) -> bool:
+    """Return whether a leadership transfer was requested in a term. Followers may forward such a request."""
+    return any(executed.event.do == "transfer" and executed.before.term == term for executed in cluster.executed)
+
+
+def last_position(log: Sequence[msg.TracedEntry]) -> tuple[int, int]:
+    """Return the term and the index of the last entry, by which Raft compares logs (section 5.4.1)."""
+    return log[-1].term if log else 0, len(log)

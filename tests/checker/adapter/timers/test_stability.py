@@ -1,0 +1,148 @@
+"""An election must not hide a leader that has stopped working, but a leader may have good reasons to step down."""
+
+from collections.abc import Iterable
+from functools import partial
+
+import pytest
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftproof.adapter import ScriptedCluster
+from raftproof.adapter.protocol import ClusterOptions
+from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
+from raftproof.adapter.replay import replay
+from raftproof.kit import Cluster
+from tests.checker.adapter.adapters import is_rejected, responding, sampled, schedule_of
+from tests.checker.adapter.test_recovery import IDLE, StepsDownAtTimeout, after, is_rejection, leave_one_behind
+from tests.support.seeds import discover
+
+
+class BreaksAtCompaction(ReferenceServer):
+    """A leader that compacts its log is broken for the rest of its term."""
+
+    broken_term = None
+
+    def compact(self) -> None:
+        super().compact()
+        if self.machine and self.server.role is core.Role.LEADER:
+            self.broken_term = self.server.current_term
+
+    @property
+    def is_broken(self) -> bool:
+        return self.broken_term == self.server.current_term and self.server.role is core.Role.LEADER
+
+
+class FallsSilent(BreaksAtCompaction):
+    neglected = (0, 1, 2, 3, 4)
+
+    def _execute(self, outputs: Iterable[core.Output]) -> None:
+        neglected = self.neglected if self.is_broken else ()
+        super()._execute(output for output in outputs if not (isinstance(output, core.Send) and output.to in neglected))
+
+
+class ForgetsOneFollower(FallsSilent):
+    neglected = (2,)
+
+
+class StopsResending(BreaksAtCompaction):
+    def receive(self, sender: str, message: core.Message) -> None:
+        if not (self.is_broken and is_rejection(message)):
+            super().receive(sender, message)
+
+
+def ignoring(method: str) -> type[ReferenceServer]:
+    def ignore_if_broken(server: BreaksAtCompaction, *arguments: object) -> None:
+        if not server.is_broken:
+            getattr(ReferenceServer, method)(server, *arguments)
+
+    return type(f"ignores_{method}", (BreaksAtCompaction,), {method: ignore_if_broken})
+
+
+def change_and_compact(cluster: ScriptedCluster) -> None:
+    cluster.elect("1", "1234")
+    cluster.replicate("1", "1234")
+    cluster.ask("change", "1", member="4", to="removed")
+    cluster.replicate("1", "123", "a")
+    cluster.ask("compact", "1")
+
+
+@pytest.mark.parametrize("rules", [Raft, StepsDownAtTimeout])
+@pytest.mark.parametrize(
+    ("server", "goal", "reason"),
+    [
+        (FallsSilent, "stability", "it sends nothing to 2 and 3"),
+        (ForgetsOneFollower, "stability", "it sends nothing to 3"),
+        (ignoring("propose"), "commit", "the leader 1 commits no write"),
+        (ignoring("read"), "read", "server 1 answers no read"),
+        (ignoring("change"), "change", "once it has been elected again"),
+        (ignoring("heartbeat"), "stability", "its heartbeats reach all voters only once"),
+    ],
+)
+def test_no_election_hides_a_broken_leader(server: type, goal: str, reason: str, rules: type[Raft]) -> None:
+    cluster, standstill = after(change_and_compact, Cluster("", partial(server, rules)), servers="1234")
+    assert standstill.goal == goal
+    assert reason in cluster.violation.reason
+
+
+def test_no_election_hides_a_stuck_follower_that_the_quorum_needs() -> None:
+    def script(cluster: ScriptedCluster) -> None:
+        change_and_compact(cluster)
+        cluster.ask("propose", "1", value="lost")
+
+    adapter = Cluster("", partial(StopsResending, StepsDownAtTimeout))
+    assert after(script, adapter, down="2", servers="1234").standstill.goal == "catch-up"
+
+
+@pytest.mark.thorough
+def test_the_suite_finds_a_leader_that_falls_silent() -> None:
+    adapter = Cluster("", partial(FallsSilent, Raft))
+    judgement = discover(lambda seed: sampled(adapter, 20_000, seed=seed, fail_fast=True), is_rejected, of=3)
+    assert judgement.findings[0].main.violation.rule == "Leader Stability"
+
+
+def test_a_library_may_do_without_idle_heartbeats() -> None:
+    assert replay(responding("heartbeat", {"steps": []}), IDLE).cluster.violation is None
+
+
+class KeepsThreeVoters(ReferenceServer):
+    def change(self, member: str, to: str) -> None:
+        if len(self.raft.configuration(self.server).voters) > 3:
+            super().change(member, to)
+
+
+def test_a_library_may_refuse_a_change_on_principle() -> None:
+    adapter = Cluster("", partial(KeepsThreeVoters, Raft))
+    assert after(change_and_compact, adapter, servers="1234").cluster.violation is None
+
+
+@pytest.mark.parametrize("lagging_apply", [False, True])
+@pytest.mark.parametrize("to", ["removed", "learner"])
+def test_a_leader_that_leaves_the_voters_may_step_down(to: str, lagging_apply: bool) -> None:
+    def script(cluster: ScriptedCluster) -> None:
+        leave_one_behind(cluster)
+        cluster.ask("change", "1", member="1", to=to)
+
+    schedule = schedule_of(script, ReferenceAdapter())
+    setup = schedule.setup._replace(options=ClusterOptions(lagging_apply=lagging_apply))
+    assert replay(ReferenceAdapter(), schedule._replace(setup=setup, down=())).cluster.violation is None
+
+
+class WaitsForItsSuccessor(ignoring("propose")):
+    def transfer(self, member: str) -> None:
+        self.broken_term = self.server.current_term
+        super().transfer(member)
+
+
+def test_a_leader_may_end_a_failed_transfer_by_stepping_down() -> None:
+    def script(cluster: ScriptedCluster) -> None:
+        leave_one_behind(cluster)
+        cluster.ask("transfer", "1", member="2")
+
+    cluster = after(script, Cluster("", partial(WaitsForItsSuccessor, StepsDownAtTimeout)), down="2").cluster
+    assert cluster.violation is None
+    assert cluster.states["1"].term > 1
+
+
+def test_watching_a_healthy_leader_costs_one_request() -> None:
+    events = replay(ReferenceAdapter(), IDLE).cluster.events
+    assert [event.do for event in events[-2:]] == ["deliver", "heartbeat"]
