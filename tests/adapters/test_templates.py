@@ -8,13 +8,14 @@ import pytest
 
 from adapters.catalogue import ADAPTERS
 from raftproof.adapter import judge_adapter
+from raftproof.bundle.projects import LANGUAGES
 from raftproof.raft import Bounds
 from tests.support import toolchains
 
 pytestmark = pytest.mark.thorough
 
 
-@pytest.mark.parametrize("language", ["c", "go", "rust", "java"])
+@pytest.mark.parametrize("language", LANGUAGES)
 def test_a_template_is_accepted(language: str) -> None:
     judgement = judge_adapter(toolchains.adapter(f"templates/{language}"), effort=0.03, workers=1)
     assert judgement.is_accepted, str(judgement)
@@ -24,7 +25,7 @@ def test_a_template_is_accepted(language: str) -> None:
     assert answers["unsynced"] == "yes"
 
 
-@pytest.mark.parametrize("language", ["c", "go", "rust", "java"])
+@pytest.mark.parametrize("language", LANGUAGES)
 def test_a_kit_can_be_explored(language: str) -> None:
     bounds = Bounds(terms=1, writes=0, crashes=1, crash_points=True)
     judgement = judge_adapter(toolchains.adapter(f"templates/{language}"), explore=bounds, workers=1)

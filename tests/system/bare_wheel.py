@@ -10,6 +10,7 @@ import tempfile
 from pathlib import Path
 
 import raftproof
+from raftproof.bundle.projects import LANGUAGES
 
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAM = Path(sys.executable).with_name("raftproof")
@@ -26,6 +27,9 @@ COMMANDS = [
     ("judge history {data}/histories/stale-read.log --picture history.html", 1, "REJECT"),
     ("judge trace {data}/traces/cases/20-base.jsonl", 0, "ACCEPT"),
     ("judge adapter --rules raftimpl.core.raft:Raft --only scripts --save report", 0, "ACCEPT"),
+    ("docs guides/adapter", 0, "# Find the bugs"),
+    *((f"new adapter --language {language} {language}", 0, "Wrote") for language in LANGUAGES),
+    ("judge adapter '{python} python/adapter.py' --only scripts", 0, "ACCEPT"),
     ("serve", 2, "[server]"),
     ("explorer --no-browser", 2, "[explorer]"),
 ]
@@ -37,7 +41,7 @@ def main() -> None:
         getattr(raftproof, name)
     with tempfile.TemporaryDirectory() as directory:
         for arguments, code, expected in COMMANDS:
-            words = [word.format(data=ROOT / "tests/data") for word in shlex.split(arguments)]
+            words = [word.format(data=ROOT / "tests/data", python=sys.executable) for word in shlex.split(arguments)]
             done = subprocess.run([PROGRAM, *words], cwd=directory, capture_output=True, text=True, check=False)
             output = done.stdout + done.stderr
             if done.returncode != code or expected not in output:

@@ -16,6 +16,8 @@ ROOT = Path(__file__).resolve().parents[2]
 PROJECTS = {"raftspec": ROOT / "spec", "raftimpl": ROOT / "impl", "raftproof": ROOT}
 SIBLINGS = {"raftspec": [], "raftimpl": ["raftspec"], "raftproof": ["raftimpl", "raftspec"]}
 
+BUNDLED_FILES = {"kit.h", "kit.go", "kit.js", "Server.java", "Cargo.lock", "adapter.c", "adapter.go", "adapter.md"}
+
 
 def read_wheel(directory: Path, name: str) -> tuple[list[str], str]:
     """Return the file names and the metadata of a distribution's wheel."""
@@ -33,6 +35,9 @@ def check_release_files(name: str) -> None:
     directories = Counter(file.partition("/")[0] for file in files)
     assert directories.keys() == {name, f"{stem}.dist-info"}, f"{name} must own only its package: {directories}"
     assert f"{stem}.dist-info/licenses/LICENSE" in files, f"{name} lacks the license"
+    if name == "raftproof":
+        missing = BUNDLED_FILES - {Path(file).name for file in files}
+        assert not missing, f"{name} lacks kits, templates or documents: {missing}"
     with tarfile.open(ROOT / f"dist/{stem}.tar.gz") as sdist:
         sdist_metadata = sdist.extractfile(f"{stem}/PKG-INFO").read().decode()
     for metadata in (wheel_metadata, sdist_metadata):

@@ -5,9 +5,8 @@ enum { STEP_BYTES = 64 << 20, TABLE_BYTES = 1 << 30, BUCKETS = 1 << 16 };
 
 // The event of the step for each RequestKind.
 static const char *const EVENTS[] = {
-    "",        "",        "start",   "",        "receive", "timeout",  "heartbeat",
-    "propose", "propose", "propose", "compact", "read",    "transfer", "check_quorum",
-    "sync",    "complete", "fail",
+    "",      "",      "start",   "",     "receive",  "timeout",      "heartbeat", "propose",  "propose", "propose",
+    "other", "other", "compact", "read", "transfer", "check_quorum", "sync",      "complete", "fail",
 };
 
 typedef struct {
@@ -25,6 +24,7 @@ static const KitLibrary *library;
 
 // These survive the worker.
 static Request *begun;
+static int64_t *option_values; // in the order of library->options
 static MessageTable cluster_messages, run_messages;
 static Buffer *journal; // the cluster's requests since "begin", from which a new worker rebuilds the cluster
 
@@ -119,6 +119,9 @@ static void reset_server(TestedServer *server, int id) {
     server->host.id = id;
     server->host.first_voters = begun->servers;
     server->host.spares = begun->spares;
+    server->host.seed = begun->seed;
+    server->host.lagging_apply = begun->lagging_apply;
+    server->host.ticks = begun->ticks;
     server->host.pre_vote = begun->pre_vote;
     server->host.batch = begun->batch;
 }
@@ -128,6 +131,8 @@ static bool is_supported(RequestKind kind) {
     case DO_RUN: return library->dump;
     case DO_CHANGE: return library->change;
     case DO_CHANGE_VOTERS: return library->change_voters;
+    case DO_APPLY: return library->apply;
+    case DO_TICK: return library->tick;
     case DO_COMPACT: return library->compact;
     case DO_READ: return library->read;
     case DO_TRANSFER: return library->transfer;
@@ -192,6 +197,8 @@ static void give_input(TestedServer *server, const Request *request, const Messa
     case DO_PROPOSE: library->propose(host, request->value); break;
     case DO_CHANGE: library->change(host, request->member, request->to); break;
     case DO_CHANGE_VOTERS: library->change_voters(host, request->add, request->remove); break;
+    case DO_APPLY: library->apply(host); break;
+    case DO_TICK: library->tick(host); break;
     case DO_COMPACT: library->compact(host); break;
     case DO_READ: library->read(host, request->read); break;
     case DO_TRANSFER: library->transfer(host, request->member); break;
@@ -315,7 +322,7 @@ static bool has_effect(const TestedServer *server, const Observation *seen) {
 
 static void put_step(const TestedServer *server, const Request *request, const Observation *seen,
                      const MessageTable *messages) {
-    bool needs_effect = request->kind >= DO_TIMEOUT && request->kind <= DO_CHANGE_VOTERS;
+    bool needs_effect = request->kind >= DO_TIMEOUT && request->kind <= DO_TICK;
     if (needs_effect && !has_effect(server, seen)) return;
     open_step(server, EVENTS[request->kind], seen);
     if (request->kind == DO_DELIVER) {
@@ -399,7 +406,7 @@ static void put_key(const char *name) {
 
 void kit_dump_number(const char *name, int64_t value) {
     put_key(name);
-    kit_put_number(value < 0 ? "-" : "", value < 0 ? 0 - (uint64_t)value : (uint64_t)value);
+    kit_put_integer(value);
 }
 
 void kit_dump_bytes(const char *name, const void *bytes, size_t size) {
@@ -494,40 +501,11 @@ static void start_cluster(void) {
     has_cluster = true;
 }
 
-static void put_capability(const char *name, bool has_it) {
-    if (!has_it) return;
-    kit_put_comma();
-    kit_put_string("", name, strlen(name));
-}
-
-static void put_capabilities(void) {
-    kit_put(",\"can\":[");
-    put_capability("run", library->dump);
-    put_capability("applied", library->reports_applied);
-    put_capability("read", library->read);
-    put_capability("compact", library->compact);
-    put_capability("transfer", library->transfer);
-    put_capability("check_quorum", library->check_quorum);
-    put_capability("change", library->change);
-    put_capability("change_voters", library->change_voters);
-    put_capability("learners", library->can_have_learners);
-    put_capability("pre_vote", library->can_pre_vote);
-    put_capability("batch", library->can_batch);
-    put_capability("hears_leader", library->can_hear_leader);
-    put_capability("crash_after", library->can_crash_after);
-    put_capability("pending_writes", library->store);
-    kit_put("]");
-}
-
-static void put_header(const Request *request) {
-    const char *network = library->network ? library->network : "duplicating";
-    const char *moment = library->uses_members_when_appended ? "appended" : "applied";
-    kit_put(",\"header\":{\"format\":\"raftproof/trace/1\",\"servers\":");
-    kit_put_bytes(kit_response, request->server_list, strcspn(request->server_list, "]") + 1);
-    kit_put_string(",\"network\":", network, strlen(network));
-    kit_put_string(",\"configuration_from\":", moment, strlen(moment));
-    if (request->pending_writes) kit_put(",\"pending_writes\":true");
-    kit_put("}");
+int64_t kit_option(const char *name) {
+    for (size_t i = 0; i < kit_option_count(library); i++)
+        if (strcmp(library->options[i].name, name) == 0) return option_values[i];
+    kit_fail("kit: unknown option %s: declare it in the options of the KitLibrary", name);
+    return 0;
 }
 
 static void begin(const Request *request) {
@@ -541,11 +519,11 @@ static void begin(const Request *request) {
         return;
     }
     *begun = *request;
+    for (size_t i = 0; i < kit_option_count(library); i++)
+        option_values[i] = kit_integer_field(request->options, library->options[i].name, library->options[i].values[0]);
     journal->size = 0;
     clear_messages(&run_messages);
-    kit_put_string("{\"peer\":", library->name, strlen(library->name));
-    put_header(request);
-    put_capabilities();
+    kit_put_declarations(library, request);
     kit_put(",");
     start_cluster();
     kit_put("}");
@@ -595,14 +573,14 @@ static MessageTable new_message_table(void) {
 }
 
 int kit_main(const KitLibrary *calls) {
-    if (!(calls->name && calls->start && calls->timeout && calls->heartbeat && calls->propose && calls->receive &&
-          calls->state && calls->entry)) {
-        fputs("kit: invalid KitLibrary: expected name, start, timeout, heartbeat, propose, receive, state and entry\n",
-              stderr);
+    const char *mistake = kit_library_mistake(calls);
+    if (mistake) {
+        fprintf(stderr, "kit: invalid KitLibrary: %s\n", mistake);
         return 2;
     }
     library = calls;
     begun = (Request *)kit_shared_memory(sizeof *begun);
+    option_values = (int64_t *)kit_shared_memory(KIT_MAX_OPTIONS * sizeof *option_values);
     journal = kit_new_buffer(TABLE_BYTES);
     cluster_messages = new_message_table();
     run_messages = new_message_table();

@@ -13,6 +13,9 @@
 extern "C" {
 #endif
 
+#define KIT_VERSION "0.1.0"
+
+enum { KIT_MAX_OPTIONS = 32, KIT_MAX_OPTION_VALUES = 16 };
 enum { KIT_MAX_SERVERS = 15, KIT_MAX_DATA_BYTES = 92 };
 
 // A set of servers: server N is the bit 1 << N.
@@ -101,12 +104,28 @@ typedef struct {
     void *storage; // the adapter's own disk, if KitDisk does not fit; see kit_may_write
     int id;
     KitSet first_voters, spares;
+    uint64_t seed;      // for the library's random numbers; the kit also passes it to srand
+    bool lagging_apply; // committed entries must wait for `apply`
+    bool ticks;         // the library's own timers run, driven by `tick`
     bool pre_vote;
     size_t batch;      // the maximum number of entries in an AppendEntries; 0 without a limit
     bool hears_leader; // for the present message: the server has heard from a leader recently
     KitDisk disk;
     KitEntries applied; // the state machine: all entries that it has got
 } KitHost;
+
+// An option of the library, with the `count` values that a run may draw. The first value is the default.
+typedef struct {
+    const char *name;
+    size_t count;
+    int64_t values[KIT_MAX_OPTION_VALUES];
+} KitOption;
+
+// The library's timers, in ticks.
+typedef struct {
+    unsigned heartbeat_ticks, min_election_ticks, max_election_ticks;
+    double max_drift; // how much faster one server's clock may run than another's: 0.2 means 20%
+} KitClock;
 
 // The calls into a library. Each must let the library finish all its work. The library may refuse any input.
 typedef struct {
@@ -141,6 +160,14 @@ typedef struct {
     void (*store)(KitHost *host, void *write);   // call the kit_save_ functions, and do not tell the library
     void (*written)(KitHost *host, void *write); // tell the library that the write is on the disk
     void (*failed)(KitHost *host, void **writes, size_t count); // without this, the server stops
+
+    // With host->lagging_apply, apply the oldest committed entry that is waiting. Requires `reports_applied`.
+    void (*apply)(KitHost *host);
+    // With host->ticks, let one tick pass. Requires `clock`.
+    void (*tick)(KitHost *host);
+    KitClock clock;
+
+    KitOption options[KIT_MAX_OPTIONS]; // such as {{"max_inflight", 3, {256, 1, 2}}}; see kit_option
 } KitLibrary;
 
 // Respond to the requests on stdin until it ends; return the exit code. Start no thread before: the kit forks.
@@ -149,6 +176,9 @@ int kit_main(const KitLibrary *library);
 // Helpers
 
 KitEntry kit_entry(uint64_t term, const void *data, size_t size);
+
+// Return this run's value for one of the library's `options`.
+int64_t kit_option(const char *name);
 
 // Return zeroed memory that is valid until the end of the present input.
 void *kit_scratch(size_t size);

@@ -52,6 +52,8 @@ typedef enum {
     DO_PROPOSE,
     DO_CHANGE,
     DO_CHANGE_VOTERS,
+    DO_APPLY,
+    DO_TICK,
     DO_COMPACT,
     DO_READ,
     DO_TRANSFER,
@@ -68,24 +70,32 @@ typedef struct {
     KitChange to;
     KitSet servers, spares, add, remove;
     uint64_t message, read, seed, batch, crash_after;
-    bool crashes, hears_leader, pre_vote, pending_writes, dump;
+    bool crashes, hears_leader, pre_vote, pending_writes, lagging_apply, ticks, dump;
     char value[KIT_MAX_DATA_BYTES];
-    const char *server_list, *history, *inputs; // JSON arrays in the text of the request
+    const char *server_list, *history, *inputs, *options; // JSON values in the text of the request
 } Request;
 
 Request kit_parse_request(const char *object);
 const char *kit_first_element(const char *array); // NULL if there is none
 const char *kit_next_element(const char *element);
+int64_t kit_integer_field(const char *object, const char *name, int64_t fallback); // `object` may be NULL
 
 // The kit_put functions append to kit_response. `prefix` is JSON text, usually a comma and a key.
 void kit_put(const char *json);
 void kit_put_comma(void); // unless a list or an object has just begun
 void kit_put_number(const char *prefix, uint64_t number);
+void kit_put_integer(int64_t integer);
 void kit_put_name(const char *prefix, int server);
 void kit_put_string(const char *prefix, const char *text, size_t size);
 void kit_put_state(const KitState *state);
 void kit_put_entries(const char *prefix, KitEntries entries, size_t first, KitMembers members_before);
 void kit_put_message(const KitMessage *message, KitMembers members_before, uint64_t id);
+
+// kit_library.c: what the adapter declares
+
+const char *kit_library_mistake(const KitLibrary *library); // NULL for a valid library
+size_t kit_option_count(const KitLibrary *library);
+void kit_put_declarations(const KitLibrary *library, const Request *begin); // the response to "begin", up to its steps
 
 // kit_host.c: the calls from the library
 

@@ -3,9 +3,8 @@
 
 // In the order of their enums.
 static const char *const REQUEST_KINDS[] = {
-    "begin",   "run",    "restart",       "crash",   "deliver", "timeout",  "heartbeat",
-    "propose", "change", "change_voters", "compact", "read",    "transfer", "check_quorum",
-    "sync",    "complete", "fail",
+    "begin", "run",  "restart", "crash", "deliver",  "timeout",      "heartbeat", "propose",  "change", "change_voters",
+    "apply", "tick", "compact", "read",  "transfer", "check_quorum", "sync",      "complete", "fail",
 };
 static const char *const CHANGES[] = {"", "voter", "learner", "removed"};
 static const char *const ROLES[] = {"follower", "pre-candidate", "candidate", "leader"};
@@ -109,6 +108,9 @@ static void parse_field(Request *request, const char *key, const char *json) {
     else if (is_string(key, "seed")) request->seed = number_of(json);
     else if (is_string(key, "pre_vote")) request->pre_vote = *json == 't';
     else if (is_string(key, "pending_writes")) request->pending_writes = *json == 't';
+    else if (is_string(key, "lagging_apply")) request->lagging_apply = *json == 't';
+    else if (is_string(key, "ticks")) request->ticks = *json == 't';
+    else if (is_string(key, "options")) request->options = json;
     else if (is_string(key, "batch")) request->batch = number_of(json);
     else if (is_string(key, "servers")) {
         request->server_list = json;
@@ -132,6 +134,15 @@ Request kit_parse_request(const char *object) {
     return request;
 }
 
+int64_t kit_integer_field(const char *object, const char *name, int64_t fallback) {
+    for (const char *key = kit_first_element(object); key;) {
+        const char *json = skip_separators(skip_value(key));
+        if (is_string(key, name)) return strtoll(json, NULL, 10);
+        key = kit_next_element(json);
+    }
+    return fallback;
+}
+
 // Responses. printf would take most of the adapter's time.
 
 void kit_put(const char *json) { kit_put_bytes(kit_response, json, strlen(json)); }
@@ -150,6 +161,10 @@ void kit_put_number(const char *prefix, uint64_t number) {
     } while (number);
     kit_put(prefix);
     kit_put_bytes(kit_response, digits + start, sizeof digits - start);
+}
+
+void kit_put_integer(int64_t integer) {
+    kit_put_number(integer < 0 ? "-" : "", integer < 0 ? 0 - (uint64_t)integer : (uint64_t)integer);
 }
 
 void kit_put_name(const char *prefix, int server) {

@@ -12,6 +12,8 @@ import java.util.function.BiFunction;
  * the hash of a server's state for explorations. Extend {@link Server}, and call {@link #serve}.
  */
 final class Cluster {
+    static final String KIT_VERSION = "0.1.0";
+
     /**
      * @param name the library and its version, for reports
      * @param network "duplicating", "unordered" or "fifo"
@@ -19,17 +21,38 @@ final class Cluster {
      * @param can "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", and optional methods of Server
      * @param leftOut the fields that the hash leaves out, each as "Class.field": statistics, loggers, random timeouts
      * @param server returns a server with this name and an empty disk
+     * @param options see {@link #withOption}
+     * @param clock the library's timers, which the capability "tick" requires; otherwise null
      */
     record Library(
             String name, String network, String configurationFrom, List<String> can, List<String> leftOut,
-            BiFunction<Cluster, String, Server> server) {}
+            BiFunction<Cluster, String, Server> server, Map<String, long[]> options, Clock clock) {
+        Library(String name, String network, String configurationFrom, List<String> can, List<String> leftOut,
+                BiFunction<Cluster, String, Server> server) {
+            this(name, network, configurationFrom, can, leftOut, server, Map.of(), null);
+        }
+
+        /** Declares an option with the values that a run may draw, the default first. Include tiny limits. */
+        Library withOption(String option, long... values) {
+            var extended = new LinkedHashMap<>(options);
+            extended.put(option, values);
+            return new Library(name, network, configurationFrom, can, leftOut, server, extended, clock);
+        }
+
+        Library withClock(Clock timers) {
+            return new Library(name, network, configurationFrom, can, leftOut, server, options, timers);
+        }
+    }
+
+    /** @param maxDrift how much faster one server's clock may run than another's: 0.2 means 20% */
+    record Clock(int heartbeatTicks, int minElectionTicks, int maxElectionTicks, double maxDrift) {}
 
     record Request(
             @SerializedName("do") String action, List<String> servers, List<String> spares, String server, String value,
-            String member, String to, String read, int message, int batch, @SerializedName("pre_vote") boolean preVote,
-            @SerializedName("hears_leader") boolean hearsLeader, @SerializedName("crash_after") Integer crashAfter,
-            @SerializedName("pending_writes") boolean pendingWrites,
-            List<String> add, List<String> remove, List<Request> history, List<Request> inputs, boolean dump) {}
+            String member, String to, String read, int message, int batch, boolean preVote, boolean hearsLeader,
+            Integer crashAfter, boolean pendingWrites, boolean laggingApply, boolean ticks, long seed,
+            Map<String, Long> options, List<String> add, List<String> remove, List<Request> history,
+            List<Request> inputs, boolean dump) {}
 
     /** A message as the judge sees it and as the library does. The sender's log has the entries of a snapshot. */
     record Envelope(Json shown, Object message, List<Json> senderLog) {}
@@ -56,7 +79,8 @@ final class Cluster {
 
     /** Responds to the requests on stdin, until it ends. The library's own output goes to stderr. */
     void serve() throws Exception {
-        var gson = new GsonBuilder().serializeNulls().create();
+        var gson = new GsonBuilder().serializeNulls()
+                .setFieldNamingPolicy(FieldNamingPolicy.LOWER_CASE_WITH_UNDERSCORES).create();
         var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         var output = new PrintStream(new BufferedOutputStream(new FileOutputStream(FileDescriptor.out)));
         System.setOut(System.err);
@@ -72,6 +96,13 @@ final class Cluster {
     Path folder() throws IOException {
         if (folder == null) folder = Files.createTempDirectory("raft-adapter");
         return folder;
+    }
+
+    /** Returns this run's value for a declared option. */
+    long option(String name) {
+        var values = library.options().get(name);
+        if (values == null) throw new IllegalArgumentException("unknown option " + name + ": call Library.withOption");
+        return begun.options() == null ? values[0] : begun.options().getOrDefault(name, values[0]);
     }
 
     Envelope message(int id) {
@@ -128,7 +159,8 @@ final class Cluster {
         var header = Json.of("format", "raftproof/trace/1", "servers", founders)
                 .with("network", library.network(), "configuration_from", library.configurationFrom());
         if (request.pendingWrites()) header.put("pending_writes", true);
-        return Json.of("peer", library.name(), "header", header, "can", library.can(), "steps", steps);
+        return Json.of("peer", library.name(), "header", header, "can", library.can(), "steps", steps)
+                .with("kit", "java " + KIT_VERSION, "options", library.options(), "clock", library.clock());
     }
 
     /** Leads a new server through a history and some inputs. Returns the results of the inputs, up to a failure. */

@@ -69,6 +69,12 @@ abstract class Server {
     /** The capability "check_quorum": no quorum has answered for an election timeout. */
     void checkQuorum() throws Exception {}
 
+    /** With begun.laggingApply(), applies the oldest committed entry that is waiting. This needs "applied". */
+    void apply() throws Exception {}
+
+    /** With begun.ticks(), lets one tick pass. This needs {@link Cluster.Library#withClock}. */
+    void tick() throws Exception {}
+
     // The capability "pending_writes", for a library whose writes complete later. Pass each to beginWrite.
 
     /** What would survive a crash now. The log begins at index 1. */
@@ -209,6 +215,8 @@ abstract class Server {
             case "read" -> step("read", () -> read(read));
             case "transfer" -> step("transfer", () -> transfer(request.member()));
             case "check_quorum" -> step("check_quorum", this::checkQuorum);
+            case "apply" -> step("other", this::apply);
+            case "tick" -> step("other", this::tick);
             case "sync" -> step("sync", () -> store(writes.get(stored++)));
             case "complete" -> step("complete", this::completeWrite);
             case "fail" -> step("fail", this::failWrites);

@@ -1,7 +1,7 @@
 // An adapter for `raftproof judge adapter`, with all capabilities. Change the places marked LIBRARY.
-// The kit's README.md and kit.h explain its functions, and docs/guides/adapter.md the judge.
+// The kit's README.md and kit.h explain its functions, and `raftproof docs guides/adapter` the judge.
 //
-//     cc -O2 -o adapter -I ../../kits/c *.c ../../kits/c/*.c
+//     cc -O2 -o adapter -I kit *.c kit/*.c
 //     raftproof judge adapter ./adapter
 
 #include <string.h>

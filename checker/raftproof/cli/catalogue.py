@@ -25,7 +25,10 @@ class Command(NamedTuple):
 
 
 USES = {
-    "Start here": (Command("demo", "demo.demo", "Check, prove and judge, in under a minute"),),
+    "Start here": (
+        Command("demo", "demo.demo", "Check, prove and judge, in under a minute"),
+        Command("docs", "docs.docs", "Print the documentation"),
+    ),
     "Check Raft, or your changes to its rules": (
         Command("check", "check.command.check", "Explore every behaviour of small clusters"),
         Command("simulate", "simulate.simulate", "Check random behaviours of a large cluster"),
@@ -51,6 +54,7 @@ USES = {
         ),
         Command("judge trace", "judge.trace.trace", "Check the recorded steps of a cluster against the specification"),
         Command("judge adapter", "judge.adapter.adapter", "Drive an implementation through faults, and list its bugs"),
+        Command("new adapter", "new.adapter", "Write an adapter project for your library"),
         Command("judge lab", "judge.threads.lab", "Find the bugs in a solution of the MIT 6.824 / 6.5840 lab"),
         Command("judge threads", "judge.threads.threads", "Find the races in any Go Raft with goroutines and locks"),
     ),
@@ -86,6 +90,7 @@ GROUPS = {
       3  inconclusive: a limit was reached, or the recording has too little data
       5  deviates: some steps are not in the specification, but no property is violated
     """,
+    "new": "Write a new project.",
     "snapshot": """Verify a backup, or begin a new cluster with it.
 
     To take a backup of a running cluster, use `etcdctl snapshot save FILE`.
@@ -109,6 +114,7 @@ OTHER_WORDS = {
     "inspect": "data inspect",
     "salvage": "data salvage",
     "repair": "data salvage",
+    "init": "new adapter",
     "run": "cluster",
 }
 """Words that users may try as commands, and the command to suggest for each."""

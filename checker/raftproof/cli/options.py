@@ -45,7 +45,7 @@ CandidatesOption = Annotated[
 MutantOption = Annotated[
     str | None, SUBJECT.option("NAME", "Use a variant with a known bug; `raftproof mutants --list` lists them.")
 ]
-MODEL_HELP = "FILE.py with SYSTEM and PROPERTIES; FILE.py:NAME for another system. See docs/guides/protocols.md."
+MODEL_HELP = "FILE.py with SYSTEM and PROPERTIES; FILE.py:NAME for another. See `raftproof docs guides/protocols`."
 SetOption = Annotated[
     list[str] | None, SUBJECT.option("NAME=VALUE", "Change a constant of MODEL, such as N=4. Repeatable.", "--set")
 ]

@@ -78,7 +78,7 @@ def simulate(
       raftproof simulate --crash-points --forwarding --max-seconds 60
       raftproof simulate --servers 3 --changes 10 --spares 3 --learners --pre-vote
       raftproof simulate --mutant truncate-always --seed 1 --save found
-      raftproof simulate examples/paxos.py:WRONG
+      raftproof simulate my_model.py:WRONG
     """
     seed = o.seed_or_random(seed)
     if walks is None:

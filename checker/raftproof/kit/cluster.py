@@ -9,6 +9,7 @@ import msgspec
 
 from raftproof.kit.dump import Dumper, hash_of
 from raftproof.kit.server import Host, Json, Sent, Server
+from raftproof.version import __version__
 
 ARGUMENTS: Mapping[str, tuple[str, ...]] = {
     "timeout": (),
@@ -290,6 +291,7 @@ class Cluster:
         declared = {"options": dict(server.declared_options), "clock": dict(server.declared_clock)}
         return {
             "peer": self.name,
+            "kit": f"python {__version__}",
             **{name: value for name, value in declared.items() if value},
             "header": header | ({"pending_writes": True} if request.get("pending_writes") else {}),
             "can": [*can, "pending_writes"] if hasattr(server, "store") else can,

@@ -134,7 +134,8 @@ def build_simulation(folder: Path, directory: Path) -> Program:
     folder = require_folder(folder)
     if not any(b'"raftproof/simulation"' in file.read_bytes() for file in folder.glob("*.go") if file.is_file()):
         raise UsageError(
-            f'no file in {folder} imports "raftproof/simulation": see docs/guides/threads.md, or use `judge lab`'
+            f'no file in {folder} imports "raftproof/simulation": see `raftproof docs guides/threads`, '
+            "or use `judge lab`"
         )
     program = directory / "simulation"
     simulation_overlay().go(folder, "build", "-buildmode=exe", "-ldflags=-w", "-o", str(program))

@@ -1,5 +1,6 @@
 """The help of the program, and its suggestions for typos."""
 
+import re
 import shlex
 
 import pytest
@@ -32,6 +33,15 @@ def test_a_missing_command_prints_the_help_and_fails(group: str, capsys: Capture
     assert run(group.split(), capsys) == (2, help_text, "")
     for name in COMMANDS:
         assert (f"\n  {name}  " in help_text) == name.startswith(group)
+
+
+@pytest.mark.parametrize("name", [*GROUPS, *COMMANDS])
+def test_the_help_refers_only_to_what_is_installed(name: str, capsys: Capture) -> None:
+    _, out, _ = run([*name.split(), "-h"], capsys)
+    assert re.findall(r"\b(?:docs|adapters|examples|tests)/\S+", out) == []
+    for page in re.findall(r"`raftproof\s+docs\s+(\S+)`", out):
+        assert run(["docs", page], capsys)[1].startswith("# ")
+        assert f"\n{page} " in run(["docs"], capsys)[1]
 
 
 def test_commands_are_grouped_by_use(capsys: Capture) -> None:
@@ -84,6 +94,8 @@ def test_the_examples_use_options_that_exist(name: str, capsys: Capture) -> None
         ("judge history x --format jepson", "unknown format 'jepson': did you mean 'jepsen'?"),
         ("judge history x --model list_append", "unknown model 'list_append': did you mean 'list-append'?"),
         ("spec --format tla+", "unknown format 'tla+': did you mean 'tla'?"),
+        ("docs guide/adapter", "unknown page 'guide/adapter': did you mean 'guides/adapter'?"),
+        ("new adapter --language rusty x", "unknown language 'rusty': did you mean 'rust'?"),
         ("prove quorums", "unknown proof 'quorums': did you mean 'quorum'?"),
     ],
 )

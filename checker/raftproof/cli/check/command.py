@@ -143,8 +143,8 @@ def check(
     Examples:
       raftproof check
       raftproof check --rules my_rules:MyRaft
-      raftproof check examples/peterson.py
-      raftproof check examples/textbook/token_ring.py --set N=4
+      raftproof check my_model.py
+      raftproof check my_model.py --set N=4
       raftproof check --mutant vote-for-whoever-asks-first --property leader-completeness --save found
       raftproof check --servers 5 --max-seconds 60
       raftproof check --servers 2 --network fifo

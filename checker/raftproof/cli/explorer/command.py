@@ -33,7 +33,7 @@ DEFAULT_BOUNDS: dict[str, Any] = {"crashes": 1}
 PAGE = o.OptionGroup("Page")
 
 FILE = typer.Argument(metavar="[FILE]", help="A counterexample, a schedule of `judge adapter`, a trace, or MODEL.py.")
-ADAPTER = o.SUBJECT.option("COMMAND", "Use the library behind this adapter; see docs/guides/adapter.md.")
+ADAPTER = o.SUBJECT.option("COMMAND", "Use the library behind this adapter; see `raftproof docs guides/adapter`.")
 AT = PAGE.option("ADDRESS", "Begin at this address of the page (after #), or at this step of a trace.")
 HTML = PAGE.option("FILE", "Write the behaviour as an HTML file, and start no server.", "--html")
 
@@ -66,7 +66,7 @@ def explorer(
       raftproof explorer --servers 5 --terms 4 --mutant commit-old-terms
       raftproof explorer found/count-old-votes-election-safety.json
       raftproof explorer --adapter ./adapter --terms 3
-      raftproof explorer examples/peterson.py
+      raftproof explorer my_model.py
       raftproof explorer cluster.jsonl --html cluster.html
     """
     require_writable(html_file)

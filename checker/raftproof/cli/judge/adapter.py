@@ -33,7 +33,10 @@ REFERENCE_ADAPTER = "raftproof.adapter.reference"
 
 SINGLE = o.OptionGroup("One exploration instead (so does any bound below)")
 
-COMMAND = typer.Argument(metavar="COMMAND", help="The command that starts the adapter; see docs/guides/adapter.md.")
+COMMAND = typer.Argument(
+    metavar="COMMAND",
+    help="The command that starts the adapter; see `raftproof new adapter` and `raftproof docs guides/adapter`.",
+)
 RULES = SUITE.option("MODULE:CLASS", "Instead of COMMAND: judge your subclass of Raft, such as my_rules:MyRaft.")
 EFFORT = SUITE.option("FACTOR", "Multiply the budget, such as by 0.1 or 10. It counts requests, not seconds.")
 ONLY = SUITE.option("METHOD", f"Use only this method (repeatable): {', '.join(METHODS)}.")

@@ -31,7 +31,7 @@ COURSE = o.OptionGroup("The course's own tests instead")
 
 LAB_FOLDER = typer.Argument(metavar="FOLDER", help="The folder with raft.go, or the root of the course.")
 MAIN_FOLDER = typer.Argument(
-    metavar="FOLDER", help="A main package that calls simulation.Main; see docs/guides/threads.md."
+    metavar="FOLDER", help="A main package that calls simulation.Main; see `raftproof docs guides/threads`."
 )
 PART = SUITE.option("A|B|C|D", "Test only up to this part: A elections, B log, C persistence, D snapshots.")
 RUN_COURSE = COURSE.flag("Run them in virtual time, with many seeds.", "--course")
@@ -76,7 +76,7 @@ def lab(
     messages, crashes and snapshots, and pauses goroutines at their locks. It writes nothing into the folder.
 
     Each finding is repeated, shrunk to a few faults, and told with files and lines. This takes about a minute on two
-    cores, and needs Go 1.26 or 1.27. docs/tutorials/lab.md explains the findings.
+    cores, and needs Go 1.26 or 1.27. `raftproof docs tutorials/lab` explains the findings.
 
     Exit codes:
       0  accept: no finding in these runs
@@ -140,8 +140,8 @@ def threads(
       3  inconclusive: Ctrl-C, a limit, or a run that does not repeat
 
     Examples:
-      raftproof judge threads adapters/templates/go_threads
-      raftproof judge threads adapters/hashicorp_raft --effort 5 --save found
+      raftproof judge threads my_raft
+      raftproof judge threads my_raft --effort 5 --save found
       raftproof judge threads my_raft --replay found/finding-1-state-machine-safety.json --log
     """
     prepare(context, save, replay, json, junit, is_log_valid=replay is not None or not log)

@@ -15,7 +15,9 @@ from raftproof.oracle.trace.formats import FORMATS
 from raftproof.oracle.trace.guards import allowed_guards
 
 FILE = typer.Argument(metavar="FILE", help='The trace, plain or gzipped; "-" reads stdin.')
-FORMAT = JUDGING.option("FORMAT", "raftproof (see docs/reference/traces.md), or etcd (the traces of etcd's raft).")
+FORMAT = JUDGING.option(
+    "FORMAT", "raftproof (see `raftproof docs reference/traces`), or etcd (the traces of etcd's raft)."
+)
 STRICT = JUDGING.flag("Reject the first deviation that --allow does not name.", "--strict")
 
 

@@ -302,7 +302,7 @@ def advice(result: PlanResult, has_plan: bool) -> Iterator[str]:
     start, end = result.start, result.end
     running = {*start.voters} - {*start.down}
     if start.down and not all(each.is_quorum(running) for each in start.usable_quorums.values()):
-        yield "No change can be committed without a quorum. Bring servers back, or see docs/guides/recover.md."
+        yield "No change can be committed without a quorum. Bring servers back, or see `raftproof docs guides/recover`."
     elif kept := [server for server in end.voters if server in start.down]:
         yield f"This change keeps a server that is down. Consider --replace {kept[0]} first."
     elif not has_plan and result.has_no_order and start.zones:

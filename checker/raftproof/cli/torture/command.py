@@ -60,7 +60,7 @@ def torture(
     the library then suffer lasting faults and interrupted recoveries. The same seed gives the same run, to the byte. A
     violation is repeated with as few faults as possible.
 
-    docs/guides/torture.md lists all faults and checks.
+    `raftproof docs guides/torture` lists all faults and checks.
 
     Exit codes:
       0  not violated, which proves nothing

@@ -184,6 +184,6 @@ def allowed_guards(names: Collection[str]) -> frozenset[str]:
         elif name in ACTIONS or name in HARMLESS:
             allowed.update(HARMLESS.get(name, ()))
         else:
-            advice = "docs/reference/guards.md lists the names for --allow"
+            advice = "`raftproof docs reference/guards` lists the names for --allow"
             raise unknown_name("guard or action", name, [*GUARDS, *ACTIONS], advice)
     return frozenset(allowed)

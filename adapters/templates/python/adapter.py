@@ -1,0 +1,86 @@
+"""An adapter for raftproof. Replace the tiny Raft of raft.py with your library.
+
+raftproof judge adapter "python adapter.py"
+"""
+
+from collections.abc import Sequence
+from typing import ClassVar
+
+from raft import Durable, Entry, Message, Raft
+
+from raftproof.kit import Cluster, Host, Json, Server, serve
+
+
+class Adapter(Server):
+    """One server of the library, with its disk."""
+
+    can = ("run", "crash_after", "batch")
+    # LIBRARY: its options, each with the default first. Include the smallest limits that it allows.
+    declared_options: ClassVar = {"max_entries": (64, 1, 2)}
+    # LIBRARY: the fields on which no step depends, such as "Raft.logger" or "Raft.random_timeout".
+    left_out = ()
+
+    def __init__(self, host: Host) -> None:
+        super().__init__(host)
+        self.disk = Durable()
+
+    # LIBRARY: its storage. Copy mutable data: the disk must not share memory with the server.
+    def save(self, durable: Durable) -> None:
+        if self.host.may_write():
+            self.disk = durable
+
+    # LIBRARY: its transport. Copy the message if it is mutable.
+    def send(self, to: str, message: Message) -> None:
+        self.host.send(to, message)
+
+    # LIBRARY: create a server from its disk alone.
+    def start(self) -> None:
+        host = self.host
+        self.raft = Raft(host.name, host.first_members, host.batch or host.options["max_entries"], self.disk, self)
+
+    def crash(self) -> None:
+        del self.raft
+
+    # LIBRARY: give it each input, and let it finish all its work.
+    def timeout(self) -> None:
+        self.raft.timeout()
+
+    def heartbeat(self) -> None:
+        self.raft.heartbeat()
+
+    def propose(self, value: str) -> None:
+        self.raft.propose(value)
+
+    def receive(self, sender: str, message: Message) -> None:
+        self.raft.receive(sender, message)
+
+    # LIBRARY: read the state and the log of the running server.
+    def state(self) -> Json:
+        raft = self.raft
+        return {"term": raft.term, "vote": raft.vote, "role": raft.role, "commit": raft.commit, "last": len(raft.log)}
+
+    def log(self) -> list[Json]:
+        return describe_entries(self.raft.log)
+
+    # LIBRARY: translate its messages and entries.
+    def describe(self, message: Message) -> Json:
+        fields = {
+            "RequestVote": {"last_index": message.position, "last_term": message.position_term},
+            "RequestVoteResponse": {"granted": message.ok},
+            "AppendEntries": {
+                "prev_index": message.position,
+                "prev_term": message.position_term,
+                "entries": describe_entries(message.entries),
+                "commit": message.commit,
+            },
+            "AppendEntriesResponse": {"success": message.ok, "index": message.position if message.ok else 0},
+        }
+        return {"type": message.type, "term": message.term, **fields[message.type]}
+
+
+def describe_entries(entries: Sequence[Entry]) -> list[Json]:
+    return [{"term": entry.term, "data": entry.data} for entry in entries]
+
+
+if __name__ == "__main__":
+    serve(Cluster("tiny Raft in Python", Adapter))

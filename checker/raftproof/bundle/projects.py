@@ -1,0 +1,121 @@
+"""Write an adapter project: a template, a copy of its kit, a README and a CI job."""
+
+from pathlib import Path
+from string import Template
+from typing import NamedTuple
+
+from raftproof.bundle.sources import ROOT, find_sources
+from raftproof.errors import UsageError
+from raftproof.version import __version__
+
+
+class ProjectLanguage(NamedTuple):
+    """How to build and judge the template for one language."""
+
+    kit: str | None
+    """The directory in adapters/kits. The Python kit is not copied, because it is the package `raftproof.kit`."""
+    adapter_file: str
+    needs: str
+    build: str
+    judge_arguments: str
+    build_products: str
+    """The pattern for .gitignore."""
+    ci_setup: str = ""
+    """A step of a GitHub workflow that installs the toolchain, unless the runner's default is suitable."""
+
+    @property
+    def judge(self) -> str:
+        return f"raftproof judge adapter {self.judge_arguments}"
+
+
+LANGUAGES = {
+    "go": ProjectLanguage(
+        kit="go",
+        adapter_file="adapter.go",
+        needs="Go 1.22 or later",
+        build="go build",
+        judge_arguments="./adapter",
+        build_products="/adapter",
+        ci_setup="{uses: actions/setup-go@v5, with: {go-version: stable}}",
+    ),
+    "rust": ProjectLanguage(
+        kit="rust",
+        adapter_file="src/main.rs",
+        needs="Rust and Cargo",
+        build="cargo build",
+        judge_arguments="target/debug/adapter",
+        build_products="/target/",
+    ),
+    "c": ProjectLanguage(
+        kit="c",
+        adapter_file="adapter.c",
+        needs="a C11 compiler on a POSIX system",
+        build="cc -O2 -o adapter -I kit *.c kit/*.c",
+        judge_arguments="./adapter",
+        build_products="/adapter",
+    ),
+    "java": ProjectLanguage(
+        kit="java",
+        adapter_file="Adapter.java",
+        needs="Maven, and Java 17 or later",
+        build="mvn -q",
+        judge_arguments='"java -cp target/classes:target/dependency/* Adapter"',
+        build_products="/target/",
+        ci_setup="{uses: actions/setup-java@v4, with: {distribution: temurin, java-version: 17}}",
+    ),
+    "javascript": ProjectLanguage(
+        kit="js",
+        adapter_file="adapter.js",
+        needs="Node.js 20 or later",
+        build="npm install",
+        judge_arguments='"node adapter.js"',
+        build_products="/node_modules/",
+        ci_setup="{uses: actions/setup-node@v4, with: {node-version: 20}}",
+    ),
+    "python": ProjectLanguage(
+        kit=None,
+        adapter_file="adapter.py",
+        needs="an active Python environment in which raftproof is installed, because the adapter imports it",
+        build="pip install -r requirements.txt",
+        judge_arguments='"python adapter.py"',
+        build_products="__pycache__/",
+    ),
+}
+"""The languages, each under the name of its directory in adapters/templates."""
+
+COPIED_KIT = f"""\
+`kit/` is a copy of the kit from raftproof {__version__}, so do not edit it. After you upgrade raftproof, write a new
+project into a temporary directory, and replace `kit/` with the new copy."""
+
+IMPORTED_KIT = f"The kit is the package `raftproof.kit`. This project was written for raftproof {__version__}."
+
+
+def write_project(language: str, directory: Path) -> None:
+    """Write a project for one of `LANGUAGES`. Raises UsageError unless the directory is new or empty."""
+    if directory.exists() and (not directory.is_dir() or any(path.name != ".git" for path in directory.iterdir())):
+        raise UsageError(f"cannot write a project to {directory}: expected a new or empty directory")
+    for name, text in render_project(language).items():
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_text(text, encoding="utf-8")
+
+
+def render_project(name: str) -> dict[Path, str]:
+    """Return the text of each file, by its path within the project."""
+    language = LANGUAGES[name]
+    files = read_sources(ROOT / "adapters/templates" / name)
+    if language.kit:
+        files |= {"kit" / path: text for path, text in read_sources(ROOT / "adapters/kits" / language.kit).items()}
+    values = language._asdict() | {
+        "version": __version__,
+        "judge": language.judge,
+        "kit": COPIED_KIT if language.kit else IMPORTED_KIT,
+        "ci_setup": f"\n      - {language.ci_setup}" if language.ci_setup else "",
+    }
+    for path in (Path("README.md"), Path(".github/workflows/raftproof.yml")):
+        template = Path(__file__).with_name(f"{path.name}.in").read_text(encoding="utf-8")
+        files[path] = Template(template).substitute(values)
+    return files | {Path(".gitignore"): f"{language.build_products}\n/found/\n/raftproof.xml\n"}
+
+
+def read_sources(directory: Path) -> dict[Path, str]:
+    return {path.relative_to(directory): path.read_text(encoding="utf-8") for path in find_sources(directory)}

@@ -1,0 +1,34 @@
+"""`raftproof new adapter`: write a project from which to judge another Raft library."""
+
+import shlex
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from raftproof.bundle.projects import LANGUAGES, write_project
+from raftproof.cli import options as o
+from raftproof.cli.exits import SUCCESS
+
+DIRECTORY = typer.Argument(metavar="DIR", help="A new or empty directory for the project.")
+LANGUAGE = o.OUTPUT.option("NAME", f"The library's language: {', '.join(LANGUAGES)}. For C++, use c.")
+
+
+def adapter(directory: Annotated[Path, DIRECTORY], language: Annotated[str, LANGUAGE]) -> int:
+    """Write an adapter project, through which `judge adapter` can drive your Raft library.
+
+    The project contains a tiny Raft, so it builds and is accepted as it is. It comes with the kit that implements the
+    adapter protocol, a sample CI job, and a README that explains how to put your library in.
+
+    Examples:
+      raftproof new adapter --language go my_adapter
+    """
+    name = o.one_of("language", language.lower(), LANGUAGES)
+    write_project(name, directory)
+    project = LANGUAGES[name]
+    typer.echo(
+        f"Wrote an adapter project to {directory}. To try it, you need {project.needs}:\n\n"
+        f"  cd {shlex.quote(str(directory))}\n  {project.build}\n  {project.judge} --only self-check\n\n"
+        "README.md explains how to put your library in."
+    )
+    return SUCCESS

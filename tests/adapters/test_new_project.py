@@ -1,0 +1,69 @@
+"""`raftproof new adapter` writes projects that work without a clone."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+from zipfile import ZipFile
+
+import pytest
+import yaml
+
+from adapters.toolchains import BUILD
+from raftproof.bundle.projects import LANGUAGES, render_project
+from raftproof.cli.main import main
+from tests.conftest import ROOT
+from tests.support import toolchains
+
+
+def new_project(language: str, directory: Path) -> int:
+    return main(["new", "adapter", "--language", language, str(directory)])
+
+
+def ci_commands(project: Path) -> dict[str, str]:
+    workflow = yaml.safe_load((project / ".github/workflows/raftproof.yml").read_text())
+    return {step["name"]: step["run"] for step in workflow["jobs"]["judge"]["steps"] if "run" in step}
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_project_refers_to_nothing_outside_it(language: str, tmp_path: Path) -> None:
+    assert new_project(language, tmp_path) == 0
+    assert "LIBRARY" in (tmp_path / LANGUAGES[language].adapter_file).read_text()
+    assert ci_commands(tmp_path)["Build"] in (tmp_path / "README.md").read_text()
+    assert (tmp_path / "kit").is_dir() == (language != "python")
+    assert [path for path in tmp_path.rglob("*") if path.is_file() and "../../" in path.read_text()] == []
+
+
+@pytest.mark.parametrize("target", [".", "README.md", "README.md/below"])
+def test_nothing_is_overwritten(target: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "README.md").write_text("mine")
+    assert new_project("go", tmp_path / target) == 2
+    assert capsys.readouterr().err.count("\n") == 1
+    assert [path.read_text() for path in tmp_path.iterdir()] == ["mine"]
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_the_ci_job_builds_and_accepts_a_project(language: str, tmp_path: Path) -> None:
+    toolchains.adapter(f"templates/{language}")  # skips the test without the toolchain
+    new_project(language, tmp_path)
+    if language == "rust":
+        (tmp_path / "target").symlink_to(BUILD / "cargo")  # reuses the compiled dependencies
+    commands = ci_commands(tmp_path)
+    environment = os.environ | {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+    script = f"{commands['Build']} && {commands['Judge']} --only scripts --workers 1"
+    subprocess.run(script, shell=True, cwd=tmp_path, env=environment, check=True)
+    assert (tmp_path / "found/report.html").exists()
+
+
+@pytest.mark.thorough
+def test_a_wheel_writes_the_same_projects_as_the_clone(tmp_path: Path) -> None:
+    pytest.importorskip("hatchling")
+    subprocess.run([sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", tmp_path], cwd=ROOT, check=True)
+    with ZipFile(next(tmp_path.glob("*.whl"))) as wheel:
+        wheel.extractall(tmp_path)
+    for language in LANGUAGES:
+        command = [sys.executable, "-m", "raftproof", "new", "adapter", "--language", language, language]
+        subprocess.run(command, cwd=tmp_path, check=True)
+        for path, text in render_project(language).items():
+            assert (tmp_path / language / path).read_text(encoding="utf-8") == text
