@@ -14,24 +14,35 @@ import (
 	"raftproof/kit"
 )
 
-// No step depends on these fields. Followers are never ticked, and electionElapsed is set before it is read.
+// No step of an exploration depends on these fields: followers are not ticked there, and electionElapsed is set before
+// it is read. The configuration never changes.
 var leftOut = []string{
 	"raft.logger", "raftLog.logger", "unstable.logger", "MemoryStorage.callStats",
-	"raft.randomizedElectionTimeout", "raft.electionElapsed",
+	"raft.randomizedElectionTimeout", "raft.electionElapsed", "server.config", "adapter.workarounds",
 }
 
-func library(chosen settings, injected fault, moreLeftOut []string) kit.Library[pb.Message] {
-	can := []string{"run", "applied", "pre_vote", "batch", "change", "learners", "compact", "read", "transfer"}
-	if chosen.checkQuorum {
+// workarounds are ways in which an application can avoid the library's known bugs.
+type workarounds struct{ holdsVoteRequests, refusesEarlyReads, dropsRepeatedReads, refusesDemotions bool }
+
+func library(config raft.Config, chosen workarounds, injected fault, moreLeftOut []string) kit.Library[raftMessage] {
+	can := []string{
+		"run", "applied", "pre_vote", "batch", "change", "change_voters", "learners", "compact", "read", "transfer",
+		"apply", "tick",
+	}
+	if config.CheckQuorum {
 		can = append(can, "check_quorum", "hears_leader")
 	}
-	if chosen.asyncWrites {
+	if config.AsyncStorageWrites {
 		can = append(can, "pending_writes")
 	}
-	return kit.Library[pb.Message]{
-		Name: nameOf(chosen), Can: can, LeftOut: slices.Concat(leftOut, moreLeftOut),
+	return kit.Library[raftMessage]{
+		Name: nameOf(config, chosen), Can: can, Options: options, Clock: &clock,
+		LeftOut: slices.Concat(leftOut, moreLeftOut),
 		Essence: map[string]func(reflect.Value) any{"Inflights": usedInflights},
-		New:     func(host *kit.Host[pb.Message]) kit.Server[pb.Message] { return newAdapter(host, chosen, injected) },
+		New: func(host *kit.Host[raftMessage]) kit.Server[raftMessage] {
+			s := &server{id: host.ID, config: configFor(host, config), fault: injected, disk: newDisk(host.FirstMembers)}
+			return &adapter{server: s, workarounds: chosen, host: host}
+		},
 	}
 }
 
@@ -54,7 +65,7 @@ func usedInflights(ring reflect.Value) any {
 }
 
 // nameOf names the library, its version and the options that are set.
-func nameOf(chosen settings) string {
+func nameOf(config raft.Config, chosen workarounds) string {
 	name := "etcd raft"
 	info, _ := debug.ReadBuildInfo()
 	for _, module := range info.Deps {
@@ -62,93 +73,126 @@ func nameOf(chosen settings) string {
 			name += " " + module.Version
 		}
 	}
-	if chosen.preVote {
-		name += ", PreVote"
+	mention := func(isSet bool, title string) {
+		if isSet {
+			name += ", " + title
+		}
 	}
-	if chosen.checkQuorum {
-		name += ", CheckQuorum"
-	}
-	if chosen.stepDownOnRemoval {
-		name += ", StepDownOnRemoval"
-	}
-	if chosen.asyncWrites {
-		name += ", AsyncStorageWrites"
-	}
-	if chosen.holdsVoteRequests {
-		name += ", vote requests held"
-	}
-	if chosen.refusesEarlyReads {
-		name += ", early reads refused"
-	}
+	mention(config.PreVote, "PreVote")
+	mention(config.CheckQuorum, "CheckQuorum")
+	mention(config.StepDownOnRemoval, "StepDownOnRemoval")
+	mention(config.AsyncStorageWrites, "AsyncStorageWrites")
+	mention(config.ReadOnlyOption == raft.ReadOnlyLeaseBased, "ReadOnlyLeaseBased")
+	mention(chosen.holdsVoteRequests, "vote requests held")
+	mention(chosen.refusesEarlyReads, "early reads refused")
+	mention(chosen.dropsRepeatedReads, "repeated reads dropped")
+	mention(chosen.refusesDemotions, "demotions refused")
 	return name
 }
 
 // An adapter is a server for raftproof. Its state machine is the list of its entries, and so is a snapshot.
 type adapter struct {
 	*server
-	host    *kit.Host[pb.Message]
-	machine []kit.Entry
-	reads   map[string]uint64 // confirmed, and waiting until this index is applied
-	log     []kit.Entry       // in memory: with the entries of all pending writes
+	workarounds
+	memory
+	host *kit.Host[raftMessage]
+}
 
+// memory is the part of the application's state that a crash erases.
+type memory struct {
+	machine          []kit.Entry
+	log              []kit.Entry       // includes the entries of all pending writes
+	reads            map[string]uint64 // confirmed, and waiting until this index is applied
+	unapplied        []raftMessage     // batches of committed entries that wait for Apply
+	silent           []kit.ID          // with report_unreachable: the followers that have sent nothing since the last heartbeat
+	seenReads        map[string]bool   // with -drop-repeated-reads: the forwarded reads that have arrived
 	pendingSnapshots int
 }
 
-func newAdapter(host *kit.Host[pb.Message], chosen settings, injected fault) *adapter {
-	chosen.preVote = chosen.preVote || host.PreVote
-	if host.Batch == 1 { // The library limits bytes, not entries. Only this limit can be said in both.
-		chosen.maxSizePerMessage = 0
-	}
-	a := &adapter{host: host}
-	disk := newDisk(pb.ConfState{Voters: host.FirstMembers})
-	a.server = &server{id: host.ID, settings: chosen, fault: injected, disk: disk, observe: a.observeReady}
-	return a
-}
-
 func (a *adapter) Start() {
-	snapshot, _ := a.disk.Snapshot()
-	a.machine, a.reads = entriesIn(snapshot), map[string]uint64{}
+	a.seedTimeouts()
 	a.restart()
-	a.log, a.pendingSnapshots = a.Disk().Log, 0
+	log := a.Disk().Log
+	a.memory = memory{
+		log: log, machine: slices.Clone(log[:a.applied]), reads: map[string]uint64{}, seenReads: map[string]bool{},
+	}
 	a.work()
 }
 
 func (a *adapter) Crash() {
 	a.crash()
-	a.machine, a.reads, a.log = nil, nil, nil
+	a.memory = memory{}
 }
 
 // work lets the library do all its work. In the inputs below, an error of the library is a refusal, which is allowed.
 func (a *adapter) work() {
-	if a.settings.asyncWrites {
-		a.workAsynchronously()
-	} else {
-		for _, message := range a.settle() {
-			a.send(message)
+	a.seedTimeouts()
+	for batches := 0; a.node.HasReady(); batches++ {
+		if batches == maxReadyBatches {
+			panic("the library does not stop producing Ready batches")
 		}
-		a.log = a.Disk().Log
+		ready := a.node.Ready()
+		for _, read := range ready.ReadStates {
+			a.reads[string(read.RequestCtx)] = read.Index
+		}
+		if a.config.AsyncStorageWrites {
+			a.handleAsynchronously(ready)
+		} else {
+			a.handle(ready)
+		}
+		a.answerReads()
 	}
+	a.answerReads()
 	// A server refuses a snapshot whose members do not include it. So the application must renew its snapshot after a
 	// membership change, or a new member never catches up. etcd's server makes a new one for each transfer.
-	if snapshot, _ := a.disk.Snapshot(); !raft.IsEmptySnap(snapshot) {
-		if snapshot.Metadata.ConfState.Equivalent(a.configuration) != nil {
-			a.Compact()
-		}
+	if last := a.disk.snapshot().Metadata; get(last.Index) > 0 && last.ConfState.Equivalent(a.configuration) != nil {
+		a.Compact()
 	}
 }
 
-func (a *adapter) send(message pb.Message) {
-	a.host.Send(message.To, a.fault.onTheWay(copied(message)))
+// maxReadyBatches turns an endless loop into a finding. A correct library needs at most about one batch per entry.
+const maxReadyBatches = 2000
+
+// handle processes a Ready in the order of the library's documentation.
+func (a *adapter) handle(ready raft.Ready) {
+	hasSnapshot := !raft.IsEmptySnap(ready.Snapshot)
+	if ready.MustSync || hasSnapshot {
+		a.previous = nil
+	} else if a.isOn("lazy_sync") && a.previous == nil {
+		a.previous = a.disk.withEntries(a.disk.entries())
+	}
+	a.persist(ready)
+	if hasSnapshot {
+		a.restore(ready.Snapshot)
+	}
+	if hasSnapshot || len(ready.Entries) > 0 {
+		a.log = a.Disk().Log
+	}
+	for _, message := range ready.Messages {
+		a.send(message)
+	}
+	a.execute(ready.CommittedEntries)
+	a.node.Advance(ready)
 }
 
-func (a *adapter) observeReady(ready raft.Ready) {
-	if !raft.IsEmptySnap(ready.Snapshot) {
-		a.machine = entriesIn(ready.Snapshot)
+func (a *adapter) send(message raftMessage) {
+	a.host.Send(get(message.To), a.fault.onTheWay(copied(message)))
+}
+
+// execute passes committed entries to the state machine, and their membership changes to the library.
+func (a *adapter) execute(entries []raftEntry) {
+	a.apply(entries)
+	a.machine = append(a.machine, entriesOf(entries)...)
+	if a.isOn("durable_state_machine") {
+		a.disk.applied, a.disk.configuration = a.applied, a.configuration
 	}
-	a.machine = append(a.machine, entriesOf(ready.CommittedEntries)...)
-	for _, read := range ready.ReadStates {
-		a.reads[string(read.RequestCtx)] = read.Index
-	}
+}
+
+func (a *adapter) restore(snapshot raftSnapshot) {
+	a.machine, a.applied, a.configuration = entriesIn(snapshot), get(snapshot.Metadata.Index), snapshot.Metadata.ConfState
+}
+
+func (a *adapter) answerReads() {
 	for _, name := range slices.Sorted(maps.Keys(a.reads)) {
 		if a.reads[name] <= a.applied {
 			a.host.Answer(name, uint64(len(a.machine)))
@@ -157,62 +201,20 @@ func (a *adapter) observeReady(ready raft.Ready) {
 	}
 }
 
-// setElapsed sets the election timer, which is private. Ticks would start elections at random times.
-func (a *adapter) setElapsed(ticks int) {
-	field := reflect.ValueOf(a.node).Elem().FieldByName("raft").Elem().FieldByName("electionElapsed")
-	*(*int)(field.Addr().UnsafePointer()) = ticks
-}
-
-// Timeout also makes a leader give up a transfer. With CheckQuorum, it steps down if no quorum has answered.
-func (a *adapter) Timeout() {
-	if a.node.BasicStatus().LeadTransferee != raft.None {
-		a.setElapsed(electionTicks)
-		a.node.Tick()
-	} else {
-		_ = a.node.Campaign()
+func (a *adapter) Receive(m raftMessage) {
+	if a.fault.forgetsVoteFor(a.server, m) {
+		a.forgetVote()
+		a.Start()
 	}
-	a.work()
-}
-
-func (a *adapter) Heartbeat() {
-	if !a.isLeader() {
-		return
-	}
-	for id, progress := range a.node.Status().Progress {
-		if progress.State == tracker.StateSnapshot { // etcd's transport reports this after a timeout
-			a.node.ReportSnapshot(id, raft.SnapshotFailure)
-		}
-	}
-	a.setElapsed(0)
-	a.node.Tick()
-	a.work()
-}
-
-// CheckQuorum lets two election timeouts pass: the first one forgets who has answered.
-func (a *adapter) CheckQuorum() {
-	for range 2 {
-		if a.isLeader() {
-			a.setElapsed(electionTicks)
-			a.node.Tick()
-		}
-	}
-	a.work()
-}
-
-func (a *adapter) Receive(m pb.Message) {
-	a.fault.beforeReceiving(a.server, m)
-	a.setElapsed(electionTicks)
+	a.seedTimeouts()
+	a.setElapsed(a.config.ElectionTick)
 	if a.host.HearsLeader {
 		a.setElapsed(0)
 	}
-	if m.Type != pb.MsgReadIndex || !a.refusesReads() {
+	a.silent = slices.DeleteFunc(a.silent, func(id kit.ID) bool { return id == get(m.From) })
+	if get(m.Type) != pb.MsgReadIndex || a.admitForwardedRead(string(m.Entries[0].Data)) {
 		_ = a.node.Step(copied(m))
 	}
-	a.work()
-}
-
-func (a *adapter) Propose(value string) {
-	_ = a.node.Propose([]byte(value))
 	a.work()
 }
 
@@ -223,13 +225,22 @@ func (a *adapter) Read(name string) {
 	a.work()
 }
 
+func (a *adapter) admitForwardedRead(name string) bool {
+	isRepeated := a.seenReads[name]
+	if a.dropsRepeatedReads {
+		a.seenReads[name] = true
+	}
+	return !isRepeated && !a.refusesReads()
+}
+
 // refusesReads makes the check that the library skips for a sole voter (thesis 6.4, step 1).
 func (a *adapter) refusesReads() bool {
-	if !a.settings.refusesEarlyReads || !a.isLeader() {
-		return false
-	}
-	status := a.node.BasicStatus()
-	return status.Commit == 0 || a.log[status.Commit-1].Term != status.Term
+	return a.refusesEarlyReads && a.isLeader() && len(a.configuration.Voters) == 1 &&
+		!a.isOfCurrentTerm(get(a.node.BasicStatus().Commit))
+}
+
+func (a *adapter) isOfCurrentTerm(index uint64) bool {
+	return index > 0 && a.log[index-1].Term == get(a.node.BasicStatus().Term)
 }
 
 func (a *adapter) Transfer(to kit.ID) {
@@ -239,29 +250,9 @@ func (a *adapter) Transfer(to kit.ID) {
 
 func (a *adapter) Compact() {
 	if a.canCompact() && a.pendingSnapshots == 0 {
-		_, err := a.disk.CreateSnapshot(a.applied, &a.configuration, encoded(a.machine))
-		must(err)
-		must(a.disk.Compact(a.applied))
-	}
-}
-
-// Change puts the new members into the context of the change, because the library's entry has only the difference.
-// They are right if the change is appended: the library drops it unless all earlier ones are applied.
-func (a *adapter) Change(member kit.ID, to string) {
-	others := func(ids []kit.ID) []kit.ID {
-		return slices.DeleteFunc(slices.Clone(ids), func(id kit.ID) bool { return id == member })
-	}
-	members := kit.Members{Voters: others(a.configuration.Voters), Learners: others(a.configuration.Learners)}
-	kind := pb.ConfChangeRemoveNode
-	switch to {
-	case "voter":
-		kind, members.Voters = pb.ConfChangeAddNode, append(members.Voters, member)
-	case "learner":
-		kind, members.Learners = pb.ConfChangeAddLearnerNode, append(members.Learners, member)
-	}
-	if a.isLeader() && len(members.Voters) > 0 { // as etcd's server, which never removes the last voter
-		_ = a.node.ProposeConfChange(pb.ConfChange{Type: kind, NodeID: member, Context: encoded(members)})
-		a.work()
+		a.compact(a.applied-min(a.applied, uint64(a.host.Options["kept_entries"])), encoded(a.machine))
+		a.previous = nil // compaction syncs the disk
+		a.disk.isPreparingSnapshot = a.isOn("slow_snapshots")
 	}
 }
 
@@ -270,33 +261,35 @@ func (a *adapter) Applied() []kit.Entry { return a.machine }
 func (a *adapter) Log() []kit.Entry { return a.log }
 
 func (a *adapter) Disk() kit.Disk {
-	hard, _, _ := a.disk.InitialState()
-	snapshot, _ := a.disk.Snapshot()
-	return kit.Disk{Term: hard.Term, Vote: hard.Vote, Log: append(entriesIn(snapshot), entriesOf(a.disk.entries())...)}
+	hard := a.disk.hardState()
+	first, _ := a.disk.FirstIndex()
+	log := append(entriesIn(a.disk.snapshot())[:first-1], entriesOf(a.disk.entries())...)
+	return kit.Disk{Term: get(hard.Term), Vote: get(hard.Vote), Log: log}
 }
 
+// State reports the configuration that the library really uses, which a bug can make differ from the applied one.
 func (a *adapter) State() kit.State {
-	status := a.node.BasicStatus()
-	last := uint64(len(a.log))
-	a.fault.lieAboutState(a.server, &status.Vote, &status.Commit, last)
+	status := a.node.Status()
+	inUse := tracker.ProgressTracker{Config: status.Config}
 	state := kit.State{
-		Term: status.Term, Vote: status.Vote, Role: roles[status.RaftState], Commit: status.Commit, Last: last,
-		Members: membersOf(a.configuration),
+		Term: get(status.Term), Vote: get(status.Vote), Role: roles[status.RaftState], Commit: get(status.Commit),
+		Last: uint64(len(a.log)), Members: membersOf(inUse.ConfState()),
 	}
+	a.fault.lieAboutState(a.server, &state.Vote, &state.Commit, state.Last)
 	if a.isLeader() {
 		state.Match = map[kit.ID]uint64{}
-		a.node.WithProgress(func(id uint64, _ raft.ProgressType, progress tracker.Progress) {
+		for id, progress := range status.Progress {
 			if id != a.id {
 				state.Match[id] = progress.Match
 			}
-		})
+		}
 	}
 	return state
 }
 
-func (a *adapter) Describe(m pb.Message) kit.Message {
+func (a *adapter) Describe(m raftMessage) kit.Message {
 	message := messageOf(m)
-	if a.fault == wrongTerm && m.Type == pb.MsgAppResp {
+	if a.fault == wrongTerm && get(m.Type) == pb.MsgAppResp {
 		message.Term++
 	}
 	return message

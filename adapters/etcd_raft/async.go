@@ -8,51 +8,65 @@ import (
 )
 
 // With AsyncStorageWrites, the library asks for each write by a message, which has the responses that must wait for it.
-// The kit's queue of writes stands for the thread that appends. Entries are applied at once.
+// The kit's queue of writes stands for the thread that appends. The queue "unapplied" stands for the thread that applies.
 
-func (a *adapter) workAsynchronously() {
-	for a.node.HasReady() {
-		ready := a.node.Ready()
-		a.observeReady(raft.Ready{ReadStates: ready.ReadStates})
-		var held []pb.Message
-		for _, message := range ready.Messages {
-			switch {
-			case message.Type == pb.MsgStorageAppend:
-				a.beginWrite(message)
-			case message.Type == pb.MsgStorageApply:
-				committed := raft.Ready{CommittedEntries: message.Entries}
-				a.apply(committed)
-				a.observeReady(committed)
-				a.respond(message.Responses)
-			case message.Type == pb.MsgVote && a.settings.holdsVoteRequests:
-				held = append(held, message)
-			default:
-				a.send(message)
-			}
+func (a *adapter) handleAsynchronously(ready raft.Ready) {
+	var held []raftMessage
+	for _, message := range ready.Messages {
+		switch {
+		case get(message.Type) == pb.MsgStorageAppend:
+			a.beginWrite(toPointer(message))
+		case get(message.Type) == pb.MsgStorageApply && a.host.LaggingApply:
+			a.unapplied = append(a.unapplied, message)
+		case get(message.Type) == pb.MsgStorageApply:
+			a.execute(message.Entries)
+			a.respond(message.Responses)
+		case get(message.Type) == pb.MsgVote && a.holdsVoteRequests:
+			held = append(held, message)
+		default:
+			a.send(message)
 		}
-		// The library lets these leave before the candidate's term is on its disk. A crash may then repeat the term.
-		if held != nil {
-			a.host.Write(&pb.Message{Responses: held})
-		}
+	}
+	// The library lets these leave before the candidate's term is on its disk. A crash may then repeat the term.
+	if held != nil {
+		a.host.Write(&pb.Message{Responses: held})
 	}
 }
 
-func (a *adapter) beginWrite(write pb.Message) {
+func (a *adapter) Apply() {
+	if len(a.unapplied) == 0 {
+		return
+	}
+	a.seedTimeouts()
+	batch := a.unapplied[0]
+	a.unapplied = a.unapplied[1:]
+	a.execute(batch.Entries)
+	a.respond(batch.Responses)
+	a.work()
+}
+
+func (a *adapter) beginWrite(write *pb.Message) {
 	if write.Snapshot != nil {
-		a.log, a.configuration = entriesIn(*write.Snapshot), write.Snapshot.Metadata.ConfState
+		a.log = entriesIn(fromPointer(write.Snapshot))
 		a.pendingSnapshots++
+		// The snapshot supersedes the waiting entries. The library already uses the snapshot's configuration, so an
+		// older membership change must not be applied on top of it.
+		for _, batch := range a.unapplied {
+			a.respond(batch.Responses)
+		}
+		a.unapplied = nil
 	}
 	if len(write.Entries) > 0 {
-		a.log = slices.Concat(a.log[:write.Entries[0].Index-1], entriesOf(write.Entries))
+		a.log = slices.Concat(a.log[:get(write.Entries[0].Index)-1], entriesOf(write.Entries))
 	}
 	write.Responses = slices.Clone(write.Responses)
-	a.host.Write(&write)
-	a.respond(a.fault.takeEarlyResponses(a.id, &write))
+	a.host.Write(write)
+	a.respond(a.fault.takeEarlyResponses(a.id, write))
 }
 
-func (a *adapter) respond(responses []pb.Message) {
+func (a *adapter) respond(responses []raftMessage) {
 	for _, response := range responses {
-		if response.To == a.id {
+		if get(response.To) == a.id {
 			_ = a.node.Step(response)
 		} else {
 			a.send(response)
@@ -62,9 +76,9 @@ func (a *adapter) respond(responses []pb.Message) {
 
 func (a *adapter) Store(write any) {
 	m := write.(*pb.Message)
-	ready := raft.Ready{Entries: m.Entries, HardState: pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}}
+	ready := raft.Ready{Entries: m.Entries, HardState: wrap(pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit})}
 	if m.Snapshot != nil {
-		ready.Snapshot = *m.Snapshot
+		ready.Snapshot = fromPointer(m.Snapshot)
 	}
 	a.disk.write(ready)
 }
@@ -72,10 +86,10 @@ func (a *adapter) Store(write any) {
 func (a *adapter) Written(write any) {
 	m := write.(*pb.Message)
 	if m.Snapshot != nil {
-		a.applied = m.Snapshot.Metadata.Index
 		a.pendingSnapshots--
-		a.observeReady(raft.Ready{Snapshot: *m.Snapshot})
+		a.restore(fromPointer(m.Snapshot))
 	}
+	a.seedTimeouts()
 	a.respond(m.Responses)
 	a.respond(a.fault.takeLaterResponses(m, a.host.Pending()))
 	a.work()

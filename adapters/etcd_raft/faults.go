@@ -87,9 +87,9 @@ func (f fault) lieAboutEvent(s *server, event *raft.TracingEvent) {
 }
 
 // onTheWay changes a message between its sender and its receiver.
-func (f fault) onTheWay(message pb.Message) pb.Message {
-	if f == flipReject && message.Reject {
-		message.Reject, message.RejectHint, message.LogTerm = false, 0, 0
+func (f fault) onTheWay(message raftMessage) raftMessage {
+	if f == flipReject && get(message.Reject) {
+		message.Reject, message.RejectHint, message.LogTerm = wrap(false), wrap[uint64](0), wrap[uint64](0)
 	}
 	return message
 }
@@ -104,11 +104,18 @@ func (f fault) beforeRestart(s *server) {
 	}
 }
 
-// beforeReceiving changes the server that a message is to be given to: it is started anew, and nobody is told.
-func (f fault) beforeReceiving(s *server, message pb.Message) (sent []pb.Message) {
+// forgetsVoteFor tells whether a server forgets its vote before it receives a message.
+func (f fault) forgetsVoteFor(s *server, message raftMessage) bool {
+	if f != doubleVote || get(message.Type) != pb.MsgVote {
+		return false
+	}
 	now := s.node.BasicStatus()
-	if f != doubleVote || message.Type != pb.MsgVote || message.Term != now.Term || now.Vote == message.From ||
-		now.RaftState != raft.StateFollower {
+	return get(message.Term) == get(now.Term) && get(now.Vote) != get(message.From) && now.RaftState == raft.StateFollower
+}
+
+// beforeReceiving changes the server that a message is to be given to: it is started anew, and nobody is told.
+func (f fault) beforeReceiving(s *server, message raftMessage) (sent []raftMessage) {
+	if !f.forgetsVoteFor(s, message) {
 		return nil
 	}
 	sent = s.settle()
@@ -122,8 +129,8 @@ func (f fault) beforeReceiving(s *server, message pb.Message) (sent []pb.Message
 }
 
 func (s *server) forgetVote() {
-	hard, _, _ := s.disk.InitialState()
-	hard.Vote = raft.None
+	hard := s.disk.hardState()
+	hard.Vote = wrap(raft.None)
 	must(s.disk.SetHardState(hard))
 }
 
@@ -139,28 +146,28 @@ func (s *server) heldByMajority() uint64 {
 }
 
 // takeEarlyResponses removes the responses from a write that do not wait for it.
-func (f fault) takeEarlyResponses(self uint64, write *pb.Message) []pb.Message {
-	return takeAcknowledgements(write, func(response pb.Message) bool {
-		return (f == earlyAcknowledgement && response.To != self) || (f == earlyCount && response.To == self)
+func (f fault) takeEarlyResponses(self uint64, write *pb.Message) []raftMessage {
+	return takeAcknowledgements(write, func(response raftMessage) bool {
+		return (f == earlyAcknowledgement && get(response.To) != self) || (f == earlyCount && get(response.To) == self)
 	})
 }
 
 // takeLaterResponses removes the responses from pending writes that a finished one is taken to stand for.
-func (f fault) takeLaterResponses(finished *pb.Message, pending []any) (taken []pb.Message) {
+func (f fault) takeLaterResponses(finished *pb.Message, pending []any) (taken []raftMessage) {
 	if f != oldCompletion || len(finished.Entries) == 0 {
 		return nil
 	}
-	last := finished.Entries[len(finished.Entries)-1].Index
+	last := get(finished.Entries[len(finished.Entries)-1].Index)
 	for _, write := range pending {
-		isCovered := func(response pb.Message) bool { return response.Index <= last }
+		isCovered := func(response raftMessage) bool { return get(response.Index) <= last }
 		taken = append(taken, takeAcknowledgements(write.(*pb.Message), isCovered)...)
 	}
 	return taken
 }
 
-func takeAcknowledgements(write *pb.Message, isTaken func(pb.Message) bool) (taken []pb.Message) {
-	write.Responses = slices.DeleteFunc(write.Responses, func(response pb.Message) bool {
-		if response.Type != pb.MsgAppResp || response.Reject || !isTaken(response) {
+func takeAcknowledgements(write *pb.Message, isTaken func(raftMessage) bool) (taken []raftMessage) {
+	write.Responses = slices.DeleteFunc(write.Responses, func(response raftMessage) bool {
+		if get(response.Type) != pb.MsgAppResp || get(response.Reject) || !isTaken(response) {
 			return false
 		}
 		taken = append(taken, response)

@@ -57,22 +57,29 @@ func record(arguments []string) {
 
 func serve(arguments []string) {
 	flags := flag.NewFlagSet("adapter", flag.ExitOnError)
-	preVote := flags.Bool("pre-vote", false, "ask for votes before an election")
-	checkQuorum := flags.Bool("check-quorum", false, "leaders step down without a quorum, and followers keep to their leader")
-	stepDown := flags.Bool("step-down-on-removal", false, "a leader that is removed becomes a follower")
-	asyncWrites := flags.Bool("async-writes", false, "writes complete later (AsyncStorageWrites)")
-	holdsVotes := flags.Bool("hold-vote-requests", false, "with -async-writes, a request for votes waits for the pending writes")
-	refusesReads := flags.Bool("refuse-early-reads", false, "a leader refuses reads until it has committed in its term")
-	size := flags.Uint64("message-size", 1<<40, "bytes of entries in a message")
+	var config raft.Config
+	flags.BoolVar(&config.PreVote, "pre-vote", false, "ask for votes before an election")
+	flags.BoolVar(&config.CheckQuorum, "check-quorum", false, "leaders step down without a quorum, and followers keep to their leader")
+	flags.BoolVar(&config.StepDownOnRemoval, "step-down-on-removal", false, "a leader that is removed becomes a follower")
+	flags.BoolVar(&config.AsyncStorageWrites, "async-writes", false, "writes complete later (AsyncStorageWrites)")
+	flags.Uint64Var(&config.MaxSizePerMsg, "message-size", noLimit, "bytes of entries in a message")
+	leaseReads := flags.Bool("lease-reads", false, "use ReadOnlyLeaseBased in runs with ticks")
+	var chosen workarounds
+	flags.BoolVar(&chosen.holdsVoteRequests, "hold-vote-requests", false, "a request for votes waits for the pending writes")
+	flags.BoolVar(&chosen.refusesEarlyReads, "refuse-early-reads", false, "a sole voter refuses reads until it has committed in its term")
+	flags.BoolVar(&chosen.dropsRepeatedReads, "drop-repeated-reads", false, "drop a forwarded read that has arrived before")
+	flags.BoolVar(&chosen.refusesDemotions, "refuse-demotions", false, "never make a voter a learner")
 	lie := flags.String("fault", "", "something wrong that is to be found")
 	leaveOut := flags.String("leave-out", "", "more fields that the hash leaves out, as Type.field, separated by commas")
 	must(flags.Parse(arguments))
 	raft.SetLogger(silent())
-	chosen := settings{
-		preVote: *preVote, checkQuorum: *checkQuorum, stepDownOnRemoval: *stepDown, forwarding: true,
-		maxSizePerMessage: *size, asyncWrites: *asyncWrites, holdsVoteRequests: *holdsVotes, refusesEarlyReads: *refusesReads,
+	if *leaseReads {
+		if !config.CheckQuorum {
+			fail("-lease-reads requires -check-quorum")
+		}
+		config.ReadOnlyOption = raft.ReadOnlyLeaseBased
 	}
-	kit.Serve(library(chosen, faultNamed(*lie), strings.Split(*leaveOut, ",")))
+	kit.Serve(library(config, chosen, faultNamed(*lie), strings.Split(*leaveOut, ",")))
 }
 
 // setOf reads a list of features.

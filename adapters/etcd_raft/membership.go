@@ -14,7 +14,7 @@ func (s *simulation) changeMembership() bool {
 	}
 	current := leader.node.Status().Config
 	if len(current.Voters[1]) > 0 {
-		return leader.node.ProposeConfChange(pb.ConfChangeV2{}) == nil && s.afterwards(leader)
+		return leader.node.ProposeConfChange(&pb.ConfChangeV2{}) == nil && s.afterwards(leader)
 	}
 	members := map[uint64]pb.ConfChangeType{}
 	for id := range current.Voters[0] {
@@ -35,21 +35,21 @@ func (s *simulation) changeMembership() bool {
 }
 
 // wrapped returns the changes as the library wants them, in one of the ways that there are.
-func (s *simulation) wrapped(changes []pb.ConfChangeSingle) pb.ConfChangeI {
+func (s *simulation) wrapped(changes []singleChange) pb.ConfChangeI {
 	if len(changes) == 1 && (!s.with["joint"] || s.random.Intn(2) == 0) {
-		return pb.ConfChange{Type: changes[0].Type, NodeID: changes[0].NodeID}
+		return newChangeV1(changes[0], nil)
 	}
-	change := pb.ConfChangeV2{Changes: changes}
+	change := &pb.ConfChangeV2{Changes: changes}
 	if s.with["joint"] {
-		change.Transition = pb.ConfChangeTransition(s.random.Intn(3))
+		change.Transition = wrap(pb.ConfChangeTransition(s.random.Intn(3)))
 	}
 	return change
 }
 
 // changesOf returns up to count changes of different servers, after which at least two are voters still.
 // It carries them out on members.
-func (s *simulation) changesOf(members map[uint64]pb.ConfChangeType, count int) []pb.ConfChangeSingle {
-	var changes []pb.ConfChangeSingle
+func (s *simulation) changesOf(members map[uint64]pb.ConfChangeType, count int) []singleChange {
+	var changes []singleChange
 	for _, at := range s.random.Perm(mostServers)[:count] {
 		id := uint64(at + 1)
 		if id > uint64(len(s.servers)) {
@@ -64,7 +64,7 @@ func (s *simulation) changesOf(members map[uint64]pb.ConfChangeType, count int) 
 			s.join()
 		}
 		s.servers[id-1].hasLeft = false
-		changes = append(changes, pb.ConfChangeSingle{Type: kind, NodeID: id})
+		changes = append(changes, newSingleChange(kind, id))
 		if kind == pb.ConfChangeRemoveNode {
 			delete(members, id)
 		} else {

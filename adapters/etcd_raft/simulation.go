@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"fmt"
 	"math/rand"
 
 	"go.etcd.io/raft/v3"
@@ -13,14 +14,14 @@ const inFlight = 40
 
 // A simulation is a cluster whose every choice is made by one seeded generator.
 type simulation struct {
-	random   *rand.Rand
-	with     map[string]bool // see features
-	servers  []*server       // by id, from 1; those that have left stay in it
-	network  []pb.Message    // in flight, oldest first
-	values   int             // proposed so far
-	settings settings
-	fault    fault
-	out      *bufio.Writer
+	random  *rand.Rand
+	with    map[string]bool // see features
+	servers []*server       // by id, from 1; those that have left stay in it
+	network []raftMessage   // in flight, oldest first
+	values  int             // proposed so far
+	config  raft.Config
+	fault   fault
+	out     *bufio.Writer
 }
 
 // An action is something that may happen next. do tells whether it was possible.
@@ -52,12 +53,15 @@ func (s *simulation) actions() []action {
 func newSimulation(seed int64, size int, with map[string]bool, fault fault, out *bufio.Writer) *simulation {
 	random := rand.New(rand.NewSource(seed))
 	s := &simulation{random: random, with: with, fault: fault, out: out}
-	s.settings = settings{
-		preVote:           with["pre-vote"],
-		checkQuorum:       with["check-quorum"],
-		stepDownOnRemoval: random.Intn(2) == 0,
-		forwarding:        true,
-		maxSizePerMessage: []uint64{0, 64, 1 << 40}[random.Intn(3)],
+	s.config = raft.Config{
+		ElectionTick:             10, // only leaders are ticked: Campaign starts the elections
+		HeartbeatTick:            1,
+		MaxInflightMsgs:          8,
+		MaxCommittedSizePerReady: noLimit,
+		PreVote:                  with["pre-vote"],
+		CheckQuorum:              with["check-quorum"],
+		StepDownOnRemoval:        random.Intn(2) == 0,
+		MaxSizePerMsg:            []uint64{0, 64, 1 << 40}[random.Intn(3)],
 	}
 	var peers []raft.Peer
 	for id := 1; id <= size; id++ {
@@ -75,7 +79,7 @@ func newSimulation(seed int64, size int, with map[string]bool, fault fault, out 
 // join starts one more server, with an empty disk.
 func (s *simulation) join() *server {
 	server := &server{
-		id: uint64(len(s.servers) + 1), settings: s.settings, fault: s.fault, disk: newDisk(pb.ConfState{}),
+		id: uint64(len(s.servers) + 1), config: s.config, fault: s.fault, disk: newDisk(nil),
 	}
 	server.tracer = &tracer{server, s.out}
 	s.servers = append(s.servers, server)
@@ -135,13 +139,13 @@ func (s *simulation) byID(id uint64) *server {
 }
 
 // send puts what a server has to say on the network, after which it may stop for good.
-func (s *simulation) send(from *server, messages []pb.Message) {
+func (s *simulation) send(from *server, messages []raftMessage) {
 	s.transmit(messages)
 	s.stopIfRemoved(from)
 }
 
 // transmit puts messages on the network. What a server sends to itself is handed over by Advance and never gets here.
-func (s *simulation) transmit(messages []pb.Message) {
+func (s *simulation) transmit(messages []raftMessage) {
 	for _, message := range messages {
 		s.network = append(s.network, s.fault.onTheWay(copied(message)))
 	}
@@ -179,14 +183,14 @@ func (s *simulation) pick() (int, bool) {
 		return at, true
 	}
 	for i, message := range s.network {
-		if message.From == s.network[at].From && message.To == s.network[at].To {
+		if get(message.From) == get(s.network[at].From) && get(message.To) == get(s.network[at].To) {
 			return i, true
 		}
 	}
 	return at, true
 }
 
-func (s *simulation) remove(at int) pb.Message {
+func (s *simulation) remove(at int) raftMessage {
 	message := s.network[at]
 	s.network = append(s.network[:at:at], s.network[at+1:]...)
 	return message
@@ -201,12 +205,12 @@ func (s *simulation) deliver() bool {
 	if !s.with["duplication"] || s.random.Intn(8) > 0 {
 		s.remove(at)
 	}
-	receiver := s.byID(message.To)
+	receiver := s.byID(get(message.To))
 	if receiver == nil {
 		s.reportLost(message)
 		return true
 	}
-	if message.Type == pb.MsgSnap && receiver.ready != nil {
+	if get(message.Type) == pb.MsgSnap && receiver.ready != nil {
 		// What was committed before has to be applied first: the library would put an old membership change
 		// on top of the configuration that comes with the snapshot.
 		s.transmit(receiver.finish())
@@ -225,16 +229,16 @@ func (s *simulation) lose() bool {
 }
 
 // reportLost tells the sender, sometimes, as a transport does that has noticed.
-func (s *simulation) reportLost(message pb.Message) {
-	sender := s.byID(message.From)
+func (s *simulation) reportLost(message raftMessage) {
+	sender := s.byID(get(message.From))
 	if sender == nil || s.random.Intn(2) == 0 {
 		return
 	}
-	switch message.Type {
+	switch get(message.Type) {
 	case pb.MsgSnap:
-		sender.node.ReportSnapshot(message.To, raft.SnapshotFailure)
+		sender.node.ReportSnapshot(get(message.To), raft.SnapshotFailure)
 	case pb.MsgApp, pb.MsgHeartbeat:
-		sender.node.ReportUnreachable(message.To)
+		sender.node.ReportUnreachable(get(message.To))
 	}
 }
 
@@ -251,10 +255,10 @@ func (s *simulation) propose() bool {
 	if s.with["batches"] {
 		batch += s.random.Intn(3)
 	}
-	message := pb.Message{Type: pb.MsgProp, From: server.id}
+	message := wrap(pb.Message{Type: wrap(pb.MsgProp), From: wrap(server.id)})
 	for range batch {
 		s.values++
-		message.Entries = append(message.Entries, pb.Entry{Data: value(s.values)})
+		message.Entries = append(message.Entries, wrap(pb.Entry{Data: value(s.values)}))
 	}
 	return server.node.Step(message) == nil && s.afterwards(server)
 }
@@ -341,6 +345,7 @@ func (s *simulation) compact() bool {
 		return false
 	}
 	first, _ := server.disk.FirstIndex()
-	server.compact(first + uint64(s.random.Int63n(int64(server.applied-first+1))))
+	upTo := first + uint64(s.random.Int63n(int64(server.applied-first+1)))
+	server.compact(upTo, fmt.Appendf(nil, "state at %d", server.applied))
 	return true
 }

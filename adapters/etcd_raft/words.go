@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"encoding/json"
+	"strings"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -32,40 +33,43 @@ var messageTypes = map[pb.MessageType]string{
 	pb.MsgTimeoutNow:    "TimeoutNow",
 }
 
-func messageOf(m pb.Message) kit.Message {
+func messageOf(m raftMessage) kit.Message {
 	message := kit.Message{
-		Type: cmp.Or(messageTypes[m.Type], m.Type.String()), Term: m.Term, Index: m.Index, IndexTerm: m.LogTerm,
-		Commit: m.Commit, OK: !m.Reject,
+		Type: cmp.Or(messageTypes[get(m.Type)], m.Type.String()), Term: get(m.Term),
+		Index: get(m.Index), IndexTerm: get(m.LogTerm), Commit: get(m.Commit), OK: !get(m.Reject),
 	}
-	switch m.Type {
+	switch get(m.Type) {
 	case pb.MsgApp:
 		message.Entries = entriesOf(m.Entries)
 	case pb.MsgSnap:
 		last := m.Snapshot.Metadata
-		message.Index, message.IndexTerm, message.Members = last.Index, last.Term, membersOf(last.ConfState)
+		message.Index, message.IndexTerm, message.Members = get(last.Index), get(last.Term), membersOf(last.ConfState)
 	}
 	return message
 }
 
-func membersOf(c pb.ConfState) *kit.Members {
+func membersOf(c confState) *kit.Members {
 	return &kit.Members{Voters: c.Voters, Outgoing: c.VotersOutgoing, Learners: c.Learners}
 }
 
 // entriesOf translates entries. The first entry of a leader has no data at all, unlike any value.
-func entriesOf(log []pb.Entry) (entries []kit.Entry) {
+func entriesOf(log []raftEntry) (entries []kit.Entry) {
 	for _, e := range log {
-		entry := kit.Entry{Term: e.Term}
-		if change, isChange := membershipChange(e); isChange {
+		entry := kit.Entry{Term: get(e.Term)}
+		switch change, isChange := membershipChange(e); {
+		case !isChange:
+			entry.Data = strings.TrimSuffix(string(e.Data), padding)
+		case len(change.AsV2().Changes) == 0:
+			entry.LeavesJoint = true
+		default:
 			must(json.Unmarshal(change.AsV2().Context, &entry.Members))
-		} else if len(e.Data) > 0 {
-			entry.Data = string(e.Data)
 		}
 		entries = append(entries, entry)
 	}
 	return entries
 }
 
-func entriesIn(snapshot pb.Snapshot) (entries []kit.Entry) {
+func entriesIn(snapshot raftSnapshot) (entries []kit.Entry) {
 	if !raft.IsEmptySnap(snapshot) {
 		must(json.Unmarshal(snapshot.Data, &entries))
 	}

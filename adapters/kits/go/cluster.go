@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"reflect"
 	"runtime"
@@ -64,7 +65,7 @@ func (c *cluster[M]) respond(r request) (result response) {
 }
 
 func (c *cluster[M]) begin(r request) response {
-	if len(r.Spares) > 0 && !slices.Contains(c.library.Can, "change") {
+	if len(r.Spares) > 0 && !slices.Contains(c.library.Can, "change") && !slices.Contains(c.library.Can, "change_voters") {
 		return response{Unsupported: "no membership changes"}
 	}
 	if r.PendingWrites && !slices.Contains(c.library.Can, "pending_writes") {
@@ -75,6 +76,11 @@ func (c *cluster[M]) begin(r request) response {
 	}
 	c.begun, c.names, c.members = r, slices.Concat(r.Servers, r.Spares), nil
 	c.sent, c.distinct = &messages[M]{}, &messages[M]{dumper: newDumper(nil, nil), ids: map[string]int{}}
+	c.begun.Options = map[string]int{}
+	for name, values := range c.library.Options {
+		c.begun.Options[name] = values[0]
+	}
+	maps.Copy(c.begun.Options, r.Options)
 	steps := []step{}
 	for _, name := range c.names {
 		member := c.newMember(name, c.sent)
@@ -82,13 +88,17 @@ func (c *cluster[M]) begin(r request) response {
 		steps = append(steps, member.steps(request{Do: "restart"})...)
 	}
 	first := header{"raftproof/trace/1", r.Servers, c.library.Network, c.library.ConfigurationFrom, r.PendingWrites}
-	return response{Peer: c.library.Name, Header: &first, Can: c.library.Can, Steps: &steps}
+	return response{
+		Peer: c.library.Name, Header: &first, Can: c.library.Can, Steps: &steps,
+		Options: c.library.Options, Clock: c.library.Clock, Kit: "go " + Version,
+	}
 }
 
 func (c *cluster[M]) newMember(name string, sent *messages[M]) *member[M] {
 	host := &Host[M]{
 		ID: c.names.id(name), FirstMembers: c.names.ids(c.begun.Servers), Spares: c.names.ids(c.begun.Spares),
-		PreVote: c.begun.PreVote, Batch: c.begun.Batch,
+		PreVote: c.begun.PreVote, Batch: c.begun.Batch, Seed: c.begun.Seed, Options: c.begun.Options,
+		LaggingApply: c.begun.LaggingApply, Ticks: c.begun.Ticks, clock: c.library.Clock,
 	}
 	return &member[M]{
 		server: c.library.New(host), host: host, names: c.names, can: c.library.Can, messages: sent,
@@ -136,16 +146,21 @@ type messages[M any] struct {
 	ids       map[string]int
 }
 
-func (s *messages[M]) add(sent envelope[M], describe func(id int) json.RawMessage) json.RawMessage {
+func (s *messages[M]) add(sent envelope[M], description Message, names names) json.RawMessage {
 	id := len(s.all)
 	if s.dumper != nil {
 		text := s.dumper.text(sent)
+		for _, entry := range description.Entries {
+			if entry.LeavesJoint { // the same bytes mean other members after another log
+				text = fmt.Append(text, *entry.Members)
+			}
+		}
 		if known, isKnown := s.ids[string(text)]; isKnown {
 			return s.described[known]
 		}
 		s.ids[string(text)] = id
 	}
-	s.all, s.described = append(s.all, sent), append(s.described, describe(id))
+	s.all, s.described = append(s.all, sent), append(s.described, names.message(id, sent.from, sent.to, description))
 	return s.described[id]
 }
 
@@ -169,9 +184,13 @@ var events = map[string]string{
 	"restart": "start", "deliver": "receive", "timeout": "timeout", "heartbeat": "heartbeat", "propose": "propose",
 	"change": "propose", "read": "read", "compact": "compact", "transfer": "transfer", "check_quorum": "check_quorum",
 	"sync": "sync", "complete": "complete", "fail": "fail", "crash": "",
+	"change_voters": "propose", "apply": "other", "tick": "other",
 }
 
-var optional = []string{"change", "read", "compact", "transfer", "check_quorum"}
+var optional = []string{"change", "change_voters", "read", "compact", "transfer", "check_quorum", "apply", "tick"}
+
+// A step with one of these events is reported only if it has an effect.
+var quietEvents = []string{"timeout", "heartbeat", "propose", "other"}
 
 func (m *member[M]) respond(r request) (result response) {
 	defer reportPanic(&result)
@@ -202,6 +221,12 @@ func (m *member[M]) take(r request) {
 		m.server.Propose(r.Value)
 	case "change":
 		m.server.(Changer).Change(m.names.id(r.Member), r.To)
+	case "change_voters":
+		m.server.(JointChanger).ChangeVoters(m.names.ids(r.Add), m.names.ids(r.Remove))
+	case "apply":
+		m.server.(LaggingApplier).Apply()
+	case "tick":
+		m.server.(Ticker).Tick()
 	case "read":
 		m.server.(Reader).Read(r.Read)
 	case "compact":
@@ -253,9 +278,9 @@ func (m *member[M]) discard() {
 
 // look takes the present state of the server as known.
 func (m *member[M]) look() {
-	m.state, m.log = m.server.State(), slices.Clone(m.server.Log())
+	m.state, m.log = m.server.State(), m.host.fillInMembers(nil, m.server.Log())
 	if slices.Contains(m.can, "applied") {
-		m.applied = slices.Clone(m.server.(Applier).Applied())
+		m.applied = m.host.fillInMembers(nil, m.server.(Applier).Applied())
 	}
 }
 
@@ -289,18 +314,17 @@ func (m *member[M]) wholeStep(r request) []step {
 		s.Message = m.messages.described[r.Message]
 	}
 	for _, sent := range m.host.sent {
-		describe := func(id int) json.RawMessage {
-			return m.names.message(id, sent.from, sent.to, m.server.Describe(sent.message))
-		}
-		s.Sends = append(s.Sends, m.messages.add(sent, describe))
+		description := m.server.Describe(sent.message)
+		description.Entries = m.host.fillInMembers(m.log[:min(description.Index, uint64(len(m.log)))], description.Entries)
+		s.Sends = append(s.Sends, m.messages.add(sent, description, m.names))
 	}
 	if m.hasPendingWrites {
 		before := m.disk
 		m.disk = m.server.(Writer).Disk()
-		m.disk.Log = slices.Clone(m.disk.Log)
+		m.disk.Log = m.host.fillInMembers(nil, m.disk.Log)
 		s.Disk, s.Pending = m.names.diskChange(before, m.disk), len(m.host.writes)
 	}
-	isAlwaysShown := s.Event != "timeout" && s.Event != "heartbeat" && s.Event != "propose"
+	isAlwaysShown := !slices.Contains(quietEvents, s.Event)
 	hasOutput := s.Log != nil || s.Applied != nil || len(s.Sends) > 0 || len(s.Answers) > 0 || s.Disk != nil || s.Pending > 0
 	if isAlwaysShown || hasOutput || !reflect.DeepEqual(state, m.state) {
 		return []step{s}
@@ -317,7 +341,7 @@ func (m *member[M]) unseenStep(r request) []step {
 	inMemory, logInMemory := m.state, m.log
 	m.take(request{Do: "restart"})
 	saved := m.server.State()
-	m.log = slices.Clone(m.server.Log())
+	m.log = m.host.fillInMembers(nil, m.server.Log())
 	isOnDisk := func(s State, log []Entry) bool {
 		return saved.Term == s.Term && saved.Vote == s.Vote && m.names.change(log, m.log) == nil
 	}

@@ -113,16 +113,19 @@ func (d *dumper) dumpMap(out []byte, v reflect.Value, where string) []byte {
 	return closed(out, ']')
 }
 
-// fieldsOf returns the fields of a struct that belong to the state. Locks are free between two steps.
+// fieldsOf returns the fields of a struct that belong to the state. Locks are free between two steps, and the private
+// fields of a generated protobuf message are caches.
 func (d *dumper) fieldsOf(t reflect.Type) []field {
 	fields, isKnown := d.fields[t]
 	if !isKnown {
 		owner, _, _ := strings.Cut(t.Name(), "[")
+		isProtobuf := t.NumField() > 0 && t.Field(0).Type.String() == "impl.MessageState"
 		for i := range t.NumField() {
 			f := t.Field(i)
 			isLock := f.Type.PkgPath() == "sync" && strings.HasSuffix(f.Type.Name(), "Mutex")
 			isHost := strings.HasPrefix(f.Type.String(), "*kit.Host[")
-			if name := owner + "." + f.Name; !isLock && !isHost && !slices.Contains(d.leftOut, name) {
+			isCache := isProtobuf && !f.IsExported()
+			if name := owner + "." + f.Name; !isLock && !isHost && !isCache && !slices.Contains(d.leftOut, name) {
 				fields = append(fields, field{i, strconv.Quote(name) + ":"})
 			}
 		}

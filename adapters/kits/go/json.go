@@ -11,7 +11,11 @@ import (
 type request struct {
 	Do, Server, Value, Member, To, Read string
 	Message, Batch                      int
-	Servers, Spares                     []string
+	Servers, Spares, Add, Remove        []string
+	Seed                                int64
+	Options                             map[string]int
+	Ticks                               bool
+	LaggingApply                        bool `json:"lagging_apply"`
 	PreVote                             bool `json:"pre_vote"`
 	PendingWrites                       bool `json:"pending_writes"`
 	HearsLeader                         bool `json:"hears_leader"`
@@ -21,15 +25,18 @@ type request struct {
 }
 
 type response struct {
-	Peer        string          `json:"peer,omitempty"`
-	Header      *header         `json:"header,omitempty"`
-	Can         []string        `json:"can,omitempty"`
-	Steps       *[]step         `json:"steps,omitempty"`
-	Error       string          `json:"error,omitempty"`
-	Unsupported string          `json:"unsupported,omitempty"`
-	Results     []response      `json:"results,omitempty"`
-	Hash        []byte          `json:"hash,omitempty"`
-	Dump        json.RawMessage `json:"dump,omitempty"`
+	Peer        string           `json:"peer,omitempty"`
+	Header      *header          `json:"header,omitempty"`
+	Can         []string         `json:"can,omitempty"`
+	Options     map[string][]int `json:"options,omitempty"`
+	Clock       *Clock           `json:"clock,omitempty"`
+	Kit         string           `json:"kit,omitempty"`
+	Steps       *[]step          `json:"steps,omitempty"`
+	Error       string           `json:"error,omitempty"`
+	Unsupported string           `json:"unsupported,omitempty"`
+	Results     []response       `json:"results,omitempty"`
+	Hash        []byte           `json:"hash,omitempty"`
+	Dump        json.RawMessage  `json:"dump,omitempty"`
 }
 
 type header struct {
@@ -61,13 +68,13 @@ type disk struct {
 }
 
 type state struct {
-	Term          uint64            `json:"term"`
-	Vote          *string           `json:"vote"`
-	Role          string            `json:"role"`
-	Commit        uint64            `json:"commit"`
-	Last          uint64            `json:"last"`
-	Match         map[string]uint64 `json:"match,omitempty"`
-	Configuration *configuration    `json:"configuration,omitempty"`
+	Term          uint64             `json:"term"`
+	Vote          *string            `json:"vote"`
+	Role          string             `json:"role"`
+	Commit        uint64             `json:"commit"`
+	Last          uint64             `json:"last"`
+	Match         *map[string]uint64 `json:"match,omitempty"` // an empty map shows that the last follower was removed
+	Configuration *configuration     `json:"configuration,omitempty"`
 }
 
 type configuration struct {
@@ -127,10 +134,10 @@ func (n names) state(s State) state {
 		out.Vote = &n[s.Vote-1]
 	}
 	if s.Match != nil {
-		out.Match = map[string]uint64{}
+		out.Match = &map[string]uint64{}
 	}
 	for id, index := range s.Match {
-		out.Match[n.of(id)] = index
+		(*out.Match)[n.of(id)] = index
 	}
 	return out
 }

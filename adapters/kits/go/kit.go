@@ -4,8 +4,12 @@ package kit
 
 import (
 	"math"
+	"math/rand/v2"
 	"reflect"
 )
+
+// Version is the version of raftproof that this kit belongs to.
+const Version = "0.1.0"
 
 // An ID names a server. The initial members are 1, 2 and so on; spares follow. 0 is nobody.
 type ID = uint64
@@ -19,6 +23,11 @@ type Library[M any] struct {
 	// Can lists the capabilities: "run", "crash_after", "pre_vote", "batch", "hears_leader" and "learners", and those
 	// of the interfaces below.
 	Can []string
+	// Options lists, for each option of the library, the values that a run may draw. The first value is the default.
+	// Every combination must be valid. Include the smallest limits that the library allows.
+	Options map[string][]int
+	// Clock describes the library's timers. The capability "tick" requires it.
+	Clock *Clock
 	// LeftOut lists the fields that the hash leaves out, each as "Type.field": statistics, loggers, random timeouts.
 	LeftOut []string
 	// Essence has, for the name of a struct, what the hash takes in its place: of a ring buffer, the part in use.
@@ -27,6 +36,15 @@ type Library[M any] struct {
 	Network string
 	// ConfigurationFrom is "applied" (the default) or "appended": when a membership change counts.
 	ConfigurationFrom string
+}
+
+// A Clock describes the timers of a library, in ticks.
+type Clock struct {
+	HeartbeatTicks   int `json:"heartbeat_ticks"`
+	MinElectionTicks int `json:"min_election_ticks"`
+	MaxElectionTicks int `json:"max_election_ticks"`
+	// MaxDrift is how much faster one server's clock may run than another's: 0.2 means 20%.
+	MaxDrift float64 `json:"max_drift"`
 }
 
 // A Server has a server of the library, its disk and its state machine. It outlives crashes. The hash covers all that
@@ -54,6 +72,10 @@ type (
 	Reader        interface{ Read(name string) }            // "read": ends with Host.Answer; needs "applied"
 	Transferer    interface{ Transfer(to ID) }              // "transfer"
 	QuorumChecker interface{ CheckQuorum() }                // "check_quorum": no quorum has answered for a timeout
+
+	JointChanger   interface{ ChangeVoters(add, remove []ID) } // "change_voters": by joint consensus
+	LaggingApplier interface{ Apply() }                        // "apply": apply the oldest waiting entry or batch
+	Ticker         interface{ Tick() }                         // "tick": let one tick pass
 )
 
 // A Writer has writes that complete later: the capability "pending_writes". It passes each to Host.Write.
@@ -85,10 +107,10 @@ type Entry struct {
 	Term    uint64
 	Data    string
 	Members *Members // after the change, if the entry is one
+	// LeavesJoint marks an entry that ends joint consensus without naming the new members. The kit computes its Members
+	// from the preceding entries.
+	LeavesJoint bool
 }
-
-// Members are a configuration. Outgoing has the old voters during joint consensus.
-type Members struct{ Voters, Outgoing, Learners []ID }
 
 // A Message describes a message of the library. Any Type that the specification does not know is reported as "Other".
 type Message struct {
@@ -111,6 +133,12 @@ type Host[M any] struct {
 	Batch        int  // the most entries in one AppendEntries; 0 leaves it to the adapter
 	HearsLeader  bool // for the present message: whether the server has heard from a leader recently
 
+	Seed         int64          // for the library's random numbers
+	Options      map[string]int // this run's value for each of Library.Options
+	LaggingApply bool           // whether committed entries must wait for Apply
+	Ticks        bool           // whether the library's own timers run, driven by Tick
+
+	clock        *Clock
 	sent         []envelope[M]
 	answers      []answer
 	effectsLeft  int // writes and messages until the crash
@@ -122,6 +150,13 @@ type Host[M any] struct {
 type envelope[M any] struct {
 	from, to ID
 	message  M
+}
+
+// ElectionTicks returns a random election timeout within Library.Clock. It depends only on the seed, the server and the
+// term, so it stays the same when shrinking removes other events.
+func (h *Host[M]) ElectionTicks(term uint64) int {
+	random := rand.New(rand.NewPCG(uint64(h.Seed), h.ID<<32|term))
+	return h.clock.MinElectionTicks + random.IntN(h.clock.MaxElectionTicks-h.clock.MinElectionTicks+1)
 }
 
 // MayWrite must be called before each write to the disk, with "crash_after". If it is false, the server has crashed.

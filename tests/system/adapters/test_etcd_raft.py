@@ -61,7 +61,7 @@ def test_the_answers_are_those_of_the_protocol(etcd_raft: Path, option: str) -> 
     events = Counter[str]()
     sent = set[str | int | None]()
     for answer in answers:
-        assert answer.keys() <= {"peer", "header", "can", "steps"}
+        assert answer.keys() <= {"peer", "header", "can", "steps", "options", "clock", "kit"}
         for step in msgspec.convert(answer["steps"], list[TraceStep]):
             events[step.event] += 1
             assert step.message is None or step.message.id in sent
@@ -93,7 +93,7 @@ def test_a_request_without_a_step_gets_its_response(etcd_raft: Path, request_tex
 
 
 def command(program: Path, *options: str) -> list[str]:
-    return [str(program), "adapter", "-step-down-on-removal", *options]
+    return [str(program), "adapter", "-step-down-on-removal", "-drop-repeated-reads", "-refuse-demotions", *options]
 
 
 @pytest.mark.parametrize("option", OPTIONS)

@@ -9,7 +9,7 @@ from tests.checker.adapter.adapters import discover_rejection
 from tests.support.toolchains import adapter
 
 ETCD = ("-async-writes", "-check-quorum", "-step-down-on-removal")
-WORKAROUNDS = ("-hold-vote-requests", "-refuse-early-reads")
+WORKAROUNDS = ("-hold-vote-requests", "-refuse-early-reads", "-drop-repeated-reads", "-refuse-demotions")
 RAFT_RS = ("--async-ready", "--check-quorum", "--step-down-on-removal")
 
 
