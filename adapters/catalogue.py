@@ -23,6 +23,8 @@ class Description(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The subcommand of `raftproof judge`. With "threads", the judge builds the directory itself."""
     build: tuple[str, ...] = ()
     """More arguments for the compiler."""
+    package: str = ""
+    """For Go: the library's import path. The report then lists the library's code that never ran."""
     arguments: tuple[str, ...] = ()
     """Arguments that the program always needs."""
     options: tuple[str, ...] = ()
@@ -60,6 +62,7 @@ def build_program(directory: Path, description: Description) -> tuple[str, ...]:
         case "c":
             return (str(toolchains.c_program(directory, flags)),)
         case "go":
+            flags += ("-cover", f"-coverpkg=.,{description.package}/...") if description.package else ()
             return (str(toolchains.go_program(directory, directory.name, command=("build", *flags))),)
         case "rust":
             return (str(toolchains.rust_program(directory, flags)),)

@@ -3,13 +3,17 @@
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from raftimpl.core.raft import MAX_SERVERS
 from raftproof.adapter.capabilities import Capabilities, capabilities_of
+from raftproof.adapter.coverage.gaps import CodeCoverage
+from raftproof.adapter.coverage.measurement import measure_coverage
+from raftproof.adapter.coverage.recording import CoverageRecording
 from raftproof.adapter.explore.bounds import fitted, require_capable
 from raftproof.adapter.findings.baseline import BaselineEntry, entries_for, is_accepted, read_baseline
 from raftproof.adapter.findings.reproductions import deviation_symptoms, reproduction_of, violation_symptom
@@ -34,6 +38,8 @@ from raftproof.tasks import tasks_on
 
 AdapterOrCommand = str | Sequence[str] | Adapter
 
+NEEDS_LOCAL_PROCESS = "the adapter must be a command that runs on this machine, without --ray"
+
 
 def judge_adapter(
     command: AdapterOrCommand,
@@ -47,6 +53,7 @@ def judge_adapter(
     network: Network | str | None = None,
     baseline: Path | None = None,
     allow: Collection[str] = (),
+    coverage: Collection[str] = (),
     fail_fast: bool = False,
     max_seconds: float | None = None,
     timeout: float = RESPONSE_TIMEOUT_S,
@@ -70,6 +77,8 @@ def judge_adapter(
         network: The faults that messages may have. By default, the network that the adapter names.
         baseline: A file with accepted deviations.
         allow: Guards whose deviations are all accepted. The name of an action stands for its harmless guards.
+        coverage: The library's packages, whose code that never ran is reported. A Python adapter is measured only
+            with this argument, and a Go adapter whenever it was built with `-cover`.
         fail_fast: Stop at the first violation.
         max_seconds: Stop after this time. Without a violation, the verdict is then inconclusive.
         timeout: The seconds that one response may take.
@@ -99,16 +108,37 @@ def judge_adapter(
     methods = tuple(method for method in METHODS if method in only or not only)
     deadline = None if max_seconds is None else time.time() + max_seconds
     plan = SuitePlan(setup, servers, effort, methods, None, accepted(baseline, allow), fail_fast, deadline)
-    with running(command, timeout) as adapter, tasks_on(workers, ray) as tasks:
-        try:
-            capabilities = capabilities_of(adapter, setup.resized(servers or 3))
-        except InconclusiveError as error:
-            return without_response(adapter, f"{error}; does the adapter flush its output after each line?")
-        if explore is not None:
-            plan = replace(plan, single=single_exploration(explore, capabilities, setup.network, max_states))
-        suite = AdapterSuite(adapter, capabilities, plan, progress)
-        suite.run(tasks)
-    return judgement_of(suite, adapter.name, time.monotonic() - started)
+    with recording_coverage(coverage, isinstance(command, Sequence) and ray is None) as recording:
+        with running(command, timeout, recording) as adapter, tasks_on(workers, ray) as tasks:
+            try:
+                capabilities = capabilities_of(adapter, setup.resized(servers or 3))
+            except InconclusiveError as error:
+                return without_response(adapter, f"{error}; does the adapter flush its output after each line?")
+            if explore is not None:
+                plan = replace(plan, single=single_exploration(explore, capabilities, setup.network, max_states))
+            suite = AdapterSuite(adapter, capabilities, plan, progress)
+            suite.run(tasks)
+        measured = code_coverage_of(suite, recording, adapter.name) if suite.results or coverage else None
+    return replace(judgement_of(suite, adapter.name, time.monotonic() - started), code_coverage=measured)
+
+
+@contextmanager
+def recording_coverage(packages: Collection[str], is_possible: bool) -> Iterator[CoverageRecording | None]:
+    if packages and not is_possible:
+        raise UsageError(f"cannot use --coverage: {NEEDS_LOCAL_PROCESS}")
+    if isinstance(packages, str) or not all(packages):
+        raise UsageError(f"invalid --coverage {packages!r}: expected a list of package names")
+    with TemporaryDirectory(prefix="raftproof-coverage-", ignore_cleanup_errors=True) as directory:
+        yield CoverageRecording(Path(directory), tuple(packages)) if is_possible else None
+
+
+def code_coverage_of(suite: AdapterSuite, recording: CoverageRecording | None, command: str) -> CodeCoverage:
+    if recording is None:
+        return CodeCoverage(not_measured=NEEDS_LOCAL_PROCESS)
+    if not suite.early_end:  # otherwise, busy adapters were killed before they could write their data
+        with suppress(KeyboardInterrupt):
+            return measure_coverage(recording, command)
+    return CodeCoverage(not_measured="the suite ended early")
 
 
 def require_valid_selection(servers: int | None, only: Collection[str]) -> None:
@@ -124,10 +154,12 @@ def accepted(baseline: Path | None, allow: Collection[str]) -> tuple[BaselineEnt
 
 
 @contextmanager
-def running(command: AdapterOrCommand, timeout: float) -> Iterator[Adapter]:
-    with ExitStack() as stack:
-        is_command = isinstance(command, Sequence)
-        yield stack.enter_context(closing(AdapterProcess(command, timeout))) if is_command else command  # type: ignore[arg-type,misc]
+def running(command: AdapterOrCommand, timeout: float, recording: CoverageRecording | None = None) -> Iterator[Adapter]:
+    if isinstance(command, Sequence):
+        with closing(AdapterProcess(command, timeout, recording)) as adapter:
+            yield adapter
+    else:
+        yield command
 
 
 def without_response(adapter: Adapter, reason: str) -> AdapterJudgement:

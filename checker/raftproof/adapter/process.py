@@ -100,7 +100,8 @@ class AdapterProcess:
     def _read_stderr(self) -> None:
         with suppress(ValueError, OSError):  # another thread has closed the pipe
             while line := self._stderr.readline(STDERR_LINE_BYTES):
-                self._stderr_lines.append(line)
+                if not line.startswith(b"warning: GOCOVERDIR not set"):  # a replay records no coverage, on purpose
+                    self._stderr_lines.append(line)
 
     def ask(self, request: Mapping[str, Any]) -> Any:
         """Send a request; return the response as plain JSON values."""

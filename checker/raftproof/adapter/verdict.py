@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from raftproof.adapter import recovery
 from raftproof.adapter.capabilities import Capabilities
+from raftproof.adapter.coverage.gaps import CodeCoverage
 from raftproof.adapter.coverage.inputs import BASIC_REQUESTS, InputCounts, UnseenInput, find_unseen_inputs
 from raftproof.adapter.explore.search import ExplorationSummary
 from raftproof.adapter.findings.baseline import BaselineEntry, is_accepted
@@ -49,6 +50,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         sampled: The scripts and the random runs.
         sent_inputs: How often the sampled runs and their recoveries contained each kind of input.
         unseen_inputs: The kinds of input that were never sent or always refused, each with the reason.
+        code_coverage: The library's functions and branches that never ran; None for a replay or the self-check alone.
         queue_steps: With pending writes, the steps that the queue model has (True), and those beyond it.
         deviation_counts: The number of steps with each kind of deviation, also with the accepted ones.
         baseline: The accepted deviations.
@@ -63,6 +65,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     sampled: tuple[SampledPart, ...] = ()
     sent_inputs: Mapping[str, int] = field(default_factory=dict)
     unseen_inputs: tuple[UnseenInput, ...] = ()
+    code_coverage: CodeCoverage | None = None
     queue_steps: Mapping[bool, int] = field(default_factory=Counter)
     deviation_counts: Mapping[DeviationKind, int] = field(default_factory=dict)
     baseline: tuple[BaselineEntry, ...] = ()

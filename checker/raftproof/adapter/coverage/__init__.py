@@ -2,4 +2,5 @@
 
 - `inputs`: the kinds of input that were never sent, and why.
 - `recording`: makes each adapter process record which of its code runs.
+- `measurement` reads those records, with `go` or `python`. `gaps` finds the functions and branches that never ran.
 """

@@ -46,6 +46,9 @@ BASELINE = JUDGING.option("FILE", "Accept the deviations in this file. Violation
 WRITE_BASELINE = JUDGING.option(
     "FILE", "Add all deviations of this run to this file, to review them.", "--write-baseline"
 )
+COVERAGE = o.OUTPUT.option(
+    "PACKAGE", "Report the code of this Python package that never ran (repeatable). For Go, build with -cover."
+)
 EXPLORATION = SINGLE.option("NAME", "Run this exploration of the suite to its end; the report has the names.")
 MAX_STATES = SINGLE.option("N", "Stop after this number of states.")
 CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other, such as 1-2.")
@@ -70,6 +73,7 @@ def adapter(
     save: f.SaveReportOption = None,
     json: o.JsonOption = None,
     junit: f.JunitOption = None,
+    coverage: Annotated[list[str] | None, COVERAGE] = None,
     max_seconds: o.MaxSecondsOption = None,
     timeout: Annotated[float, TIMEOUT] = RESPONSE_TIMEOUT_S,
     workers: o.WorkersOption = None,
@@ -110,10 +114,7 @@ def adapter(
     has_bounds = require_compatible(context, (*bound_options, "candidates", "cut"))
     require_outputs(save, replay, json, junit, new_baseline)
     f.keep_findings_on_sigterm()
-    explore: Bounds | str | None = exploration
-    if has_bounds:
-        bounds = parse_bounds(bound_options, servers=3 if servers is None else servers)
-        explore = restrict_bounds(bounds, candidates, cut, server_names(bounds.all_servers))
+    explore = explored_bounds(bound_options, servers, candidates, cut) if has_bounds else exploration
     if replay is not None:
         judgement = replay_schedule(program, replay, baseline=baseline, allow=allow or (), timeout=timeout)
     else:
@@ -129,6 +130,7 @@ def adapter(
                 network=parse_network(network) if network else None,
                 baseline=baseline,
                 allow=allow or (),
+                coverage=coverage or (),
                 fail_fast=fail_fast,
                 max_seconds=max_seconds,
                 timeout=timeout,
@@ -138,6 +140,11 @@ def adapter(
             )
     f.print_reports(adapter_report(judgement), save, json, junit)
     return finish(judgement, new_baseline, json)
+
+
+def explored_bounds(options: dict[str, Any], servers: int | None, candidates: str | None, cut: str | None) -> Bounds:
+    bounds = parse_bounds(options, servers=3 if servers is None else servers)
+    return restrict_bounds(bounds, candidates, cut, server_names(bounds.all_servers))
 
 
 def require_outputs(
@@ -164,7 +171,7 @@ def require_compatible(context: typer.Context, all_bounds: tuple[str, ...]) -> b
     of_suite = ["effort", "only"]
     single = [*bounds, *(["exploration"] if "exploration" in given else [])]
     conflicts = {
-        "replay": [*of_suite, *single, "servers", "seed", "network", "max_states"],
+        "replay": [*of_suite, *single, "servers", "seed", "network", "max_states", "coverage"],
         "exploration": [*of_suite, *bounds, "servers", "network"],
         **dict.fromkeys(bounds, of_suite),
     }

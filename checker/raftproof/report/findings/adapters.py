@@ -26,7 +26,7 @@ from raftproof.report.findings.content import (
     shown_findings,
     statistics_remark,
 )
-from raftproof.report.findings.unseen import unseen_input_sections
+from raftproof.report.findings.unseen import unseen_code_section, unseen_input_sections
 from raftproof.report.narration.recordings import narrate_schedule
 from raftproof.report.narration.records import Narration
 from raftproof.wording import counted, listed
@@ -42,6 +42,7 @@ def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
         "sampled": [part._asdict() for part in judgement.sampled],
         "inputs_sent": judgement.sent_inputs,
         "inputs_never_sent": [unseen._asdict() for unseen in judgement.unseen_inputs],
+        "code_coverage": judgement.code_coverage and asdict(judgement.code_coverage),
         "steps_within_queue_model": judgement.queue_steps[True],
         "steps_beyond_queue_model": judgement.queue_steps[False],
         "deviation_kinds": [kind._asdict() | {"count": count} for kind, count in judgement.deviation_counts.items()],
@@ -230,6 +231,8 @@ def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
     if judgement.baseline:
         yield CoverageSection("Accepted deviations", list(baseline_facts(judgement)))
     yield from unseen_input_sections(judgement.unseen_inputs)
+    if judgement.code_coverage is not None:
+        yield unseen_code_section(judgement.code_coverage)
     yield from left_out_sections(judgement)
 
 

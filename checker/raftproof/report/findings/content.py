@@ -27,12 +27,29 @@ class ReportRow(NamedTuple):
     text: str
 
 
+class SourceExcerpt(NamedTuple):
+    """Source lines by their numbers. The lines before `first_marked` are only context."""
+
+    caption: str
+    lines: Mapping[int, str]
+    first_marked: int
+
+
+class SourceListing(NamedTuple):
+    """The details about one source file. They are too long for the terminal, so only the HTML page shows them."""
+
+    summary: str
+    facts: Sequence[ReportRow]
+    excerpts: Sequence[SourceExcerpt]
+
+
 class CoverageSection(NamedTuple):
     """A part of the answer to "what was tested?"."""
 
     title: str
     facts: list[ReportRow]
     remark: str = ""
+    listings: Sequence[SourceListing] = ()
 
 
 class ListedStep(NamedTuple):

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 from html import escape
 from pathlib import Path
+from textwrap import dedent
 
 from raftproof.adapter.findings.saved import write_schedule
 from raftproof.files import write_file
@@ -13,6 +14,7 @@ from raftproof.report.findings.content import (
     ReportRow,
     ShownFinding,
     ShownReproduction,
+    SourceListing,
 )
 from raftproof.report.svg import svg
 from raftproof.report.web.page import colour_rules, static_file
@@ -58,10 +60,24 @@ def body_of(report: FindingsReport) -> Iterator[str]:
         yield f"<p>{report.preface[0]}</p>{table(report.preface[1])}"
     for finding in report.findings:
         yield from finding_section(finding, report)
-    for title, rows, remark in report.sections:
-        yield f'<section><h2>{title}</h2>{table(rows)}<p class="quiet">{text(remark)}</p></section>'
+    for title, rows, remark, listings in report.sections:
+        ending = "".join(map(listing_html, listings)) or f'<p class="quiet">{text(remark)}</p>'
+        yield f"<section><h2>{title}</h2>{table(rows)}{ending}</section>"
     assumed = "; ".join(judgement.assumptions)
     yield f"<footer>{text(f'Checked against {judgement.against}. Assuming: {assumed}.')}</footer>"
+
+
+def listing_html(listing: SourceListing) -> str:
+    figures = []
+    for caption, lines, first_marked in listing.excerpts:
+        code = ""
+        for number, line in zip(lines, dedent("\n".join(lines.values()).expandtabs(4)).split("\n"), strict=False):
+            tag = "mark" if number >= first_marked else "span"
+            code += f"<{tag}>{number:5}  {text(line)}</{tag}>"
+        code = code and f"<pre>{code}</pre>"
+        figures.append(f'<figure class="excerpt"><figcaption>{text(caption)}</figcaption>{code}</figure>')
+    body = table(listing.facts) + "\n".join(figures)
+    return f'<details class="variant"><summary>{text(listing.summary)}</summary>{body}</details>'
 
 
 def title_of(finding: ShownFinding) -> str:

@@ -26,7 +26,7 @@ def report_text(report: FindingsReport, directory: Path | None = None) -> str:
     if report.preface:
         blocks.append([report.preface[0], *row_lines(report.preface[1])])
     blocks += [list(finding_lines(each)) for each in findings]
-    for title, rows, remark in report.sections:
+    for title, rows, remark, _ in report.sections:
         blocks.append([f"{title}:", *row_lines(rows), *wrapped(remark, INDENT)])
     if judgement.assumptions:
         blocks.append(wrapped(f"Checked against {judgement.against}. Assuming: {'; '.join(judgement.assumptions)}."))
