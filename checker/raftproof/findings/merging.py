@@ -88,12 +88,17 @@ def merge_findings(reproductions: Iterable[R]) -> list[Finding[R]]:
         for guard in key if isinstance(key, frozenset) else ():
             owners.setdefault(guard, key)
     listed = set(owners)
+    # A deviation that precedes a standstill or a panic is probably the same bug. That is not certain, so its own
+    # schedule stays in the report, as a variant.
+    for key, group in groups.items():
+        for guard in group[0].guards if group[0].symptom.kind in ("panic", "standstill") else ():
+            owners.setdefault(guard, key)
     for each in ordered[len(violations) :]:
         guard = each.symptom.rule
         if guard not in listed:
             listed.add(guard)
             # A deviation that only appears with or after another one is probably its effect.
-            owners[guard] = next((owners[other] for other in sorted(each.guards) if other in owners), guard)
+            owners[guard] = next((owners[other] for other in (guard, *sorted(each.guards)) if other in owners), guard)
             groups[owners[guard]].append(each)
     findings = [finding_of(group, key) for key, group in groups.items()]
     return sorted(findings, key=lambda each: (severity(each.main)[0], each.kind == "deviation" and not each.is_unsafe))

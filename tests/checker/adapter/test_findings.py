@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from raftproof.adapter import ScriptedCluster
+from raftproof.adapter import AdapterJudgement, ScriptedCluster
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.reference import ReferenceAdapter
 from raftproof.findings.causes import DeviatingStep
@@ -13,6 +13,7 @@ from raftproof.findings.merging import merge_findings
 from raftproof.findings.symptoms import FaultClass, Symptom
 from raftproof.judgement import Deviation, Violation
 from raftproof.raft import MUTANTS
+from raftproof.report.findings.adapters import deviation_facts
 from tests.checker.adapter.adapters import (
     mutant,
     replayed,
@@ -100,6 +101,12 @@ GROUPS = {
     "an unrelated deviation": ([("deviation", "b", "b"), ("safety", "A", "a")], [["A"], ["b"]]),
     "a deviation after another": ([("deviation", "a", "a"), ("deviation", "b", "ab")], [["a", "b"]]),
     "the same panic twice": ([("panic", "P", "", "x"), ("panic", "P", "", "x")], [["P"]]),
+    "a standstill after a deviation": ([("deviation", "a", "a"), ("standstill", "L", "a")], [["L", "a"]]),
+    "a panic after a deviation": ([("deviation", "a", "a"), ("panic", "P", "a", "x")], [["P", "a"]]),
+    "a standstill that needs no deviation": (
+        [("deviation", "a", "a"), ("standstill", "L", "a"), ("standstill", "L")],
+        [["L"], ["a"]],
+    ),
     "two panics": ([("panic", "P", "", "x"), ("panic", "P", "", "y")], [["P"], ["P"]]),
     "a panic that needs no guard": ([("panic", "P", "a", "x"), ("panic", "P", "", "x")], [["P"]]),
     "a standstill after a bug": ([("safety", "A", "a"), ("standstill", "L", "a", "read")], [["A"], ["L"]]),
@@ -119,6 +126,13 @@ GROUPS = {
 def test_reproductions_are_merged_by_their_cause(reproductions: list[tuple[str, ...]], rules: list[list[str]]) -> None:
     findings = merge_findings(found(*each) for each in reproductions)
     assert [[each.symptom.rule for each in finding.reproductions] for finding in findings] == rules
+
+
+def test_a_deviation_names_the_standstill_that_follows_it() -> None:
+    deviation = found("deviation", "a", "a")
+    findings = merge_findings([deviation, found("standstill", "L", "a")])
+    rows = dict(deviation_facts(deviation, AdapterJudgement("", 0, "", "", findings=tuple(findings))))
+    assert rows["unsafe"].endswith("the deviation precedes finding 1")
 
 
 def test_a_repeatable_reproduction_is_the_main_one() -> None:

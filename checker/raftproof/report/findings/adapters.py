@@ -11,7 +11,7 @@ from raftproof.adapter.findings.baseline import is_accepted
 from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.findings.merging import Finding
-from raftproof.findings.symptoms import REPLAY
+from raftproof.findings.symptoms import REPLAY, VIOLATIONS
 from raftproof.junit import JunitCase
 from raftproof.oracle.errors import MalformedStepError
 from raftproof.oracle.trace.details import queue_model_rows
@@ -143,7 +143,17 @@ def deviation_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterato
         places[MAX_SHOWN_KINDS - 1 :] = [f"{len(places) - MAX_SHOWN_KINDS + 1} other kinds of steps"]
     yield ReportRow("occurs", f"in {counted(sum(counts.values()), 'step')}: {listed(places)}")
     if Finding(found).is_unsafe:
-        yield ReportRow("unsafe", "the proof needs this guard; no run has turned the deviation into a violation")
+        effects = [
+            f"finding {number}"
+            for number, finding in enumerate(judgement.findings, 1)
+            if any(guard in other.guards and other.symptom.kind in VIOLATIONS for other in finding.reproductions)
+        ]
+        harm = (
+            f"the deviation precedes {listed(effects)}"
+            if effects
+            else "no reported violation follows from the deviation"
+        )
+        yield ReportRow("unsafe", f"the proof needs this guard; {harm}")
     yield ReportRow("accept", f"with --write-baseline FILE, or everywhere with --allow {guard}")
 
 
