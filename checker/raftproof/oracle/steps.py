@@ -34,7 +34,7 @@ class TracedEntry(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     `configuration` has the new members if the entry changes the membership.
     """
 
-    term: Annotated[int, msgspec.Meta(ge=1)]
+    term: Number
     data: str | None = None
     configuration: "TraceConfiguration | None" = None
 

@@ -4,7 +4,7 @@ An action of the specification reads only its server and the received message. S
 server, such as One Vote per Term. Those about several servers are left to the caller.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -70,6 +70,9 @@ class ServerValidator(TraceValidator):
 
     def _receive(self, message: msg.Message) -> Content:
         return self._received
+
+    def _deliverable_to(self, server: str) -> Iterable[Content]:
+        return [self._received]
 
     def _send(self, message: msg.Message, content: Content) -> None:
         self._sent.append(content)

@@ -9,7 +9,7 @@ entries in a snapshot. The validator gets the content back when the message arri
 """
 
 from collections import OrderedDict, defaultdict, deque
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterable
 from typing import Any
 
 import msgspec
@@ -61,6 +61,10 @@ class DuplicatingNetwork:
     def latest(self, message: Hashable) -> Any:
         """Return the content of an equal message that is still in the network, None if it is a separate message."""
         return self._sent.get(message)
+
+    def all_sent(self) -> Iterable[tuple[Any, Any]]:
+        """Return the remembered messages with their contents, the newest first. Not valid for the subclasses."""
+        return reversed(self._sent.items())
 
     def _not_sent(self) -> Exception:
         if self._has_forgotten:

@@ -3,11 +3,14 @@
 A false guard is reported, and the action is taken all the same. So the rest of the step is judged, too.
 """
 
+from collections.abc import Iterable
+
 from msgspec.structs import replace
 
 from raftproof.oracle.actions import ActionEvaluator, Append, OnDeviation, StepViolation
 from raftproof.oracle.inference import (
     FROM_LEADER,
+    Content,
     apply_for,
     apply_reported,
     infer_actions,
@@ -17,7 +20,7 @@ from raftproof.oracle.inference import (
 from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.sequence import ActionSequence
 from raftproof.oracle.server import AppliedConfiguration, SpecServer, TermIndex
-from raftproof.oracle.steps import RequestVote, TraceStep
+from raftproof.oracle.steps import InstallSnapshot, RequestVote, TraceStep
 from raftproof.oracle.trace.guards import UNCHANGED
 from raftproof.oracle.trace.members import is_sole_voter, may_be_no_voter, may_commit_alone, may_lead_unelected
 from raftproof.oracle.trace.safety import require_known
@@ -37,6 +40,23 @@ CONSEQUENCES = {
     "term": ("vote",),
 }
 """For a false guard or a wrong value, the later checks of the same action that then have no meaning."""
+
+
+def is_partly_stored(append: Append, before: SpecLog, after: SpecLog) -> bool:
+    """Return whether a follower passes through the log `after` if it handles a message one entry at a time.
+
+    Such a follower first deletes its conflicting entries, from the end, and then appends the new entries in order.
+    """
+    entries = append.entries
+    has_previous = before.term_at(entries.start) == append.prev_term
+    first_changed = before.first_difference(entries) if has_previous else entries.start
+    if first_changed > entries.last or after.last < first_changed - 1:
+        return False
+    if after == before.cut(after.last):
+        return after.last < before.last
+    return has_previous and after == before.cut(first_changed - 1).followed_by(
+        entries.part(first_changed - 1, after.last)
+    )
 
 
 class ObservedStep(ActionSequence):
@@ -133,6 +153,24 @@ class ObservedStep(ActionSequence):
             return False
         return may_be_no_voter(self.n, self.now, self._actions.when_appended)
 
+    def store_part_of(self, contents: Iterable[Content]) -> None:
+        """Explain the log of a follower that crashed between the writes for one message, if any message fits."""
+        term, log = self._step.state.term, self._log
+        if term < self.now.current_term or (self.now.leader and term == self.now.current_term):
+            return
+        appends = (content for content in contents if type(content) is Append and content.term == term)
+        append = next((append for append in appends if is_partly_stored(append, self.now.log, log)), None)
+        if append is None:
+            return
+        if term > self.now.current_term:
+            self.update_term(term)
+        self.follow_leader(append)
+        if log.common_with(self.now.log) < log.last:  # the leader could have sent this shorter message
+            self.handle(replace(append, entries=append.entries.cut(log.last), commit=0))
+        else:
+            self.truncate(log.last)
+            self._note_last_entry(is_late=True)
+
     def update_term(self, term: int) -> None:
         if not self._abstains():
             super().update_term(term)
@@ -206,7 +244,9 @@ class ObservedStep(ActionSequence):
         specified = append.commit if append.commit < append.entries.last else append.entries.last
         if self.now.commit_index <= commit < specified:
             reason = f"the message commits up to {specified}, but the commit index is {commit}"
-            self.deviate(StepViolation("HandleAppendEntries", reason, "commits less"))
+            # A follower that already has a snapshot's entries may just acknowledge them (Raft paper, Figure 13, 6).
+            if type(self._step.message) is not InstallSnapshot or append.entries:
+                self.deviate(StepViolation("HandleAppendEntries", reason, "commits less"))
             append = replace(append, commit=commit)
         before = self.now.log
         super().handle(append)

@@ -345,6 +345,9 @@ class SafetyProperties:
         Raises StepViolation if one does not, InconclusiveError if its data may be forgotten.
         """
         for index, entry in enumerate(entries, prev + 1):
+            if not entry.term:  # judging cannot continue, because term 0 stands for a missing entry
+                reason = f"entry {index} has term 0, which has no election: its leader is unelected, or set no term"
+                raise violation(properties.REFINES_THE_SPECIFICATION, reason)
             entry_id = EntryId(index, entry.term)
             if self._members.get(entry_id) != entry.configuration:
                 self._check_members(entry_id, entry.configuration)

@@ -9,7 +9,7 @@ so the judgement goes on from the reported state. If it violates a safety proper
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace as with_fields
 from typing import NamedTuple
 
@@ -161,6 +161,8 @@ class TraceValidator(SafetyValidator):
         """Return the actions that lead to the reported state."""
         sequence = ObservedStep(self._actions, step, before, log, self._note_deviation)
         state = step.state
+        if step.event == "other" and step.log and state.role == "follower" and not step.sends:
+            sequence.store_part_of(self._deliverable_to(step.server))
         if step.event != "start":
             infer_actions(sequence, step, content, log)
         else:
@@ -172,6 +174,10 @@ class TraceValidator(SafetyValidator):
         if state.match is not None or state.votes is not None:
             self._check_counts(sequence, state)
         return sequence
+
+    def _deliverable_to(self, server: str) -> Iterable[Content]:
+        """Return the contents of the messages during which a server may have crashed. Its step does not say which."""
+        return (content for message, content in (self._all_sent or self._network).all_sent() if message.to == server)
 
     def _check_sent(self, sequence: ActionSequence, message: msg.Message) -> None:
         content = content_of(message, sequence.now)
