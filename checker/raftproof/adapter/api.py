@@ -70,7 +70,7 @@ def judge_adapter(
         effort: A factor for the budget, which counts requests and not seconds.
         seed: The same seed gives the same requests.
         servers: The only number of initial members. By default, there are clusters of 1 to 7.
-        only: Some of the methods "self-check", "scripts", "random" and "explorations". By default, all.
+        only: Some of the methods "self-check", "scripts", "random", "ticks" and "explorations". By default, all.
         explore: The bounds or the name of one exploration, which then runs alone and without a budget. Its network is
             replaced by `network`. `Bounds` refers to servers by index, so index 0 is the adapter's server "1".
         max_states: The limit of that exploration.

@@ -5,6 +5,7 @@ from typing import Any, Literal, NamedTuple, get_args
 
 from msgspec.structs import replace
 
+from raftproof.adapter.clocks import DriftingClocks, TimerKind, infer_timer
 from raftproof.adapter.descriptions import describe_event
 from raftproof.adapter.network import SentMessages
 from raftproof.adapter.protocol import (
@@ -55,6 +56,7 @@ ALLOWED_STEPS: Mapping[str, tuple[str, ...]] = {
     "compact": ("compact", *SPONTANEOUS),
     "transfer": ("transfer", *SPONTANEOUS),
     "check_quorum": ("check_quorum", *SPONTANEOUS),
+    "tick": ("check_quorum", *SPONTANEOUS),
     "deliver": ("receive", *SPONTANEOUS),
     **{kind: (kind, *SPONTANEOUS) for kind in WRITE_EVENTS},
     "crash": (),
@@ -73,6 +75,12 @@ class Executed(NamedTuple):
     steps: list[TraceStep]
     deviations: list[Deviation]
 
+    @property
+    def fired_timer(self) -> TimerKind | None:
+        """For a tick, the timer that has expired in it."""
+        timers = (infer_timer(step, self.before) for step in self.steps if self.event.do == "tick")
+        return next(filter(None, timers), None)
+
 
 class AdapterCluster:
     """A cluster behind an adapter, from its start with empty disks. Nothing happens in it unless an event is executed.
@@ -86,6 +94,7 @@ class AdapterCluster:
         snapshots: The index up to which a server may have replaced entries by a snapshot.
         committed_log: The longest log that any server has committed.
         crashed: The servers that do not run.
+        clocks: Decides which servers may tick, in a run with ticks.
         pending: The number of writes of each server that are not complete.
         failed: The servers that have had a failed write since their start. They may stop.
         stalled: The servers whose writes a schedule holds back. Macro steps complete those of all others.
@@ -114,7 +123,10 @@ class AdapterCluster:
         self.has_pending_writes = setup.options.pending_writes
         # With pending writes, each write is an event, so no crash needs to be within a step.
         self.can = frozenset(response.can) - ({"crash_after"} if self.has_pending_writes else set())
+        self.can -= {"check_quorum", "hears_leader"} if setup.options.ticks else set()  # the library's timers decide
         self.declared_options = response.options
+        self.declared_clock = response.clock
+        self.clocks = DriftingClocks(self.servers, response.clock.max_drift if response.clock else 0)
         self.network = setup.network or self.header.network
         self.messages = SentMessages(self.network)
         self.validator = (TraceValidator if checks == "specification" else SafetyValidator)(self.header, self.network)
@@ -138,6 +150,7 @@ class AdapterCluster:
         self._synced = dict.fromkeys(self.servers, 0)  # of the pending writes, those that are on the disk
         self._is_judged = checks != "nothing"
         self._undeclared = set(get_args(OptionalKind)) - self.can
+        self._undeclared |= set(get_args(TimerKind)) if setup.options.ticks else {"tick"}
         self.start = Executed(ClusterEvent(BEGIN, "restart", ""), NEW_SERVER, None, False, [], [])
         self._record(self.start, response.steps or ())
         if sorted(self.states) != sorted(self.servers):
@@ -248,6 +261,8 @@ class AdapterCluster:
             return False
         if event.do == "apply" and not self.has_unapplied_entries(event.server):
             return False
+        if event.do == "tick" and not self.clocks.may_tick(event.server):
+            return False
         if event.do in WRITE_EVENTS:
             pending, synced = self.pending[event.server], self._synced[event.server]
             return {"sync": synced < pending, "complete": pending > 0, "fail": synced == 0 < pending}[event.do]
@@ -268,6 +283,7 @@ class AdapterCluster:
             self._note_request(event)
         if event.crash_after is not None:
             self.crashed.add(event.server)
+            self.clocks.stop(event.server)
         self._record(self.executed[-1], response.steps)
 
     def _note_request(self, event: ClusterEvent) -> None:
@@ -276,10 +292,14 @@ class AdapterCluster:
         match event.do:
             case "crash":
                 self.crashed.add(server)
+                self.clocks.stop(server)
                 self.failed.discard(server)
                 self.pending[server] = self._synced[server] = 0
             case "restart":
                 self.crashed.discard(server)
+                self.clocks.restart(server)
+            case "tick":
+                self.clocks.tick(server)
             case "compact":
                 is_behind = self.has_unapplied_entries(server)
                 self.snapshots[server] = self.applied[server] if is_behind else self.states[server].commit
@@ -307,7 +327,8 @@ class AdapterCluster:
                 if step.server not in self.logs:
                     raise MalformedStepError(f"unknown server {step.server!r}")
                 self.messages.send(event.number, step.sends)
-                self._judge(step, executed)
+                timer = infer_timer(step, self.states[step.server]) if event.do == "tick" else None
+                self._judge(replace(step, event=timer) if timer else step, executed)
                 self._update(step)
         except MalformedStepError as error:
             raise AdapterError(f"{self.adapter.name}: invalid response to {request_name(event)}: {error}") from error

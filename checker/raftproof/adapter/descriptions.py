@@ -19,6 +19,7 @@ EVENT_WORDS: Mapping[EventKind, str] = {
     "transfer": "is asked to transfer its leadership to",
     "check_quorum": "has not heard from a quorum",
     "apply": "lets its state machine advance",
+    "tick": "ticks",
     "deliver": "receives",
     "crash": "crashes",
     "restart": "restarts",

@@ -69,6 +69,10 @@ class DeclaredClock(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     max_drift: Annotated[float, msgspec.Meta(ge=0)] = 0.0
     """How much faster one server's clock may run than another's: 0.2 means 20%."""
 
+    def __post_init__(self) -> None:
+        if not self.heartbeat_ticks < self.min_election_ticks <= self.max_election_ticks:
+            raise ValueError("expected heartbeat_ticks < min_election_ticks <= max_election_ticks")
+
 
 NO_OPTIONS = ClusterOptions()
 

@@ -11,6 +11,7 @@ from typing import Any, ClassVar
 from raftimpl import trace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft, persisted
+from raftproof.adapter.reference_timers import CLOCK, ReferenceTimers
 from raftproof.errors import RaftproofError
 from raftproof.kit import Cluster, Host, Json, Server, serve
 from raftproof.raft.mutants import MUTANTS
@@ -29,7 +30,9 @@ class ReferenceServer(Server):
     """A server of the core. Its state machine is the list of its entries, and so is a snapshot."""
 
     header: ClassVar[Mapping[str, str]] = {"network": "duplicating", "configuration_from": "appended"}
-    can = ("run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "apply")
+    can = ("run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", "apply", "tick")
+    declared_clock = CLOCK
+    timers_class = ReferenceTimers
     left_out = ("ReferenceServer.raft", "ReferenceServer.names")  # they never change
 
     def __init__(self, variant: type[Raft], host: Host) -> None:
@@ -45,12 +48,17 @@ class ReferenceServer(Server):
     def start(self) -> None:
         self.server = self.raft.start(self.names.index(self.host.name), self.disk)
         self.machine = whole(self.disk.log)[: self.server.commit_index]
+        self.timers = self.timers_class(f"{self.host.seed} {self.host.name}") if self.host.ticks else None
         self.reads: frozenset[int] = frozenset()
         self.unapplied: list[core.Apply | core.Restore | core.ReadReady] = []
         """The queue of the state machine. A read waits here for the entries before it."""
 
     def crash(self) -> None:
-        del self.server, self.machine, self.reads, self.unapplied
+        del self.server, self.machine, self.timers, self.reads, self.unapplied
+
+    def advance_clock(self) -> None:
+        if self.timers and (expired := self.timers.advance(self.server, self.raft.configuration(self.server))):
+            {"timeout": self.timeout, "heartbeat": self.heartbeat, "check_quorum": self.check_quorum}[expired]()
 
     def timeout(self) -> None:
         self._step(core.ElectionTimeout())
@@ -62,7 +70,11 @@ class ReferenceServer(Server):
         self._step(core.ClientRequest(value.encode()))
 
     def receive(self, sender: str, message: core.Message) -> None:
-        self._step(core.Receive(self.names.index(sender), message, self.host.hears_leader))
+        hears_leader = self.host.hears_leader
+        if self.timers:
+            self.timers.note_message(self.server, self.names.index(sender), message)
+            hears_leader = self.timers.hears_leader(self.server)
+        self._step(core.Receive(self.names.index(sender), message, hears_leader))
 
     def change(self, member: str, to: str) -> None:
         self._step(core.ClientRequest(None, core.Change(self.names.index(member), core.Membership(to))))
@@ -103,6 +115,8 @@ class ReferenceServer(Server):
             match output:
                 case core.Persist() if self.host.may_write():
                     self.disk = persisted(self.disk, output)
+                case core.ResetElectionTimer() if self.timers:
+                    self.timers.reset_election()
                 case core.Send():
                     self.host.send(self.names[output.to], output.message)
                 case core.Apply() | core.Restore() | core.ReadReady():

@@ -27,6 +27,7 @@ from raftproof.adapter.schedules.macro_steps import complete, deliver_until_quie
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError, NoResponseError, UnknownStateError
 from raftproof.oracle.steps import AppendEntries, Message, PreVote, RequestVote, TraceStep
+from raftproof.wording import counted
 
 ELECTION_ROUNDS = 5
 
@@ -224,6 +225,17 @@ class QuestionScripts:
             cluster.reboot(server)
         expect(cluster.states[server].last < last, f"{server} restarts with entry {last}, whose write was pending")
 
+    def ticking(self) -> CheckedCluster:
+        expect("tick" in self.begin().can, 'the adapter does not declare "tick"', NotApplicableError)
+        self.working()
+        cluster = self.begin(self.setup._replace(options=ClusterOptions(ticks=True)))
+        cluster.expect_recovery("with ticks")
+        return cluster
+
+    def clock(self) -> None:
+        first, second = (measure_timers(self.ticking()) for _ in range(2))
+        expect(first == second, "the same seed gives different election timeouts")
+
     def spare(self) -> None:
         expect(self.has_spares, "the members are fixed", NotApplicableError)
         cluster = self.begin(self.setup.resized(len(self.setup.members), 1))
@@ -232,6 +244,28 @@ class QuestionScripts:
             steps = cluster.steps_of("timeout", spare)
             is_passive = cluster.states[spare].role == "follower" and not vote_requests(steps)
             expect(is_passive, f"{spare} campaigns, although it has never been a member")
+
+
+def measure_timers(cluster: CheckedCluster) -> list[tuple[str, str | None]]:
+    """Compare the timers of a working cluster with its declared clock; return the timer that each event has fired."""
+    clock = cluster.declared_clock
+    assert clock is not None
+    leader = cluster.running_leaders()[0]
+
+    def tick_all() -> list[TraceStep]:
+        return [step for server in list(cluster.clocks.order) for step in cluster.steps_of("tick", server)]
+
+    beats = (any(step.event == "heartbeat" for step in tick_all()) for _ in range(clock.heartbeat_ticks))
+    expect(any(beats), f"the leader sends nothing in {counted(clock.heartbeat_ticks, 'tick')}")
+    complete(deliver_until_quiet(cluster, cluster.servers))
+    waiting = set(cluster.servers) - {leader}
+    for ticks in range(1, clock.max_election_ticks + 1):
+        campaigning = {step.server for step in tick_all() if step.event == "timeout"} & waiting
+        is_early = campaigning and ticks < clock.min_election_ticks
+        expect(not is_early, f"a follower campaigns only {counted(ticks, 'tick')} after a heartbeat")
+        waiting -= campaigning
+    expect(not waiting, f"a follower has not campaigned {clock.max_election_ticks} ticks after the last heartbeat")
+    return [(executed.event.server, executed.fired_timer) for executed in cluster.executed]
 
 
 def step_in_words(step: TraceStep) -> str:
@@ -353,6 +387,11 @@ QUESTIONS = (
         QuestionScripts.spare,
         "Does a spare wait until it is added?",
         "start a spare as the library starts a server that joins: without members, or without its election timer",
+    ),
+    Question(
+        QuestionScripts.clock,
+        "Do ticks drive the timers as the clock declares?",
+        'with "ticks", pass on each tick and leave the timers alone; derive the election timeouts from the seed',
     ),
 )
 

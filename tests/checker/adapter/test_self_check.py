@@ -112,7 +112,7 @@ def answers_of(judgement: AdapterJudgement) -> dict[str, str]:
 
 
 def test_each_question_has_a_mistake() -> None:
-    assert {*FOUND_BY.values(), "pending"} == set(BY_SCRIPT)  # that one is in test_pending_writes.py
+    assert {*FOUND_BY.values(), "pending", "clock"} == set(BY_SCRIPT)  # see test_pending_writes.py and test_ticks.py
 
 
 @pytest.mark.parametrize("mistake", FOUND_BY)

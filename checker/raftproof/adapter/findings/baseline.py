@@ -26,7 +26,7 @@ def deviation_kind(guard: str, executed: Executed) -> DeviationKind:
     message = executed.message
     before = executed.before
     if message is None:
-        return DeviationKind(guard, before.role, request_name(executed.event), "none")
+        return DeviationKind(guard, before.role, executed.fired_timer or request_name(executed.event), "none")
     term: MessageTerm = "same" if message.term == before.term else "older" if message.term < before.term else "newer"
     return DeviationKind(guard, before.role, type(message).__name__, term)
 

@@ -7,14 +7,14 @@ from functools import partial
 from typing import Literal
 
 from raftproof.adapter.cluster import AdapterCluster, Executed
-from raftproof.adapter.descriptions import describe_event, describe_input, describe_result, entries_text
+from raftproof.adapter.descriptions import EVENT_WORDS, describe_event, describe_input, describe_result, entries_text
 from raftproof.adapter.findings.baseline import deviation_kind
 from raftproof.adapter.findings.causes import causes_of, circumstances_of, deviating_steps
 from raftproof.adapter.findings.saved import FailedRequest, SavedSchedule, saved_schedule
 from raftproof.adapter.protocol import Adapter
 from raftproof.adapter.recovery import FULL_PATIENCE
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay
-from raftproof.adapter.shrinking import shrunk
+from raftproof.adapter.shrinking import shrunk, without_clocks
 from raftproof.findings.budget import LimitReachedError
 from raftproof.findings.causes import DeviatingStep
 from raftproof.findings.symptoms import TIMELY_RESPONSES, VALID_RESPONSES, Symptom, without_values
@@ -41,6 +41,7 @@ class Reproduction:
         original_length: The number of events before shrinking; None if it was not shrunk.
         is_repeated: False if the same requests did not show the fault again.
         unmet_goal: For a liveness violation, what failed to happen, such as "server 2 does not catch up".
+        idle_ticks: The position among `requests` and the server of each tick without a visible effect.
     """
 
     symptom: Symptom
@@ -56,6 +57,7 @@ class Reproduction:
     original_length: int | None = None
     is_repeated: bool = True
     unmet_goal: str = ""
+    idle_ticks: tuple[tuple[int, str], ...] = ()
 
     @property
     def length(self) -> int:
@@ -102,11 +104,16 @@ def shrunk_reproduction(
     symptom = found.symptom
     if symptom.rule == TIMELY_RESPONSES:  # each attempt would wait as long
         return found
+    start = found.saved.schedule
+    if start.setup.options.ticks:  # most faults do not depend on time, and their schedules are far shorter without it
+        with suppress(*END_OF_RUN):
+            untimed = without_clocks(start, replay(adapter, start._replace(down=None), "properties").cluster.executed)
+            start = schedule_showing(replay(adapter, untimed), symptom) or start
     # A short recovery fails sooner. But a library may only be slow, so the result must be confirmed.
     for patience in (1, FULL_PATIENCE) if symptom.kind == "standstill" else (1,):
         attempts = ShrinkAttempts(adapter, symptom, patience, max_requests, must_stop)
         with suppress(*END_OF_RUN):
-            repeated = replay(adapter, shrunk(found.saved.schedule, attempts))
+            repeated = replay(adapter, shrunk(start, attempts))
             if schedule_showing(repeated, symptom):
                 return replace(reproduction_of(repeated, symptom, found.found_by), original_length=found.length)
     return replace(found, is_repeated=False)
@@ -179,6 +186,11 @@ def reproduction_of(run: FinishedRun, symptom: Symptom, found_by: str) -> Reprod
         tuple(map(partial(server_in_words, cluster, shown), cluster.servers)),
         found_by,
         unmet_goal=standstill.unmet_goal if standstill else "",
+        idle_ticks=tuple(
+            (position, executed.event.server)
+            for position, executed in enumerate(shown[:-1] if failed else shown)
+            if executed.event.do == "tick" and not executed.steps
+        ),
     )
 
 
@@ -190,7 +202,8 @@ def repeating_types(run: FinishedRun) -> frozenset[str]:
 def request_in_words(executed: Executed) -> str:
     befores = [executed.before, *(step.state for step in executed.steps)]
     results = filter(None, map(describe_result, executed.steps, befores))
-    return " -> ".join([describe_event(executed.event, executed.message), *results])
+    timer = f" and {EVENT_WORDS[executed.fired_timer]}" if executed.fired_timer else ""
+    return " -> ".join([describe_event(executed.event, executed.message) + timer, *results])
 
 
 def server_in_words(cluster: AdapterCluster, shown: Sequence[Executed], server: str) -> str:

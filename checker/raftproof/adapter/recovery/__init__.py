@@ -4,8 +4,8 @@ A *recovery* begins in any state. All messages in flight are lost, some servers 
 then on the schedule is fair. A recovery that does not reach its goals in far more rounds than a correct library needs
 is a *standstill*.
 
-`quorums` decides who must recover, `goals` defines what they must achieve, `fairness` delivers the messages and fires
-the timers, and `run` combines the three.
+`quorums` decides who must recover, `goals` defines what they must achieve, `fairness` and `ticking` deliver the
+messages and fire the timers, and `run` combines them.
 """
 
 from raftproof.adapter.recovery.fairness import NEEDED_REQUESTS

@@ -46,6 +46,8 @@ class FairSchedule(ABC):
     Attributes:
         down: The servers that stay down.
         live: The servers that take part, as of the last call of `is_recovery_owed`.
+        slow_timer_rounds: The rounds that must pass before every timer of the library has run out by itself.
+        disturbance: An established leader that such a timer has disturbed, and what happened.
     """
 
     needed_requests: tuple[str, ...]
@@ -54,6 +56,8 @@ class FairSchedule(ABC):
         self.cluster = cluster
         self.down = down
         self.live: list[str] = []
+        self.slow_timer_rounds = 0
+        self.disturbance: tuple[str, str] | None = None
         self._ignored_messages = dict.fromkeys(cluster.servers, 0)
 
     @abstractmethod

@@ -56,10 +56,13 @@ class RecoveryGoals:
         state = cluster.states[leader]
         configuration = cluster.configurations(cluster.logs[leader])[-1]
         members = [server for server in self._schedule.live if server in members_of(configuration)]
-        if self._write is None:  # a follower must not depend on new writes to get the old ones
+        if self._write is None:  # old entries must not depend on a new write to be replicated or committed
             committed = cluster.logs[leader][: state.commit]
             if behind := [server for server in members if cluster.logs[server][: state.commit] != committed]:
                 return UnmetGoal("catch-up", behind[0])
+            is_pending = state.commit < state.last and cluster.logs[leader][-1].term == state.term
+            if is_pending and (unmet := self._find_straggler(leader, members, state.last)):
+                return unmet
         if unmet := self._request_write(leader, members):
             return unmet
         if configuration.outgoing and "change_voters" in cluster.can:
@@ -67,18 +70,25 @@ class RecoveryGoals:
         return self._request_reads(leader, members) if "read" in cluster.can else None
 
     def _request_write(self, leader: str, members: Sequence[str]) -> UnmetGoal | None:
-        """All members must store, commit and apply a new write. A follower that is stuck is named before its leader."""
+        """All members must store, commit and apply a new write."""
         cluster = self._cluster
         states = cluster.states
         if self._write is None or self._write.term != states[leader].term:
             self._write = PendingWrite(states[leader].term, states[leader].last + 1)
         while any(entry.configuration for entry in cluster.logs[leader][self._write.at - 1 : self._write.at]):
             self._write = self._write._replace(at=self._write.at + 1)  # the leader's own entry is not the write
-        term, index = self._write
+        index = self._write.at
         if states[leader].last < index:
             cluster.execute_at("propose", leader)
         if states[leader].last < index:
             return UnmetGoal("commit", leader)
+        return self._find_straggler(leader, members, index)
+
+    def _find_straggler(self, leader: str, members: Sequence[str], index: int) -> UnmetGoal | None:
+        """Return who has yet to store, commit or apply an entry. A stuck follower is named before its leader."""
+        cluster = self._cluster
+        states = cluster.states
+        term = states[leader].term
         stages: list[tuple[Goal, list[str]]] = [
             ("catch-up", [each for each in members if last_position(cluster.logs[each][:index]) != (term, index)]),
             ("commit", [leader] if states[leader].commit < index else []),

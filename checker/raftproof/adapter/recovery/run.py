@@ -15,6 +15,7 @@ from raftproof.adapter.recovery.goals import (
     UnmetGoal,
     choose_change_trial,
 )
+from raftproof.adapter.recovery.ticking import RunningTimers
 from raftproof.adapter.schedules.macro_steps import campaign, commits_write, step_down
 from raftproof.judgement import Violation
 from raftproof.wording import counted, listed
@@ -73,13 +74,15 @@ class Recovery:
 
     def __init__(self, cluster: AdapterCluster, down: tuple[str, ...], patience: int) -> None:
         self._cluster = cluster
-        self._schedule = FiredTimers(cluster, down)
+        self._schedule = (RunningTimers if cluster.setup.options.ticks else FiredTimers)(cluster, down)
         self._goals = RecoveryGoals(self._schedule)
         self._patience = patience
         self._start = len(cluster.executed)
         longest_log = max(state.last for state in cluster.states.values())
         self._max_rounds = patience * (BASE_ROUNDS + ROUNDS_PER_SERVER * len(cluster.servers) + longest_log)
         self._max_unchanged_rounds = patience**2 * (MIN_UNCHANGED_ROUNDS + len(cluster.servers))
+        self._max_rounds += patience * self._schedule.slow_timer_rounds
+        self._max_unchanged_rounds += patience * self._schedule.slow_timer_rounds
         self._round_starts: list[int] = []
 
     def run(self, tests_leader: bool) -> Standstill | None:
@@ -88,6 +91,8 @@ class Recovery:
         unmet = self._pursue_goals()
         if unmet is None and tests_leader and schedule.is_recovery_owed():
             unmet = self._test_leader()
+        if schedule.disturbance:
+            unmet = UnmetGoal("stability", *schedule.disturbance)
         return self._standstill(unmet) if unmet and schedule.is_recovery_owed() else None
 
     def _pursue_goals(self) -> UnmetGoal | None:
@@ -122,6 +127,11 @@ class Recovery:
         return unmet
 
     def _test_leader(self) -> UnmetGoal | None:
+        if self._cluster.setup.options.ticks:  # the schedule itself notices a disturbance
+            for _ in range(self._schedule.slow_timer_rounds):
+                if not (self._schedule.is_recovery_owed() and self._schedule.run_round(is_late=False)):
+                    break
+            return None
         if unmet := self._run_trial(HeartbeatTrial()):
             return unmet
         change = choose_change_trial(self._schedule)
@@ -156,7 +166,7 @@ class Recovery:
         rule = RULES.get(unmet.goal, properties.LIVENESS)
         unmet_goal = PROBLEMS[unmet.goal].format(unmet.server)
         reason = unmet_goal
-        if unmet.goal == "transfer":
+        if unmet.goal == "transfer" or self._schedule.disturbance:  # these happen once, so nothing repeats
             loop = range(len(cluster.executed), len(cluster.executed))
         else:
             loop = repeating_events(cluster.executed, self._round_starts)

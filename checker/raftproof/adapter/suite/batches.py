@@ -32,6 +32,7 @@ from raftproof.adapter.schedules.macro_steps import complete, split
 from raftproof.adapter.schedules.random_steps import holders_of, random_macro_steps, random_split
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.schedules.swarm import draw_options
+from raftproof.adapter.schedules.ticks import random_ticks
 from raftproof.adapter.suite.activity import statistics_of
 from raftproof.adapter.suite.parts import SCRIPTS, ExplorationPart, RandomPart, ScriptPart, ShrinkingPart, SuitePart
 from raftproof.adapter.suite.situations import Features, RecoveryStarts
@@ -44,7 +45,10 @@ from raftproof.oracle.errors import InconclusiveError, NoResponseError
 Player = Callable[[AdapterCluster, int], Iterator[None]]
 """Executes random events for a seed; yields at the states from which a recovery may begin."""
 
-PLAYERS = {"macro steps": random_macro_steps, "events": random_events}
+PLAYERS = {"macro steps": random_macro_steps, "events": random_events, "ticks": random_ticks}
+
+TICK_RUN_FACTOR = 2
+"""Runs with ticks are longer, because most ticks and heartbeats change nothing."""
 
 RUN_EVENTS = (20, 30, 40, 60)
 """The lengths of runs for each server, up to five. Few bugs need more, and long schedules are slow to shrink."""
@@ -249,6 +253,7 @@ class BatchRunner:
             end_of_runs = self._adapter.requests + (1 - RECOVERY_SHARE) * cycle_requests
             while self._may_go_on(end_of_runs):
                 length = rng.one_of(RUN_EVENTS) * min(len(part.setup.servers), 5)
+                length *= TICK_RUN_FACTOR if part.setup.options.ticks else 1
                 if corpus and rng.chance(0.5):
                     self._run(rng.one_of(corpus), PLAYERS[part.method], length // 2)
                 else:
@@ -380,7 +385,8 @@ class BatchRunner:
         deviating = [cluster.start, *cluster.executed][length]
         key = (guard, deviating.event.server, deviating.steps[-1].state.configuration)
         is_shorter = key not in self._deviating or length < len(self._deviating[key].events)
-        if is_shorter and guard not in self._batch.knowledge.causes:
+        # The search fires timers directly, which is impossible in a run with ticks.
+        if is_shorter and guard not in self._batch.knowledge.causes and not cluster.setup.options.ticks:
             self._deviating[key] = Schedule(cluster.setup, tuple(cluster.events[:length]))
 
     def _keep(self, signature: Hashable, length: int, run: FinishedRun, symptom: Symptom) -> None:

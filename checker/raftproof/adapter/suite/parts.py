@@ -34,7 +34,7 @@ SCRIPTS: Mapping[str, Script] = {
     "returning-entry": Script(5, pending_writes.returning_entry, ("pending_writes",)),
 }
 
-RandomMethod = Literal["macro steps", "events"]
+RandomMethod = Literal["macro steps", "events", "ticks"]
 
 
 class RandomShare(NamedTuple):
@@ -47,7 +47,7 @@ class RandomShare(NamedTuple):
     pending_writes: bool = False
 
     def is_possible(self, can: Collection[str]) -> bool:
-        needs = {"change": self.spares, "pending_writes": self.pending_writes}
+        needs = {"change": self.spares, "pending_writes": self.pending_writes, "tick": self.method == "ticks"}
         return all(name in can for name, is_needed in needs.items() if is_needed)
 
 
@@ -65,6 +65,8 @@ RANDOM_SHARES = (
     RandomShare("macro steps", 7, 0, 1.5),
     RandomShare("events", 2, 0, 0.3),
     RandomShare("events", 1, 0, 0.1),
+    RandomShare("ticks", 3, 0, 2.2),
+    RandomShare("ticks", 3, 1, 1.2),
     RandomShare("macro steps", 3, 0, 4, pending_writes=True),
     RandomShare("events", 3, 0, 2, pending_writes=True),
     RandomShare("macro steps", 3, 1, 2, pending_writes=True),
@@ -134,7 +136,7 @@ class RandomPart(NamedTuple):
     """Each run draws its modes and library options from these."""
 
     def __str__(self) -> str:
-        return f"random {self.method}, {self.setup}"
+        return f"random {'episodes' if self.method == 'ticks' else self.method}, {self.setup}"
 
 
 class ExplorationPart(NamedTuple):
@@ -168,12 +170,14 @@ def script_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int |
             yield ScriptPart(name, setup.resized(script.servers, script.spares)._replace(options=options))
 
 
-def random_parts(capabilities: Capabilities, setup: ClusterSetup, servers: int | None) -> list[RandomPart]:
+def random_parts(
+    capabilities: Capabilities, setup: ClusterSetup, servers: int | None, methods: Collection[str]
+) -> list[RandomPart]:
     """Return the parts that an adapter can follow; their weights add up to 1. `servers` replaces all sizes."""
     weights: dict[tuple[RandomMethod, ClusterSetup], float] = {}
     for share in RANDOM_SHARES:
-        if share.is_possible(capabilities.can):
-            options = ClusterOptions(pending_writes=share.pending_writes)
+        if share.is_possible(capabilities.can) and ("ticks" if share.method == "ticks" else "random") in methods:
+            options = ClusterOptions(pending_writes=share.pending_writes, ticks=share.method == "ticks")
             sized = setup.resized(servers or share.members, share.spares)._replace(options=options)
             weights[share.method, sized] = weights.get((share.method, sized), 0) + share.weight
     total = sum(weights.values())

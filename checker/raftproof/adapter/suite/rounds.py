@@ -37,7 +37,7 @@ from raftproof.findings.symptoms import VIOLATIONS
 from raftproof.oracle.errors import NoResponseError
 from raftproof.tasks import BEFORE_WORKER_EXITS, Tasks
 
-Method = Literal["self-check", "scripts", "random", "explorations"]
+Method = Literal["self-check", "scripts", "random", "ticks", "explorations"]
 
 METHODS: tuple[Method, ...] = get_args(Method)
 
@@ -187,12 +187,12 @@ class AdapterSuite:
     def _sampling(self, requests: float) -> Iterator[tuple[SuitePart, int]]:
         budget = REQUESTS * self.plan.effort
         left = budget - sum(result.requests for result in self.results)
-        if "random" not in self.plan.methods or (left < budget / 50 and any(result.runs for result in self.results)):
+        if left < budget / 50 and any(result.runs for result in self.results):
             return
         requests = min(requests, left)
         # A part that could not begin a run would spend nothing, and so never end.
         failed = {str(result.part) for result in self.results if not result.runs}
-        for part in random_parts(self.capabilities, self.plan.setup, self.plan.servers):
+        for part in random_parts(self.capabilities, self.plan.setup, self.plan.servers, self.plan.methods):
             if str(part) not in failed:
                 yield part, max(1, round(part.weight * requests))
 

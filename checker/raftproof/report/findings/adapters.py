@@ -90,12 +90,31 @@ def shown_reproduction(found: Reproduction, judgement: AdapterJudgement) -> Show
 
 def listed_requests(found: Reproduction) -> Iterator[ListedStep]:
     headings = schedule_headings(found)
-    for number, request in enumerate(found.requests, 1):
+    for number, request in enumerate(fold_idle_ticks(found), 1):
         guards = [cause.deviation.guard for cause in found.causes if cause.request == number]
         marks = [f"deviates: {', '.join(guards)}"] if guards else []
         if number == len(found.requests) and found.saved.failed is not None:
             marks.append("it fails in this request")
         yield ListedStep(request, headings.get(number - 1, ""), tuple(marks))
+
+
+def fold_idle_ticks(found: Reproduction) -> list[str]:
+    """Return the texts of the requests. The first of several idle ticks describes them all, and the others get ""."""
+    texts = list(found.requests)
+    headings = schedule_headings(found)
+    stretches: dict[int, list[str]] = {}
+    first = end = -1
+    for position, server in found.idle_ticks:
+        first = first if position == end and position not in headings else position
+        end = position + 1
+        stretches.setdefault(first, []).append(server)
+    for first, servers in stretches.items():
+        by_count: dict[int, list[str]] = {}
+        for server in sorted(set(servers)):
+            by_count.setdefault(servers.count(server), []).append(server)
+        ticks = ", ".join(f"{counted(count, 'tick')} at {listed(names)}" for count, names in by_count.items())
+        texts[first : first + len(servers)] = [f"time passes: {ticks}", *[""] * (len(servers) - 1)]
+    return texts
 
 
 def checks_of(judgement: AdapterJudgement) -> Iterator[JunitCase]:

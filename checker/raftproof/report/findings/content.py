@@ -90,6 +90,11 @@ class ShownReproduction:
     command: str = ""
     details: Mapping[str, Any] = field(default_factory=dict)
 
+    @property
+    def numbered_steps(self) -> list[tuple[int, ListedStep]]:
+        """The lines to show. A step without text is described by the line before it, but still has a number."""
+        return [(number, step) for number, step in enumerate(self.steps, 1) if step.text]
+
     def file_name(self, label: str) -> str:
         rule = re.sub(r"[^a-z0-9]+", "-", self.found.symptom.rule.lower()).strip("-")
         return f"finding-{label}-{rule[:60]}.json"

@@ -110,9 +110,9 @@ def reproduction_section(label: str, shown: ShownReproduction, report: FindingsR
         yield f"<figure>{svg(narration)}</figure>"
     if shown.saved:
         yield f"<details><summary>The {shown.size}{report.listing}</summary><ol>"
-        for step in shown.steps:
+        for number, step in shown.numbered_steps:
             heading = step.heading and f"<b>{text(step.heading)}</b><br>"
-            yield f"<li>{heading}{text(step.text).replace('-&gt;', '→')}</li>"
+            yield f"<li value={number}>{heading}{text(step.text).replace('-&gt;', '→')}</li>"
         yield "</ol></details>"
         name = shown.file_name(label)
         command = text(report.replay_command(name))

@@ -63,11 +63,12 @@ def finding_lines(finding: ShownFinding) -> Iterator[str]:
 
 
 def schedule_lines(shown: ShownReproduction) -> Iterator[str]:
-    hidden = range(SHOWN_FIRST, shown.found.length - SHOWN_LAST)
-    for position, (text, heading, marks) in enumerate(shown.steps):
+    folded = sum(not step.text for step in shown.steps[: shown.found.length])
+    hidden = range(SHOWN_FIRST, shown.found.length - folded - SHOWN_LAST)
+    for position, (number, (text, heading, marks)) in enumerate(shown.numbered_steps):
         if position not in hidden or marks:
             yield from wrapped(heading, INDENT)
-            yield from wrapped(text, f"{INDENT}{position + 1:3}. ")
+            yield from wrapped(text, f"{INDENT}{number:3}. ")
         elif position == hidden.start:
             yield f"{INDENT}     ... the report of --save has all {shown.size}"
         for mark in marks:

@@ -13,7 +13,14 @@ from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.adapter.replay import replay
 from raftproof.kit import Cluster
 from tests.checker.adapter.adapters import is_rejected, responding, sampled, schedule_of
-from tests.checker.adapter.test_recovery import IDLE, StepsDownAtTimeout, after, is_rejection, leave_one_behind
+from tests.checker.adapter.test_recovery import (
+    IDLE,
+    ResendsOnlyAfterAWrite,
+    StepsDownAtTimeout,
+    after,
+    is_rejection,
+    leave_one_behind,
+)
 from tests.support.seeds import discover
 
 
@@ -91,6 +98,14 @@ def test_no_election_hides_a_stuck_follower_that_the_quorum_needs() -> None:
 
     adapter = Cluster("", partial(StopsResending, StepsDownAtTimeout))
     assert after(script, adapter, down="2", servers="1234").standstill.goal == "catch-up"
+
+
+def test_a_pending_write_must_commit_without_a_new_one() -> None:
+    def script(cluster: ScriptedCluster) -> None:
+        change_and_compact(cluster)
+        cluster.ask("propose", "1", value="lost")
+
+    assert after(script, Cluster("", partial(ResendsOnlyAfterAWrite, Raft)), servers="1234").standstill is not None
 
 
 @pytest.mark.thorough

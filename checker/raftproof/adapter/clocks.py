@@ -1,0 +1,59 @@
+"""The clocks of a run with ticks: how far they may drift apart, and which timer a tick has fired."""
+
+from collections.abc import Iterable
+from typing import Literal
+
+from raftproof.oracle.steps import PreVote, RequestVote, TraceState, TraceStep
+
+TimerKind = Literal["timeout", "heartbeat", "check_quorum"]
+
+UNITS_PER_TICK = 1_000_000
+"""Leads are whole numbers, so that rounding errors cannot add up to a tick."""
+
+
+class DriftingClocks:
+    """Keeps the clocks of the running servers within a drift d.
+
+    The *lead* of A over B grows by 1 with each tick of A, and falls by 1 + d with each tick of B, but not below 0. A
+    may tick only while all its leads are below 1 + d. So in any interval in which B ticks k times, A ticks fewer than
+    (k + 1)(1 + d) + 1 times. Because the cluster enforces this for each event, shrinking cannot make a clock illegal.
+
+    Attributes:
+        order: The running servers, sorted by their last tick. It is always legal to tick them in this order.
+    """
+
+    def __init__(self, servers: Iterable[str], max_drift: float) -> None:
+        self.order = list(servers)
+        self._allowance = int((1 + max_drift) * UNITS_PER_TICK)
+        self._leads: dict[tuple[str, str], int] = {}
+
+    def may_tick(self, server: str) -> bool:
+        return all(self._leads.get((server, other), 0) < self._allowance for other in self.order)
+
+    def tick(self, server: str) -> None:
+        leads = self._leads
+        self.order.remove(server)
+        for other in self.order:
+            leads[server, other] = leads.get((server, other), 0) + UNITS_PER_TICK
+            leads[other, server] = max(0, leads.get((other, server), 0) - self._allowance)
+        self.order.append(server)
+
+    def stop(self, server: str) -> None:
+        """Stop the clock of a crashed server, so that it no longer holds back the others."""
+        self.order = [other for other in self.order if other != server]
+        self._leads = {pair: lead for pair, lead in self._leads.items() if server not in pair}
+
+    def restart(self, server: str) -> None:
+        self.order.append(server)
+
+
+def infer_timer(step: TraceStep, before: TraceState) -> TimerKind | None:
+    """Return the timer that has fired in the step of a tick, or None if the step shows none."""
+    after = step.state
+    if before.role == "leader":
+        if after.role != "leader":
+            return "check_quorum"
+        return "heartbeat" if step.sends else None
+    has_new_campaign = after.role != "follower" and (after.role, after.term) != (before.role, before.term)
+    asks_for_votes = any(isinstance(message, RequestVote | PreVote) for message in step.sends)
+    return "timeout" if has_new_campaign or asks_for_votes else None
