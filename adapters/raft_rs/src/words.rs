@@ -1,41 +1,49 @@
 //! The library's values in the words of docs/reference/traces.md.
 
-use kit::{Body, Entry, Members};
-use raft::eraftpb::{self as pb, ConfState, EntryType, Message, MessageType};
+use kit::{Body, Change, Entry, Members, Membership};
+use protobuf::Message as _;
+use raft::eraftpb::{self as pb, ConfChangeType, ConfChangeV2, ConfState, EntryType, Message, MessageType};
 use raft::StateRole;
 
 pub fn entry(entry: &pb::Entry) -> Entry {
-    if entry.get_entry_type() == EntryType::EntryConfChange {
-        return Entry {
-            term: entry.term,
-            data: "change".into(),
-            members: serde_json::from_slice(&entry.context).ok(),
-            change: None,
-        };
+    match conf_change(entry) {
+        Some(parsed) => Entry::relative_change(entry.term, change(&parsed)),
+        None if entry.data.is_empty() => Entry::new(entry.term, "no-op"),
+        None => Entry::new(entry.term, &String::from_utf8_lossy(&entry.data)),
     }
-    let data = if entry.data.is_empty() { "no-op".into() } else { String::from_utf8_lossy(&entry.data).into_owned() };
-    Entry { term: entry.term, data, members: None, change: None }
 }
 
-pub fn entries_in(snapshot: &pb::Snapshot) -> Vec<Entry> {
-    serde_json::from_slice(&snapshot.data).unwrap_or_default()
+pub fn conf_change(entry: &pb::Entry) -> Option<ConfChangeV2> {
+    match entry.get_entry_type() {
+        EntryType::EntryNormal => None,
+        EntryType::EntryConfChange => {
+            let pb::ConfChange { change_type, node_id, .. } = pb::ConfChange::parse_from_bytes(&entry.data).unwrap();
+            let single = pb::ConfChangeSingle { change_type, node_id, ..Default::default() };
+            Some(ConfChangeV2 { changes: vec![single].into(), ..Default::default() })
+        }
+        EntryType::EntryConfChangeV2 => Some(ConfChangeV2::parse_from_bytes(&entry.data).unwrap()),
+    }
 }
 
-pub fn snapshot_of(entries: &[Entry], first_members: &[u64]) -> pb::Snapshot {
-    let members = match entries.iter().rev().find_map(|entry| entry.members.clone()) {
-        Some(members) => (Vec::from_iter(members.voters), Vec::from_iter(members.learners)),
-        None => (first_members.to_vec(), Vec::new()),
-    };
-    let mut snapshot = pb::Snapshot { data: serde_json::to_vec(entries).unwrap().into(), ..Default::default() };
-    let metadata = snapshot.mut_metadata();
-    metadata.set_conf_state(members.into());
-    (metadata.index, metadata.term) = (entries.len() as u64, entries.last().map_or(0, |entry| entry.term));
-    snapshot
+pub fn change(change: &ConfChangeV2) -> Change {
+    let servers = change.changes.iter().map(|single| match single.change_type {
+        ConfChangeType::AddNode => (single.node_id, Membership::Voter),
+        ConfChangeType::AddLearnerNode => (single.node_id, Membership::Learner),
+        ConfChangeType::RemoveNode => (single.node_id, Membership::Removed),
+    });
+    if change.leave_joint() {
+        Change::LeaveJoint
+    } else if change.enter_joint().is_some() {
+        Change::EnterJoint(servers.collect())
+    } else {
+        Change::Simple(servers.collect())
+    }
 }
 
 pub fn members(state: &ConfState) -> Members {
     let set = |ids: &[u64]| ids.iter().copied().collect();
-    Members { voters: set(&state.voters), outgoing: set(&state.voters_outgoing), learners: set(&state.learners) }
+    let learners = state.learners.iter().chain(&state.learners_next).copied().collect();
+    Members { voters: set(&state.voters), outgoing: set(&state.voters_outgoing), learners }
 }
 
 pub fn role(role: StateRole) -> &'static str {
@@ -61,6 +69,9 @@ pub fn body(message: &Message) -> Body {
         MessageType::MsgAppend => {
             let entries = message.entries.iter().map(entry).collect();
             Body::AppendEntries { prev_index: index, prev_term: log_term, entries, commit }
+        }
+        MessageType::MsgAppendResponse if message.request_snapshot != raft::INVALID_INDEX => {
+            Body::other("snapshot request")
         }
         MessageType::MsgAppendResponse => Body::AppendEntriesResponse { success: granted, index },
         MessageType::MsgHeartbeat => Body::Heartbeat { commit },

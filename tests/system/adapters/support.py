@@ -90,6 +90,19 @@ def ask_among(cluster: ScriptedCluster, group: str, do: str, **fields: str) -> N
     cluster.settle(group)
 
 
+def assert_demotion_and_return(cluster: ScriptedCluster, *, can_demote: bool = True) -> None:
+    """Demote server 3, remove it and add it again, and check the leader's members after each change."""
+    cluster.elect("1", "123")
+    cluster.replicate("1", "123")
+    demoted = "{1, 2}, learners {3}" if can_demote else "{1, 2, 3}"
+    for to, members in (("learner", demoted), ("removed", "{1, 2}"), ("voter", "{1, 2, 3}")):
+        cluster.ask("change", "1", member="3", to=to)
+        cluster.replicate("1", "123", f"after {to}")
+        assert str(cluster.states["1"].configuration) == members
+    assert cluster.logs["3"] == cluster.logs["1"]
+    assert conforms(cluster)
+
+
 def deliver_oldest(cluster: ScriptedCluster, sender: str, to: str) -> None:
     cluster.deliver(cluster.link(sender, to)[0])
 

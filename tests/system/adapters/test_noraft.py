@@ -4,12 +4,13 @@ import pytest
 from msgspec.structs import replace
 
 from adapters.faulty import with_fault
-from raftproof.adapter import AdapterJudgement
+from raftproof.adapter import AdapterJudgement, scripted
 from raftproof.oracle.steps import RequestVoteResponse
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
+    assert_demotion_and_return,
     assert_random_runs_find,
     deliver_oldest,
     sampled,
@@ -79,3 +80,8 @@ def test_a_leader_that_has_appended_its_own_removal_never_campaigns_again(reprod
             cluster.ask("timeout", server)
             cluster.settle("12")
         assert not cluster.leaders()
+
+
+def test_it_refuses_a_demotion_and_takes_a_removed_server_back() -> None:
+    with scripted(adapter("noraft")) as cluster:
+        assert_demotion_and_return(cluster, can_demote=False)

@@ -3,11 +3,13 @@
 import pytest
 
 from adapters.faulty import with_fault
+from raftproof.adapter import scripted
 from raftproof.adapter.protocol import StoppedError
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
+    assert_demotion_and_return,
     assert_random_runs_find,
     deliver_oldest,
     sampled,
@@ -58,3 +60,8 @@ def test_a_removed_leader_panics_at_the_next_change(reproduction: Reproduction) 
         assert cluster.leaders() == {"1": 1}
         with pytest.raises(StoppedError, match="Only leader is allowed"):
             cluster.ask("change", "1", member="2", to="removed")
+
+
+def test_a_voter_is_demoted_and_returns_after_its_removal() -> None:
+    with scripted(adapter("openraft")) as cluster:
+        assert_demotion_and_return(cluster)

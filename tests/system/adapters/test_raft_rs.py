@@ -1,13 +1,20 @@
 """tikv/raft-rs, judged."""
 
 from collections import Counter
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from itertools import pairwise
+from typing import Any
 
 import pytest
 
 from adapters.faulty import FAULTS, with_fault
-from raftproof.adapter import scripted
+from raftproof.adapter import ScriptedCluster, scripted
+from raftproof.adapter.process import AdapterProcess
+from raftproof.adapter.protocol import ClusterOptions
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import (
+    assert_demotion_and_return,
     assert_random_runs_find,
     conforms,
     is_fault_found,
@@ -87,17 +94,64 @@ def test_a_refused_candidate_learns_the_commit_index() -> None:
 @pytest.mark.parametrize("option", OPTIONS)
 @pytest.mark.parametrize("servers", [3, 5])
 def test_it_is_accepted(option: str, servers: int) -> None:
-    judgement = sampled(adapter("raft_rs", "--step-down-on-removal", *OPTIONS[option]), servers)
+    judgement = sampled(adapter("raft_rs", "--workarounds", *OPTIONS[option]), servers)
     assert judgement.is_accepted, str(judgement)
 
 
 @pytest.mark.parametrize("fault", FAULTS)
 def test_every_fault_is_found(fault: str) -> None:
-    assert_random_runs_find(
-        is_fault_found, with_fault(fault, adapter("raft_rs", "--step-down-on-removal")), fail_fast=True
-    )
+    assert_random_runs_find(is_fault_found, with_fault(fault, adapter("raft_rs", "--workarounds")), fail_fast=True)
 
 
 @pytest.mark.parametrize("option", OPTIONS)
 def test_the_adapter_passes_the_questions(option: str) -> None:
     assert self_check_answers(adapter("raft_rs", *OPTIONS[option])) == {"yes"}
+
+
+@contextmanager
+def cluster_with(spares: str = "", **options: Any) -> Iterator[ScriptedCluster]:
+    with closing(AdapterProcess(adapter("raft_rs", "--check-quorum"))) as process:
+        yield ScriptedCluster(process, spares=spares, options=ClusterOptions(**options))
+
+
+@pytest.mark.parametrize("always_joint", [0, 1])
+def test_a_voter_is_demoted_and_returns_after_its_removal(always_joint: int) -> None:
+    with cluster_with(library=(("always_joint", always_joint),)) as cluster:
+        assert_demotion_and_return(cluster)
+
+
+@pytest.mark.parametrize("explicitly", [0, 1])
+def test_the_empty_entry_that_leaves_joint_consensus_reports_the_new_members(explicitly: int) -> None:
+    with cluster_with("4", library=(("leave_joint_explicitly", explicitly),)) as cluster:
+        cluster.elect("1", "123")
+        cluster.replicate("1", "123")
+        cluster.ask("change_voters", "1", add="4", remove="23")
+        cluster.replicate("1", "1234")
+        assert [str(entry.configuration) for entry in cluster.logs["4"][1:]] == ["{1, 4} and {1, 2, 3}", "{1, 4}"]
+        assert conforms(cluster)
+
+
+def test_a_server_campaigns_only_after_it_has_applied_a_committed_change() -> None:
+    with cluster_with(lagging_apply=True) as cluster:
+        cluster.elect("1", "123")
+        cluster.replicate("1", "123")
+        cluster.lagging.add("2")
+        cluster.ask("change", "1", member="3", to="removed")
+        cluster.replicate("1", "123")
+        cluster.ask("timeout", "2")
+        assert cluster.states["2"].role == "follower"
+        cluster.ask("apply", "2")
+        cluster.ask("timeout", "2")
+        assert [message.to for message in cluster.waiting] == ["1"]
+        assert conforms(cluster)
+
+
+def test_election_timeouts_are_reproducible_and_cover_the_declared_range() -> None:
+    def count_ticks_per_term(seed: int) -> list[int]:
+        with closing(AdapterProcess(adapter("raft_rs"))) as process:
+            process.ask({"do": "begin", "servers": ["1", "2"], "seed": seed, "ticks": True})
+            fired = [tick for tick in range(400) if process.ask({"do": "tick", "server": "1"})["steps"]]
+        return [later - earlier for earlier, later in pairwise(fired)]
+
+    assert count_ticks_per_term(1) == count_ticks_per_term(1) != count_ticks_per_term(2)
+    assert set(count_ticks_per_term(1)) == {5, 6, 7, 8, 9}

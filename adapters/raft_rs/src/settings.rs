@@ -1,0 +1,111 @@
+//! The flags of the command line, the options that each run draws, and the library's Config that results from them.
+
+use kit::{Clock, Setup};
+use raft::{Config, ReadOnlyOption, NO_LIMIT};
+
+pub const ELECTION_TICKS: usize = 5;
+
+pub const CLOCK: Clock = Clock {
+    heartbeat_ticks: 1,
+    min_election_ticks: ELECTION_TICKS,
+    max_election_ticks: 2 * ELECTION_TICKS - 1,
+    max_drift: 0.2,
+};
+
+/// README.md explains each flag.
+#[derive(Clone, Copy, Default)]
+pub struct Flags {
+    pub pre_vote: bool,
+    pub check_quorum: bool,
+    pub small_messages: bool,
+    pub async_ready: bool,
+    pub lease_reads: bool,
+    pub step_down_on_removal: bool,
+    pub drop_repeated_reads: bool,
+    pub workarounds: bool,
+}
+
+impl Flags {
+    pub fn parse(arguments: &[String]) -> Result<Self, String> {
+        let mut flags = Flags::default();
+        let mut known = [
+            ("--pre-vote", &mut flags.pre_vote),
+            ("--check-quorum", &mut flags.check_quorum),
+            ("--small-messages", &mut flags.small_messages),
+            ("--async-ready", &mut flags.async_ready),
+            ("--lease-reads", &mut flags.lease_reads),
+            ("--step-down-on-removal", &mut flags.step_down_on_removal),
+            ("--drop-repeated-reads", &mut flags.drop_repeated_reads),
+            ("--workarounds", &mut flags.workarounds),
+        ];
+        for argument in arguments {
+            let Some((_, flag)) = known.iter_mut().find(|(name, _)| name == argument) else {
+                return Err(format!("unknown flag {argument}: expected {}", known.map(|(name, _)| name).join(", ")));
+            };
+            **flag = true;
+        }
+        if flags.lease_reads && !flags.check_quorum {
+            return Err("--lease-reads requires --check-quorum".into());
+        }
+        flags.step_down_on_removal |= flags.workarounds;
+        flags.drop_repeated_reads |= flags.workarounds;
+        Ok(flags)
+    }
+}
+
+/// Return the options that a run may draw; README.md explains them. Sizes are in bytes, and -1 means no limit.
+pub fn options(flags: Flags) -> Vec<(&'static str, Vec<i64>)> {
+    let switch = |name, is_available| (name, if is_available { vec![0, 1] } else { vec![0] });
+    vec![
+        // An entry takes about 8 bytes, of which the uncommitted size counts only the 2 or 3 bytes of data.
+        ("max_size_per_msg", vec![-1, 0, 20]),
+        ("max_uncommitted_size", vec![-1, 1, 8]),
+        ("max_committed_size_per_ready", vec![-1, 0, 20]),
+        ("max_inflight_msgs", vec![256, 1, 2, 3]),
+        ("retained_entries", vec![0, 1, 3]),
+        switch("batch_append", true),
+        switch("skip_bcast_commit", true),
+        switch("priorities", !flags.workarounds),
+        switch("pre_vote_without_check_quorum", flags.check_quorum && !flags.lease_reads),
+        switch("always_joint", true),
+        switch("leave_joint_explicitly", true),
+        switch("request_snapshot", !flags.workarounds),
+        switch("report_snapshot_finished", true),
+        switch("report_unreachable", true),
+        switch("resize_inflights", true),
+        switch("fetch_entries_later", true),
+        switch("durable_state_machine", true),
+        switch("sync_only_if_required", true),
+        switch("one_ready_at_a_time", flags.async_ready),
+    ]
+}
+
+pub fn is_on(setup: &Setup, switch: &str) -> bool {
+    setup.option(switch) != 0
+}
+
+pub fn config(setup: &Setup, flags: Flags, applied: u64) -> Config {
+    let limit = |name| u64::try_from(setup.option(name)).unwrap_or(NO_LIMIT);
+    let sends_single_entries = flags.small_messages || setup.batch == Some(1);
+    let message_size = if sends_single_entries { 0 } else { limit("max_size_per_msg") };
+    let pre_vote = flags.pre_vote || setup.pre_vote;
+    // A lease means nothing while requests fire the timers at arbitrary moments.
+    let has_lease = flags.lease_reads && setup.ticks;
+    Config {
+        id: setup.id,
+        applied,
+        heartbeat_tick: CLOCK.heartbeat_ticks,
+        election_tick: ELECTION_TICKS,
+        pre_vote,
+        check_quorum: flags.check_quorum && !(pre_vote && is_on(setup, "pre_vote_without_check_quorum")),
+        read_only_option: if has_lease { ReadOnlyOption::LeaseBased } else { ReadOnlyOption::Safe },
+        max_size_per_msg: message_size.min(limit("max_uncommitted_size")), // Config::validate requires this
+        max_uncommitted_size: limit("max_uncommitted_size"),
+        max_committed_size_per_ready: limit("max_committed_size_per_ready"),
+        max_inflight_msgs: setup.option("max_inflight_msgs") as usize,
+        batch_append: is_on(setup, "batch_append"),
+        skip_bcast_commit: is_on(setup, "skip_bcast_commit"),
+        priority: if is_on(setup, "priorities") { setup.id as i64 % 3 - 1 } else { 0 },
+        ..Default::default()
+    }
+}
