@@ -3,6 +3,7 @@
 import subprocess
 from collections.abc import Iterator
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +31,11 @@ def test_two_terms_and_an_entry(etcd_raft: Path) -> None:
     judgement = explored(command(etcd_raft), Bounds(terms=2, writes=1))
     assert judgement.is_accepted, str(judgement)
     assert [(each.ending, each.states, each.deviations) for each in judgement.explorations] == [("complete", 2163, ())]
+
+
+def test_the_old_voters_alone_may_commit_a_joint_configuration(etcd_raft: Path) -> None:
+    bounds = next(exploration.bounds for exploration in SUITE if exploration.name == "joint consensus")
+    assert not violated(explored(command(etcd_raft), replace(bounds, crashes=0)))
 
 
 def test_figure_8(etcd_raft: Path) -> None:

@@ -26,6 +26,7 @@ from raftproof.oracle import steps as msg
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import CrashWithin, ModelNode
 from raftproof.raft.properties import raft_properties
+from raftproof.raft.properties.invariants import acknowledged_writes_are_never_lost
 from raftproof.raft.properties.reachability import may_install_snapshots
 from raftproof.raft.properties.views import entries_committed, nothing
 from raftproof.raft.symmetry import permute_node
@@ -190,7 +191,10 @@ NEEDED_EVERYWHERE = (
 def library_properties(bounds: Bounds) -> list[Property]:
     """Return the properties of the whole cluster, and the witnesses that every correct library can reach."""
     names = [*(each.name for each in OF_THE_CLUSTER), *SHARED_WITNESSES]
-    return [*(of_library(each) for each in raft_properties(bounds) if each.name in names), *witnesses(bounds)]
+    shared = {checked.name: checked for checked in raft_properties(bounds) if checked.name in names}
+    durability = acknowledged_writes_are_never_lost(bounds, old_voters_suffice=True)
+    shared[durability.name] = durability
+    return [*map(of_library, shared.values()), *witnesses(bounds)]
 
 
 def of_library(checked: Property) -> Property:

@@ -91,11 +91,22 @@ def applied_entries_are_a_common_prefix(a: core.Entries, b: core.Entries) -> boo
     return a[:shorter] == b[:shorter]
 
 
-def acknowledged_writes_are_never_lost(bounds: Bounds, quorums: FlexibleQuorums | None = None) -> Property:
-    """Return the property that an applied entry is never lost, for a cluster within these bounds."""
+def acknowledged_writes_are_never_lost(
+    bounds: Bounds, quorums: FlexibleQuorums | None = None, *, old_voters_suffice: bool = False
+) -> Property:
+    """Return the property that an applied entry is never lost, for a cluster within these bounds.
+
+    With `old_voters_suffice`, the old voters alone may store an entry during joint consensus. That is safe because each
+    election needs their majority, and it happens in libraries that use a configuration only once it is applied.
+    """
 
     def are_kept(disks: tuple[core.Entries, ...], committed: core.Entries) -> bool:
-        voters = members_in(committed, bounds).voters
+        members = members_in(committed, bounds)
+        if old_voters_suffice and members.outgoing and are_kept_by(members.outgoing, disks, committed):
+            return True
+        return are_kept_by(members.voters, disks, committed)
+
+    def are_kept_by(voters: frozenset[int], disks: tuple[core.Entries, ...], committed: core.Entries) -> bool:
         needed = majority(len(voters))
         if quorums:  # each election quorum must have it
             needed = len(voters) - quorums.election_size(len(voters)) + 1
