@@ -81,6 +81,7 @@ nav:
       - Histories: reference/histories.md
       - Traces: reference/traces.md
       - The adapter protocol: reference/adapter-protocol.md
+      - Adapter kits: reference/kits.md
       - Guards: reference/guards.md
       - Compatibility with etcd: reference/compatibility.md
       - The specification of Raft: reference/specification.md

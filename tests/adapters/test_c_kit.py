@@ -209,7 +209,7 @@ def test_a_server_that_has_shut_down_takes_no_steps(probe: Program) -> None:
 # The template
 
 
-def test_the_template_has_all_capabilities_in_under_250_lines(template: Program) -> None:
+def test_the_template_has_most_capabilities_in_under_250_lines(template: Program) -> None:
     lines = (ADAPTERS / "templates/c/adapter.c").read_text(encoding="utf-8").splitlines()
     assert len(lines) < 250
     assert max(map(len, lines)) <= 120

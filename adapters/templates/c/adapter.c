@@ -1,4 +1,4 @@
-// An adapter for `raftproof judge adapter`, with all capabilities. Change the places marked LIBRARY.
+// An adapter for `raftproof judge adapter`, with most capabilities. Change the places marked LIBRARY.
 // The kit's README.md and kit.h explain its functions, and `raftproof docs guides/adapter` the judge.
 //
 //     cc -O2 -o adapter -I kit *.c kit/*.c
@@ -8,9 +8,6 @@
 
 #include "kit.h"
 #include "raft.h"
-
-// Few, so that a follower needs several messages to catch up.
-enum { DEFAULT_BATCH = 2 };
 
 // LIBRARY: translate its members and entries, in both directions and without loss.
 // If an entry changes a single server, set `change` and `member` instead of `members`.
@@ -127,7 +124,7 @@ static void start(KitHost *host) {
     RaftOptions options = {
         .id = host->id,
         .pre_vote = host->pre_vote,
-        .max_append_entries = host->batch ? host->batch : DEFAULT_BATCH,
+        .max_append_entries = host->batch ? host->batch : (size_t)kit_option("max_entries"),
         .callbacks = {on_save_vote, on_save_entries, on_save_snapshot, on_install_snapshot, on_send, on_apply,
                       on_read_ready},
         .user = host,
@@ -225,6 +222,8 @@ int main(void) {
         .check_quorum = check_quorum,
         .change = change,
         .change_voters = change_voters,
+        // The default comes first. It is small, so that a follower needs several messages to catch up.
+        .options = {{"max_entries", 3, {2, 1, 64}}},
     };
     return kit_main(&library);
 }

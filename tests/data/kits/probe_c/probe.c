@@ -1,0 +1,105 @@
+// A translation of ../probe_python/probe.py.
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "kit.h"
+
+typedef struct {
+    KitState state;
+    KitEntry log[16];
+    int hidden, statistic;
+} Probe;
+
+static Probe *probe(KitHost *host) { return host->server; }
+static const char *text_of(bool flag) { return flag ? "true" : "false"; }
+
+static void start(KitHost *host) {
+    host->server = calloc(1, sizeof(Probe));
+    probe(host)->state = (KitState){.term = host->disk.term, .vote = host->disk.vote, .last = host->disk.log.count};
+    for (size_t i = 0; i < host->disk.log.count; i++) probe(host)->log[i] = host->disk.log.at[i];
+}
+
+static KitEntry *record(KitHost *host, const char *format, ...) {
+    char data[KIT_MAX_DATA_BYTES];
+    va_list arguments;
+    va_start(arguments, format);
+    KitEntry *entry = &probe(host)->log[probe(host)->state.last++];
+    *entry = kit_entry(1, data, vsnprintf(data, sizeof data, format, arguments));
+    va_end(arguments);
+    kit_write(host, entry);
+    return entry;
+}
+
+static void timeout(KitHost *host) {
+    probe(host)->state.vote = host->id;
+    kit_save_vote(host, ++probe(host)->state.term, host->id);
+    record(host, "timeout");
+}
+
+static void heartbeat(KitHost *host) {
+    kit_send(host, &(KitMessage){.type = KIT_HEARTBEAT, .to = 2, .term = 1, .commit = probe(host)->state.commit});
+}
+
+static void propose(KitHost *host, const char *value) {
+    if (!strcmp(value, "panic")) kit_fail("the probe stops");
+    else if (!strcmp(value, "hidden")) probe(host)->hidden++;
+    else if (!strcmp(value, "statistic")) probe(host)->statistic++;
+    else if (!strcmp(value, "setup"))
+        record(host, "%" PRIu64 " %s %zu %" PRId64 " %" PRId64, host->seed, text_of(host->pre_vote), host->batch,
+               kit_option("limit"), kit_option("offset"));
+    else record(host, "%s", value);
+}
+
+static void receive(KitHost *host, const KitMessage *message) {
+    record(host, "receive %" PRIu64 " %s", message->commit, text_of(host->hears_leader));
+}
+
+static void change(KitHost *host, int member, KitChange to) {
+    const char *names[] = {[KIT_VOTER] = "voter", [KIT_LEARNER] = "learner", [KIT_REMOVED] = "removed"};
+    record(host, "%s", names[to])->members = (KitMembers){.voters = 1 << 1, .learners = 1 << member};
+}
+
+static void change_voters(KitHost *host, KitSet add, KitSet remove) {
+    record(host, "joint")->members = (KitMembers){.voters = add, .outgoing = remove};
+}
+
+static void apply(KitHost *host) {
+    if (host->applied.count < probe(host)->state.commit) kit_apply(host, probe(host)->log[host->applied.count]);
+}
+
+static void written(KitHost *host, void *write) {
+    probe(host)->state.commit = (KitEntry *)write - probe(host)->log + 1;
+    while (!host->lagging_apply && host->applied.count < probe(host)->state.commit) apply(host);
+    heartbeat(host);
+}
+
+static void failed(KitHost *host, void **writes, size_t count) {
+    if (count == 1) kit_fail("the probe stops");
+    probe(host)->state.last = (KitEntry *)writes[0] - probe(host)->log;
+}
+
+static void store(KitHost *host, void *write) { kit_save_entries(host, host->disk.log.count + 1, write, 1); }
+static void compact(KitHost *host) { record(host, "compact"); }
+static void transfer(KitHost *host, int member) { record(host, "transfer %d", member); }
+static void check_quorum(KitHost *host) { record(host, "check_quorum"); }
+static void tick(KitHost *host) { if (host->ticks) record(host, "tick"); }
+static void dump(KitHost *host) { KIT_DUMP(probe(host)->hidden); }
+static KitState state(KitHost *host) { return probe(host)->state; }
+static KitEntry entry(KitHost *host, uint64_t index) { return probe(host)->log[index - 1]; }
+
+int main(void) {
+    static const KitLibrary library = {
+        .name = "probe", .network = "fifo", .uses_members_when_appended = true, .can_crash_after = true,
+        .can_pre_vote = true, .can_batch = true, .can_hear_leader = true, .can_have_learners = true,
+        .reports_applied = true, .start = start, .timeout = timeout, .heartbeat = heartbeat, .propose = propose,
+        .receive = receive, .state = state, .entry = entry, .dump = dump, .compact = compact, .read = kit_answer,
+        .transfer = transfer, .check_quorum = check_quorum, .change = change, .change_voters = change_voters,
+        .store = store, .written = written, .failed = failed, .apply = apply, .tick = tick,
+        .clock = {1, 5, 9, 0.25},
+        .options = {{"limit", 2, {1LL << 40, 1}}, {"offset", 3, {7, 0, -1}}},
+    };
+    return kit_main(&library);
+}

@@ -1,0 +1,7 @@
+module probe
+
+go 1.22
+
+require raftproof/kit v0.0.0
+
+replace raftproof/kit => ../../../../adapters/kits/go

@@ -1,0 +1,75 @@
+// A translation of ../probe_python/probe.py.
+"use strict";
+
+const { Server, serve } = require("../../../../adapters/kits/js");
+
+class Probe extends Server {
+  savedTerm = 0;
+  savedLog = [];
+  hidden = new Map([["counts", new Set()]]);
+  statistic = 0;
+
+  start() {
+    Object.assign(this, { term: this.savedTerm, entries: [...this.savedLog], commit: 0, appliedIndex: 0 });
+    setInterval(() => this.record("tick"), 10);
+    clearTimeout(setTimeout(() => this.record("a cancelled timer"), 10));
+  }
+
+  timeout() {
+    this.term++;
+    if (this.host.mayWrite()) this.savedTerm = this.term;
+    this.record("timeout");
+  }
+
+  async propose(value) {
+    const { seed, preVote, batch, options } = this.host;
+    await new Promise(setImmediate); // the kit must wait for asynchronous work, and notice its failure
+    if (value === "panic") throw new Error("the probe stops");
+    else if (value === "hidden") this.hidden.get("counts").add({});
+    else if (value === "statistic") this.statistic++;
+    else if (value === "setup") this.record(`${seed} ${preVote} ${batch ?? 0} ${options.limit} ${options.offset}`);
+    else this.record(value);
+  }
+
+  written(index) {
+    this.commit = index;
+    if (!this.host.laggingApply) this.appliedIndex = index;
+    this.heartbeat();
+  }
+
+  failed(writes) {
+    if (writes.length === 1) super.failed(writes);
+    this.entries.splice(-writes.length);
+  }
+
+  crash() { this.entries = []; }
+  record(data, configuration) { this.host.write(this.entries.push({ term: 1, data, configuration })); }
+  heartbeat() { this.host.send("2", this.commit); }
+  receive(sender, message) { this.record(`receive ${message} ${this.host.hearsLeader}`); }
+  change(member, to) { this.record(to, { voters: ["1"], learners: [member] }); }
+  changeVoters(add, remove) { this.record("joint", { voters: add, outgoing: remove }); }
+  compact() { this.record("compact"); }
+  transfer(member) { this.record(`transfer ${member}`); }
+  checkQuorum() { this.record("check_quorum"); }
+  read(name) { this.host.answer(name, this.appliedIndex); }
+  tick() { this.host.advanceClock(10); }
+  apply() { this.appliedIndex = Math.min(this.appliedIndex + 1, this.commit); }
+  store(index) { this.savedLog.push(this.entries[index - 1]); }
+  voteIn(term) { return term ? this.host.name : null; }
+  diskState() { return { term: this.savedTerm, vote: this.voteIn(this.savedTerm), log: this.savedLog }; }
+  state() { return { term: this.term, vote: this.voteIn(this.term), role: "follower", commit: this.commit }; }
+  log() { return this.entries; }
+  applied() { return this.entries.slice(0, this.appliedIndex); }
+  describe(commit) { return { type: "Heartbeat", term: 1, commit }; }
+}
+
+serve({
+  name: "probe",
+  network: "fifo",
+  configurationFrom: "appended",
+  can: ["run", "crash_after", "pre_vote", "batch", "hears_leader", "learners"],
+  options: { limit: [2 ** 40, 1], offset: [7, 0, -1] },
+  clock: { heartbeat_ticks: 1, min_election_ticks: 5, max_election_ticks: 9, max_drift: 0.25 },
+  leftOut: ["Probe.statistic"],
+  newServer: (host) => new Probe(host),
+});
