@@ -9,7 +9,6 @@ from zipfile import ZipFile
 import pytest
 import yaml
 
-from adapters.toolchains import BUILD
 from raftproof.bundle.projects import LANGUAGES, render_project
 from raftproof.cli.main import main
 from tests.conftest import ROOT
@@ -47,13 +46,12 @@ def test_nothing_is_overwritten(target: str, tmp_path: Path, capsys: pytest.Capt
 def test_the_ci_job_builds_and_accepts_a_project(language: str, tmp_path: Path) -> None:
     toolchains.adapter(f"templates/{language}")  # skips the test without the toolchain
     new_project(language, tmp_path)
-    if language == "rust":
-        (tmp_path / "target").symlink_to(BUILD / "cargo")  # reuses the compiled dependencies
     commands = ci_commands(tmp_path)
     environment = os.environ | {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
     script = f"{commands['Build']} && {commands['Judge']} --only scripts --workers 1"
-    subprocess.run(script, shell=True, cwd=tmp_path, env=environment, check=True)
+    report = subprocess.check_output(script, shell=True, cwd=tmp_path, env=environment, text=True)
     assert (tmp_path / "found/report.html").exists()
+    assert ("not measured" not in report) == bool(LANGUAGES[language].coverage)
 
 
 @pytest.mark.thorough

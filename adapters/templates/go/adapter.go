@@ -1,6 +1,6 @@
 // An adapter for raftproof. Replace the tiny Raft of raft.go with your library; the directory kit stays unchanged.
 //
-//	go build
+//	go build -cover
 //	raftproof judge adapter ./adapter
 package main
 

@@ -22,6 +22,8 @@ class ProjectLanguage(NamedTuple):
     """The pattern for .gitignore."""
     ci_setup: str = ""
     """A step of a GitHub workflow that installs the toolchain, unless the runner's default is suitable."""
+    coverage: str = ""
+    """How to point the coverage report at the user's library, if the language has that report."""
 
     @property
     def judge(self) -> str:
@@ -33,7 +35,8 @@ LANGUAGES = {
         kit="go",
         adapter_file="adapter.go",
         needs="Go 1.22 or later",
-        build="go build",
+        build="go build -cover",
+        coverage="build with `-cover -coverpkg=.,LIBRARY/...`, where `LIBRARY` is your library's import path",
         judge_arguments="./adapter",
         build_products="/adapter",
         ci_setup="{uses: actions/setup-go@v5, with: {go-version: stable}}",
@@ -77,7 +80,8 @@ LANGUAGES = {
         adapter_file="adapter.py",
         needs="an active Python environment in which raftproof is installed, because the adapter imports it",
         build="pip install -r requirements.txt",
-        judge_arguments='"python adapter.py"',
+        judge_arguments='"python adapter.py" --coverage raft',
+        coverage="replace `raft` in `--coverage raft` with your library's import name",
         build_products="__pycache__/",
     ),
 }
@@ -86,6 +90,10 @@ LANGUAGES = {
 COPIED_KIT = f"""\
 `kit/` is a copy of the kit from raftproof {__version__}, so do not edit it. After you upgrade raftproof, write a new
 project into a temporary directory, and replace `kit/` with the new copy."""
+
+COVERAGE_STEP = """
+   The report lists the library's functions and branches that never ran. To keep that list, here and in the CI job,
+   {}."""
 
 IMPORTED_KIT = f"The kit is the package `raftproof.kit`. This project was written for raftproof {__version__}."
 
@@ -109,6 +117,7 @@ def render_project(name: str) -> dict[Path, str]:
         "version": __version__,
         "judge": language.judge,
         "kit": COPIED_KIT if language.kit else IMPORTED_KIT,
+        "coverage": COVERAGE_STEP.format(language.coverage) if language.coverage else "",
         "ci_setup": f"\n      - {language.ci_setup}" if language.ci_setup else "",
     }
     for path in (Path("README.md"), Path(".github/workflows/raftproof.yml")):
