@@ -59,7 +59,7 @@ def measure(bug: str, options: argparse.Namespace) -> tuple[int, int]:
         while finds < options.finds and requests < options.requests:
             effort = max(options.requests - requests, rounds.ROUND_REQUESTS[0]) / rounds.REQUESTS
             judgement = judge_adapter(
-                adapter, only=["random"], effort=effort, seed=next(seeds), fail_fast=True, workers=1
+                adapter, only=["random", "ticks"], effort=effort, seed=next(seeds), fail_fast=True, workers=1
             )
             requests += sum(part.requests for part in judgement.sampled)
             if judgement.verdict != "reject":

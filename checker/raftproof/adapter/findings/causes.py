@@ -7,7 +7,7 @@ a schedule in which only one matters. `raftproof.findings.causes` defines which 
 from collections.abc import Iterator, Mapping, Sequence
 
 from raftproof.adapter.cluster import Executed
-from raftproof.adapter.protocol import EventKind
+from raftproof.adapter.protocol import MODES, ClusterSetup, EventKind
 from raftproof.findings.causes import (
     LAYER_OF_PROPERTY,
     DeviatingStep,
@@ -61,9 +61,24 @@ UNUSUAL_EVENTS: Mapping[EventKind, str] = {
 }
 
 
-def circumstances_of(run: Sequence[Executed]) -> Iterator[str]:
+def circumstances_of(setup: ClusterSetup, run: Sequence[Executed]) -> frozenset[str]:
+    """Return what is unusual about a run: its size, its modes and options, and its events."""
+    circumstances = {mode.title for name, mode in MODES.items() if getattr(setup.options, name)}
+    circumstances.update(f"the option {name}" for name, _ in setup.options.library)
+    if len(setup.members) % 2 == 0:
+        circumstances.add("an even number of servers")
+    elif len(setup.servers) == 1:
+        circumstances.add("a single server")
+    return frozenset(circumstances.union(unusual_events_of(run)))
+
+
+def unusual_events_of(run: Sequence[Executed]) -> Iterator[str]:
     """Yield the unusual events of a run. A repeated or late message counts only if it changes its receiver."""
     for executed in run:
+        if executed.event.do == "read" and executed.before.role != "leader":
+            yield "a read at a follower"
+        if executed.event.to == "learner":
+            yield "a learner"
         if executed.event.do in UNUSUAL_EVENTS:
             yield UNUSUAL_EVENTS[executed.event.do]
         if executed.message is not None and any(step.state != executed.before for step in executed.steps):

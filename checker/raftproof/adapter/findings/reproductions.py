@@ -1,10 +1,10 @@
 """From a run that has gone wrong to a *reproduction*: a short schedule, repeated, explained and put into words."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Literal
+from typing import NamedTuple
 
 from raftproof.adapter.cluster import AdapterCluster, Executed
 from raftproof.adapter.descriptions import EVENT_WORDS, describe_event, describe_input, describe_result, entries_text
@@ -22,6 +22,29 @@ from raftproof.judgement import Violation
 from raftspec import properties
 
 MAX_DETAIL_CHARACTERS = 200
+
+
+class FaultPattern(NamedTuple):
+    """The ingredients of a violation, which tell a new bug from another run into a known one.
+
+    A shrunk schedule has only ingredients that it needs. So a run that lacks one of them probably shows another bug.
+    The fields are those of `Reproduction`.
+    """
+
+    symptom: Symptom
+    guards: frozenset[str]
+    needs: frozenset[str]
+    repeating: frozenset[str]
+
+    def is_explained_by(self, known: Iterable["FaultPattern"]) -> bool:
+        """Return whether this violation has the symptom and all ingredients of a known, shrunk one."""
+        return any(
+            other.symptom == self.symptom
+            and other.needs <= self.needs
+            and other.repeating <= self.repeating
+            and (other.guards <= self.guards or self.symptom.kind == "standstill")
+            for other in known
+        )
 
 
 @dataclass(frozen=True)
@@ -67,6 +90,18 @@ class Reproduction:
     def guards(self) -> frozenset[str]:
         return frozenset(cause.deviation.guard for cause in self.causes)
 
+    @property
+    def pattern(self) -> FaultPattern:
+        return FaultPattern(self.symptom, self.guards, frozenset(self.needs), self.repeating)
+
+
+def pattern_of(run: FinishedRun, symptom: Symptom) -> FaultPattern:
+    """Return the pattern of the violation that ends a run. This is much faster than `reproduction_of`."""
+    cluster, standstill = run
+    guards = frozenset(cause.deviation.guard for cause in causes_of(symptom.rule, [cluster.start, *cluster.executed]))
+    needs = circumstances_of(cluster.setup, cluster.executed[: standstill.start if standstill else None])
+    return FaultPattern(symptom, guards, needs, repeating_types(run))
+
 
 def violation_symptom(run: FinishedRun) -> Symptom | None:
     violation = run.cluster.violation
@@ -98,9 +133,17 @@ def schedule_showing(run: FinishedRun, symptom: Symptom) -> Schedule | None:
 
 
 def shrunk_reproduction(
-    adapter: Adapter, found: Reproduction, max_requests: int, must_stop: Callable[[], bool]
+    adapter: Adapter,
+    found: Reproduction,
+    max_requests: int,
+    must_stop: Callable[[], bool],
+    known: Collection[FaultPattern] = (),
 ) -> Reproduction:
-    """Shrink the schedule of a reproduction, and repeat the result with all checks."""
+    """Shrink the schedule of a reproduction, and repeat the result with all checks.
+
+    A shorter schedule often shows a more frequent bug with the same symptom. So if no `known` pattern explains the
+    original schedule, then none explains the result either.
+    """
     symptom = found.symptom
     if symptom.rule == TIMELY_RESPONSES:  # each attempt would wait as long
         return found
@@ -109,9 +152,10 @@ def shrunk_reproduction(
         with suppress(*END_OF_RUN):
             untimed = without_clocks(start, replay(adapter, start._replace(down=None), "properties").cluster.executed)
             start = schedule_showing(replay(adapter, untimed), symptom) or start
+    avoided = [] if found.pattern.is_explained_by(known) else [other for other in known if other.symptom == symptom]
     # A short recovery fails sooner. But a library may only be slow, so the result must be confirmed.
     for patience in (1, FULL_PATIENCE) if symptom.kind == "standstill" else (1,):
-        attempts = ShrinkAttempts(adapter, symptom, patience, max_requests, must_stop)
+        attempts = ShrinkAttempts(adapter, symptom, patience, max_requests, must_stop, avoided)
         with suppress(*END_OF_RUN):
             repeated = replay(adapter, shrunk(start, attempts))
             if schedule_showing(repeated, symptom):
@@ -121,27 +165,30 @@ def shrunk_reproduction(
 
 @dataclass
 class ShrinkAttempts:
-    """Replays the candidates of a shrinker. Only those for a deviation are compared with the specification."""
+    """Replays the candidates of a shrinker. They are compared with the specification only if their guards matter."""
 
     adapter: Adapter
     symptom: Symptom
     patience: int
     max_requests: int
     must_stop: Callable[[], bool]
+    avoided: Collection[FaultPattern] = ()
     requests: int = 0
 
     def __call__(self, schedule: Schedule) -> Schedule | None:
         if self.requests >= self.max_requests or self.must_stop():
             raise LimitReachedError
         try:
-            checks: Literal["specification", "properties"] = "specification" if self.symptom.deviation else "properties"
-            run = replay(self.adapter, schedule, checks, self.patience)
+            needs_guards = self.symptom.deviation or any(pattern.guards for pattern in self.avoided)
+            run = replay(self.adapter, schedule, "specification" if needs_guards else "properties", self.patience)
         except END_OF_RUN:  # the adapter may not support a smaller cluster
             self.requests += 1
             return None
         self.requests += len(run.cluster.requests)
         if run.cluster.violation is not None and run.cluster.violation.rule == TIMELY_RESPONSES:
             raise LimitReachedError
+        if self.avoided and pattern_of(run, self.symptom).is_explained_by(self.avoided):
+            return None
         return schedule_showing(run, self.symptom)
 
 
@@ -169,11 +216,7 @@ def reproduction_of(run: FinishedRun, symptom: Symptom, found_by: str) -> Reprod
             last = shown[-1]
             input = describe_input(last.event, last.message)
             failed = FailedRequest(last.event.server, input, last.message.id if last.message else None)
-    needs = set(circumstances_of(before_recovery))
-    if len(cluster.setup.members) % 2 == 0:
-        needs.add("an even number of servers")
-    elif len(cluster.servers) == 1:
-        needs.add("a single server")
+    needs = circumstances_of(cluster.setup, before_recovery)
     return Reproduction(
         symptom,
         violation,

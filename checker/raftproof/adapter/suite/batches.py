@@ -10,22 +10,25 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Seq
 from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import cycle, islice, zip_longest
+from operator import itemgetter
 from typing import Any, NamedTuple
 
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.coverage.inputs import InputCounts, count_inputs
 from raftproof.adapter.explore.search import ExplorationSummary, LibraryExploration
 from raftproof.adapter.findings.baseline import BaselineEntry, is_accepted
+from raftproof.adapter.findings.causes import circumstances_of
 from raftproof.adapter.findings.reproductions import (
+    FaultPattern,
     Reproduction,
     deviation_symptoms,
-    repeating_types,
+    pattern_of,
     reproduction_of,
     shrunk_reproduction,
     violation_symptom,
 )
 from raftproof.adapter.protocol import Adapter, AdapterError, StoppedError, UnsupportedSetupError
-from raftproof.adapter.recovery import recover
+from raftproof.adapter.recovery import FULL_PATIENCE, recover
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
 from raftproof.adapter.schedules.events import random_events
 from raftproof.adapter.schedules.macro_steps import complete, split
@@ -41,6 +44,7 @@ from raftproof.engine.simulation.scheduler import Rng
 from raftproof.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, DeviationKind, Symptom
 from raftproof.judgement import Deviation
 from raftproof.oracle.errors import InconclusiveError, NoResponseError
+from raftproof.oracle.trace.validator import TraceValidator
 
 Player = Callable[[AdapterCluster, int], Iterator[None]]
 """Executes random events for a seed; yields at the states from which a recovery may begin."""
@@ -94,8 +98,8 @@ class Knowledge(NamedTuple):
     """By the name of the part."""
     guards: frozenset[str]
     """The guards that were false."""
-    causes: frozenset[str]
-    """Those of them that are known to cause a safety violation."""
+    patterns: frozenset[FaultPattern]
+    """The patterns of the shrunk violations."""
 
 
 class SuiteBatch(NamedTuple):
@@ -119,6 +123,7 @@ class BatchResult:
         queue_steps: Of those with pending writes, the steps within the queue model (True), and beyond it.
         deviations: The number of steps with each kind of deviation, and an example for each guard.
         faults: For each signature that is still wanted, the shortest run.
+        rediscoveries: The number of runs and recoveries that have ended in a known bug.
         shrunk: The result of a `ShrinkingPart`.
         corpus: The unusual states from which the next batch of its part can continue.
         left_out: Why the adapter cannot follow the part.
@@ -136,6 +141,7 @@ class BatchResult:
     deviations: Counter[DeviationKind] = field(default_factory=Counter)
     examples: dict[str, Deviation] = field(default_factory=dict)
     faults: dict[Hashable, Reproduction] = field(default_factory=dict)
+    rediscoveries: int = 0
     shrunk: Reproduction | None = None
     features: Features = field(default_factory=Counter)
     corpus: list[Schedule] = field(default_factory=list)
@@ -182,9 +188,12 @@ class BatchRunner:
         self._after_deviations: list[Schedule] = []
         self._faults: dict[Hashable, tuple[int, FinishedRun, Symptom]] = {}
         """For each signature, the shortest run, and the length of its schedule."""
-        self._deviating: dict[Hashable, Schedule] = {}
-        """For each unsafe guard and the members with which it was false, the shortest schedule."""
+        self._deviating: dict[Hashable, tuple[tuple[int, int], Schedule]] = {}
+        """For each unsafe guard and the members with which it was false, the simplest schedule and its rank."""
         self._has_violation = False
+        self._known = batch.knowledge.patterns
+        # A recovery that fails is long. Once a standstill is known, only new ones are worth that cost.
+        self._patience = 1 if any(known.symptom.kind == "standstill" for known in self._known) else FULL_PATIENCE
 
     def run(self) -> BatchResult:
         """After KeyboardInterrupt, `result` has the faults so far."""
@@ -222,7 +231,9 @@ class BatchRunner:
             case ExplorationPart():
                 self._run_exploration(part)
             case ShrinkingPart():
-                self.result.shrunk = shrunk_reproduction(self._adapter, part.found, self._batch.requests, self._is_late)
+                self.result.shrunk = shrunk_reproduction(
+                    self._adapter, part.found, self._batch.requests, self._is_late, self._known
+                )
 
     def _run_script(self, part: ScriptPart) -> None:
         """Follow a script as far as the library can, then judge its events like those of any run."""
@@ -295,10 +306,10 @@ class BatchRunner:
                 self._play(cluster, player, length)
             if player is not None and cluster.violation is None and self._rng.chance(FINAL_RECOVERY_CHANCE):
                 self.result.recoveries += 1
-                standstill = recover(cluster)
+                standstill = recover(cluster, patience=self._patience)
         self.result.runs += 1
         self.result.statistics += statistics_of(cluster)
-        self._collect(FinishedRun(cluster, standstill))
+        self._collect_confirmed(FinishedRun(cluster, standstill))
 
     def _play(self, cluster: AdapterCluster, player: Player, length: int) -> None:
         end = len(cluster.executed) + length
@@ -316,7 +327,7 @@ class BatchRunner:
         for after_deviation, rare in zip_longest(self._after_deviations, self._starts.rarest_first()):
             for schedule in filter(None, (after_deviation, rare)):
                 self.result.recoveries += 1
-                self._collect(replay(self._adapter, schedule, "properties"))
+                self._collect_confirmed(replay(self._adapter, schedule, "properties", self._patience))
             rarest += [rare._replace(down=None)] if rare else []
             if not self._may_go_on(budget):
                 break
@@ -331,7 +342,7 @@ class BatchRunner:
         """
         is_new = any(guard not in self._batch.knowledge.guards for guard in self.result.examples)
         budget = self._adapter.requests + max(SEARCH_SHARE * self._batch.requests, is_new * FIRST_SEARCH_REQUESTS)
-        starts = sorted(self._deviating.values(), key=lambda start: len(start.events))[:MAX_SEARCH_STARTS]
+        starts = [start for _, start in sorted(self._deviating.values(), key=itemgetter(0))[:MAX_SEARCH_STARTS]]
         rng = self._rng
         for attempt, start in enumerate(cycle(starts)):
             if not self._may_go_on(budget):
@@ -345,15 +356,52 @@ class BatchRunner:
                 else:
                     complete(islice(random_macro_steps(cluster, rng.below(2**31)), rng.one_of(STEPS_BEFORE_SPLIT)))
                     complete(random_split(cluster, rng))
-            self._collect(FinishedRun(cluster))
+            self._collect_confirmed(FinishedRun(cluster))
 
     # Faults
+
+    def _collect_confirmed(self, run: FinishedRun) -> None:
+        """Collect a run that may have taken a shortcut: a short recovery, or no comparison with the specification.
+
+        If such a run ends in a violation that may be new, it is repeated without the shortcut.
+        """
+        symptom = violation_symptom(run)
+        if symptom is None or symptom.kind not in VIOLATIONS:
+            self._collect(run)
+        elif symptom.kind == "standstill" and self._patience < FULL_PATIENCE:
+            if pattern_of(run, symptom).is_explained_by(self._known):
+                self.result.rediscoveries += 1
+                self._collect_steps(run)
+            else:
+                self._collect(replay(self._adapter, run.schedule))
+        elif symptom.kind != "standstill" and not isinstance(run.cluster.validator, TraceValidator):
+            repeated = replay(self._adapter, run.schedule)
+            self._collect(repeated if violation_symptom(repeated) == symptom else run)
+        else:
+            self._collect(run)
 
     def _collect(self, run: FinishedRun) -> None:
         """Count the deviations of a run, and keep it if it is the shortest with some fault.
 
         Runs with the same *signature* probably show the same bug, so only a few of them are shrunk.
         """
+        self._collect_steps(run)
+        if (ending := violation_symptom(run)) is None:
+            return
+        cluster = run.cluster
+        self._has_violation |= ending.kind in VIOLATIONS
+        self.result.is_silent |= ending.rule == TIMELY_RESPONSES
+        schedule = run.schedule
+        pattern = pattern_of(run, ending)
+        is_known = pattern.is_explained_by(self._known)
+        self.result.rediscoveries += is_known
+        last = cluster.executed[-1].event if cluster.executed and not run.standstill else None
+        shape = (last and last.do, last and last.message_type, len(cluster.setup.members), bool(schedule.down))
+        # A run that all shrunk runs fail to explain needs a signature that none of them had.
+        novelty = None if is_known else sum(known.symptom == ending for known in self._known)
+        self._keep((ending, shape, pattern.guards, pattern.repeating, novelty), len(schedule.events), run, ending)
+
+    def _collect_steps(self, run: FinishedRun) -> None:
         cluster = run.cluster
         result = self.result
         result.unsupported |= cluster.unsupported
@@ -361,7 +409,7 @@ class BatchRunner:
         result.examples = cluster.validator.deviations | result.examples
         result.steps += cluster.validator.checked
         result.queue_steps += cluster.validator.queue_steps
-        unsafe = set()
+        unsafe: set[str] = set()
         for symptom, length in deviation_symptoms(cluster):
             assert symptom.deviation is not None
             result.deviations[symptom.deviation] += 1
@@ -372,22 +420,21 @@ class BatchRunner:
                 self._keep(symptom.rule, length, run, symptom)
             if result.examples[symptom.rule].is_unsafe:
                 unsafe.add(symptom.rule)
-                self._keep_as_start(symptom.rule, cluster, length)
-        if ending := violation_symptom(run):
-            self._has_violation |= ending.kind in VIOLATIONS
-            result.is_silent |= ending.rule == TIMELY_RESPONSES
-            schedule = run.schedule
-            last = cluster.executed[-1].event if cluster.executed and not run.standstill else None
-            shape = (last and last.do, last and last.message_type, len(cluster.setup.members), bool(schedule.down))
-            self._keep((ending, shape, frozenset(unsafe), repeating_types(run)), len(schedule.events), run, ending)
+                self._keep_as_start(symptom.rule, unsafe, cluster, length)
 
-    def _keep_as_start(self, guard: str, cluster: AdapterCluster, length: int) -> None:
+    def _keep_as_start(self, guard: str, unsafe: set[str], cluster: AdapterCluster, length: int) -> None:
+        """Keep a run up to an unsafe deviation, unless it has all ingredients of a known violation of that guard."""
+        if cluster.setup.options.ticks:  # the search fires timers directly, which such a run does not allow
+            return
         deviating = [cluster.start, *cluster.executed][length]
         key = (guard, deviating.event.server, deviating.steps[-1].state.configuration)
-        is_shorter = key not in self._deviating or length < len(self._deviating[key].events)
-        # The search fires timers directly, which is impossible in a run with ticks.
-        if is_shorter and guard not in self._batch.knowledge.causes and not cluster.setup.options.ticks:
-            self._deviating[key] = Schedule(cluster.setup, tuple(cluster.events[:length]))
+        rank = (len(unsafe), length)  # another unsafe deviation would compete for the first violation
+        if key in self._deviating and self._deviating[key][0] <= rank:
+            return
+        needs = circumstances_of(cluster.setup, cluster.executed[:length])
+        caused = (known for known in self._known if known.symptom.kind == "safety" and guard in known.guards)
+        if not any(known.needs <= needs and known.guards <= unsafe for known in caused):
+            self._deviating[key] = rank, Schedule(cluster.setup, tuple(cluster.events[:length]))
 
     def _keep(self, signature: Hashable, length: int, run: FinishedRun, symptom: Symptom) -> None:
         is_new = self._batch.knowledge.shrunk[signature] < MAX_SHRUNK_ALIKE

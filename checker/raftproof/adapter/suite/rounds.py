@@ -16,11 +16,11 @@ from typing import Literal, get_args
 from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.coverage.recording import CoverageRecording
 from raftproof.adapter.findings.baseline import BaselineEntry
-from raftproof.adapter.findings.reproductions import Reproduction
+from raftproof.adapter.findings.reproductions import FaultPattern, Reproduction
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import Adapter, ClusterSetup
 from raftproof.adapter.self_check import QuestionResult, check_adapter
-from raftproof.adapter.suite.batches import BatchResult, BatchRunner, Knowledge, SuiteBatch
+from raftproof.adapter.suite.batches import MAX_SHRUNK_ALIKE, BatchResult, BatchRunner, Knowledge, SuiteBatch
 from raftproof.adapter.suite.parts import (
     ExplorationPart,
     ShrinkingPart,
@@ -52,8 +52,14 @@ MIN_SHRINK_REQUESTS = 10_000
 """The limit for one schedule: by default, and with any effort."""
 
 MORE_SHRUNK = 6
+MAX_SHRUNK_REDISCOVERIES = 2
 SHRINKING_SHARE = 0.3
-"""After each round, this many runs with known symptoms are shrunk, until shrinking has had its share of the budget."""
+"""After each round, MORE_SHRUNK runs with known symptoms are shrunk, until shrinking has had its share of the budget.
+Only a few of them are runs that a known bug explains, because shrinking rarely reveals another bug in those."""
+
+DISCOVERY_BONUS = 2
+MIN_WEIGHT_FACTOR = 0.3
+"""The bounds of the factor by which the results of a part change its share of the next round."""
 
 FAIL_FAST = "--fail-fast"
 
@@ -99,6 +105,10 @@ def run_in_worker(command: str, timeout: float, recording: CoverageRecording | N
     return BatchRunner(adapter_of_worker(command, timeout, recording), batch).run()
 
 
+def is_unexplained(found: Reproduction, patterns: frozenset[FaultPattern]) -> bool:
+    return found.symptom.kind in VIOLATIONS and not found.pattern.is_explained_by(patterns)
+
+
 class AdapterSuite:
     """Runs the suite. Its attributes are valid at any time, so also after KeyboardInterrupt.
 
@@ -125,6 +135,8 @@ class AdapterSuite:
         self._positions = count()
         self._shrunk: Counter[Hashable] = Counter()
         """The number of shrunk runs for each signature, and for each symptom."""
+        self._chosen: set[int] = set()
+        """The identities of the runs among `results` that were chosen for shrinking."""
 
     @property
     def reproductions(self) -> list[Reproduction]:
@@ -138,6 +150,11 @@ class AdapterSuite:
             by_symptom.pop(each.symptom.broad, None)
         has_answer = self.early_end == FAIL_FAST and any(each.symptom.kind in VIOLATIONS for each in shrunk)
         return shrunk if has_answer else [*shrunk, *by_symptom.values()]
+
+    @property
+    def _patterns(self) -> frozenset[FaultPattern]:
+        shrunk = (result.shrunk for result in self.results if result.shrunk)
+        return frozenset(found.pattern for found in shrunk if found.symptom.kind in VIOLATIONS and found.is_repeated)
 
     def findings(self) -> list[Finding[Reproduction]]:
         """Return the findings so far, without the deviations that the baseline accepts."""
@@ -154,10 +171,9 @@ class AdapterSuite:
                         self._progress(SuiteProgress(f"adapter: {answer.question} no", is_news=True))
             shrink_requests = max(MIN_SHRINK_REQUESTS, round(SHRINK_REQUESTS * min(1, self.plan.effort)))
             for parts in self._rounds():
-                first = len(self.results)
                 self._run_round(tasks, parts)
                 if self.early_end in ("", FAIL_FAST):
-                    self._run_round(tasks, [(part, shrink_requests) for part in self._shrinking(self.results[first:])])
+                    self._run_round(tasks, [(part, shrink_requests) for part in self._shrinking()])
                 if self.early_end:
                     return
         except NoResponseError as error:
@@ -192,26 +208,54 @@ class AdapterSuite:
         requests = min(requests, left)
         # A part that could not begin a run would spend nothing, and so never end.
         failed = {str(result.part) for result in self.results if not result.runs}
-        for part in random_parts(self.capabilities, self.plan.setup, self.plan.servers, self.plan.methods):
+        parts = random_parts(self.capabilities, self.plan.setup, self.plan.servers, self.plan.methods)
+        weights = [part.weight * self._productivity(part) for part in parts]
+        for part, weight in zip(parts, weights, strict=True):
             if str(part) not in failed:
-                yield part, max(1, round(part.weight * requests))
+                yield part, max(1, round(requests * weight / sum(weights)))
 
-    def _shrinking(self, results: Sequence[BatchResult]) -> Iterator[ShrinkingPart]:
-        """Choose the runs to shrink: the shortest for each new symptom, and some more with a new signature."""
-        faults = sorted((each for result in results for each in result.faults.items()), key=lambda each: each[1].length)
-        spent = sum(result.requests for result in self.results if result.shrunk)
-        more = MORE_SHRUNK if spent < SHRINKING_SHARE * REQUESTS * self.plan.effort else 0
+    def _productivity(self, part: SuitePart) -> float:
+        """Return a factor for a part's budget: high if it finds new bugs, low if known bugs end most of its runs."""
+        latest = next((result for result in reversed(self.results) if str(result.part) == str(part)), None)
+        if latest is None or not latest.runs:
+            return 1
+        patterns = self._patterns
+        if any(is_unexplained(found, patterns) for found in latest.faults.values()):
+            return DISCOVERY_BONUS
+        return max(MIN_WEIGHT_FACTOR, 1 - latest.rediscoveries / (latest.runs + latest.recoveries))
+
+    def _shrinking(self) -> Iterator[ShrinkingPart]:
+        """Choose the runs to shrink: the shortest for each new symptom, then those that no known bug explains."""
+        patterns = self._patterns
+        faults = [
+            (signature, found, not is_unexplained(found, patterns))
+            for result in self.results
+            for signature, found in result.faults.items()
+            if id(found) not in self._chosen and self._shrunk[signature] < MAX_SHRUNK_ALIKE
+        ]
+        faults.sort(key=lambda fault: fault[1].length)
         if self.early_end:
-            faults = [each for each in faults if each[1].symptom.kind in VIOLATIONS][:1]
+            faults = [fault for fault in faults if fault[1].symptom.kind in VIOLATIONS][:1]
+        spent = sum(result.requests for result in self.results if result.shrunk)
+        is_over_budget = spent >= SHRINKING_SHARE * REQUESTS * self.plan.effort
+        more = 0
+
+        def rank(fault: tuple[Hashable, Reproduction, bool]) -> tuple[int, ...]:
+            signature, found, is_explained = fault
+            alike = self._shrunk[found.symptom.broad]
+            return alike > 0, is_explained, found.symptom.kind != "safety", alike, self._shrunk[signature]
+
         while faults:
-            signature, found = min(
-                faults, key=lambda each: (self._shrunk[each[1].symptom.broad], self._shrunk[each[0]])
-            )
-            faults = [each for each in faults if each[0] != signature]
-            more -= bool(self._shrunk[found.symptom.broad])
-            if more < 0:
-                return
+            signature, found, is_explained = min(faults, key=rank)
+            faults = [fault for fault in faults if fault[0] != signature]
+            if self._shrunk[found.symptom.broad]:
+                more += 1
+                is_urgent = found.symptom.kind == "safety" and not is_explained
+                limit = MAX_SHRUNK_REDISCOVERIES if is_explained else MORE_SHRUNK
+                if more > limit or (is_over_budget and not is_urgent):
+                    return
             self._shrunk.update([signature, found.symptom.broad])
+            self._chosen.add(id(found))
             yield ShrinkingPart(found)
 
     def _next_explorations(self) -> list[tuple[SuitePart, int]]:
@@ -236,12 +280,7 @@ class AdapterSuite:
             shrunk=self._shrunk.copy(),
             corpus={str(result.part): result.corpus for result in self.results},
             guards=frozenset(guard for result in self.results for guard in result.examples),
-            causes=frozenset(
-                guard
-                for each in self.reproductions
-                if each.symptom.kind == "safety" and each.original_length is not None
-                for guard in each.guards
-            ),
+            patterns=self._patterns,
         )
         seeds = (seed_of_walk(plan.setup.seed, position) for position in self._positions)
         batches = [
