@@ -97,8 +97,8 @@ class QuestionScripts:
     def begin(self, setup: ClusterSetup | None = None) -> CheckedCluster:
         return CheckedCluster(self.adapter, setup or self.setup, "properties")
 
-    def committed(self) -> CheckedCluster:
-        cluster = self.begin()
+    def committed(self, setup: ClusterSetup | None = None) -> CheckedCluster:
+        cluster = self.begin(setup)
         cluster.expect_recovery("from the start")
         expect(cluster.running_leaders(), "there is no leader")
         return cluster
@@ -235,6 +235,47 @@ class QuestionScripts:
     def clock(self) -> None:
         first, second = (measure_timers(self.ticking()) for _ in range(2))
         expect(first == second, "the same seed gives different election timeouts")
+
+    def options(self) -> None:
+        declared = self.begin().declared_options
+        expect(declared, 'the adapter declares no "options"', NotApplicableError)
+        for name, values in declared.items():
+            expect(len(set(values)) == len(values), f"the option {name} lists a value twice: {list(values)}")
+        usual = list(map(step_in_words, self.working().cluster.steps))
+        alone = [((name, value),) for name, values in declared.items() for value in values[1:]]
+        together = tuple((name, values[-1]) for name, values in declared.items())
+        for drawn in (*alone, together):
+            is_unchanged = self.committed_with(drawn).declared_options == declared
+            expect(is_unchanged, 'the declared "options" change with the values in begin')
+        defaults = tuple((name, values[0]) for name, values in declared.items())
+        for drawn, otherwise in (
+            ((), "an option of an earlier run stays in effect"),
+            (defaults, "a run with the first value of each option differs from a run without options"),
+        ):
+            expect(list(map(step_in_words, self.committed_with(drawn).steps)) == usual, otherwise)
+
+    def committed_with(self, drawn: tuple[tuple[str, int], ...]) -> CheckedCluster:
+        try:
+            return self.committed(self.setup._replace(options=ClusterOptions(library=drawn)))
+        except FAILURES as error:
+            values = ", ".join(f"{name}={value}" for name, value in drawn)
+            raise WrongAnswerError(f"with {values or 'the defaults again'}: {error}") from error
+
+    def lagging(self) -> None:
+        expect("apply" in self.begin().can, 'the adapter does not declare "apply"', NotApplicableError)
+        self.working()
+        cluster = self.begin(self.setup._replace(options=ClusterOptions(lagging_apply=True)))
+        cluster.expect_recovery('with "lagging_apply"')
+        leader = cluster.running_leaders()[0]
+        complete(deliver_until_quiet(cluster, cluster.servers))
+        cluster.lagging.update(cluster.servers)
+        before = dict(cluster.applied)
+        for do in ("propose", "heartbeat"):
+            cluster.steps_of(do, leader)
+            complete(deliver_until_quiet(cluster, cluster.servers))
+        for server, applied in cluster.applied.items():
+            expect(applied == before[server], f"{server} applies entry {applied} without the request apply")
+        expect(cluster.has_unapplied_entries(leader), "the commit index does not advance until apply")
 
     def spare(self) -> None:
         expect(self.has_spares, "the members are fixed", NotApplicableError)
@@ -382,6 +423,16 @@ QUESTIONS = (
         QuestionScripts.pending,
         "Does a crash lose the pending writes?",
         'report "pending" and "disk"; change the disk only when a write is stored, and start from that disk alone',
+    ),
+    Question(
+        QuestionScripts.options,
+        "Does a cluster commit with each declared option value?",
+        "declare only values that are valid in every combination, the default first, and reset all options in begin",
+    ),
+    Question(
+        QuestionScripts.lagging,
+        "Do committed entries wait for apply, and does apply apply them?",
+        'with "lagging_apply", queue committed entries; in apply, apply the oldest one and report it as "applied"',
     ),
     Question(
         QuestionScripts.spare,
