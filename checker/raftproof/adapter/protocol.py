@@ -41,6 +41,11 @@ class ClusterOptions(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unk
     library: tuple[tuple[str, int], ...] = ()
     """The name and the value of each option that the adapter has declared, unless the option has its default."""
 
+    def describe(self) -> list[str]:
+        """Return the enabled modes and the library's options, as reports name them."""
+        modes = [mode.title for name, mode in MODES.items() if getattr(self, name)]
+        return [*modes, *(f"{name}={value}" for name, value in self.library)]
+
 
 class RunMode(NamedTuple):
     """A switch of `ClusterOptions`: the capability that it requires, and its name in reports."""
@@ -119,8 +124,7 @@ class ClusterSetup(NamedTuple):
         text = counted(len(self.members), "server")
         if self.spares:
             text += f" and {counted(len(self.spares), 'spare')}"
-        modes = [mode.title for name, mode in MODES.items() if getattr(self.options, name)]
-        return ", ".join([text, *modes, *(f"{name}={value}" for name, value in self.options.library)])
+        return ", ".join([text, *self.options.describe()])
 
 
 class ClusterEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):

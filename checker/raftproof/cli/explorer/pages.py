@@ -7,7 +7,7 @@ from typing import NamedTuple
 from raftproof.adapter.capabilities import capabilities_of
 from raftproof.adapter.explore.bounds import in_words, require_capable
 from raftproof.adapter.findings.saved import read_schedule
-from raftproof.adapter.protocol import Adapter
+from raftproof.adapter.protocol import MODES, Adapter
 from raftproof.errors import UsageError
 from raftproof.raft import Bounds
 from raftproof.report import counterexample_file
@@ -44,13 +44,15 @@ def counterexample_page(file: Path, rules: str | None, address: str | None, is_l
 def library_page(adapter: Adapter, start: Bounds | Path, address: str | None, is_live: bool) -> ExplorerPage:
     """Return the page of a library: within some bounds, or by default at the end of a saved schedule."""
     schedule = read_schedule(start) if isinstance(start, Path) else None
-    if schedule and schedule.options.pending_writes:
-        raise UsageError(f"{start} has pending writes, which the explorer cannot choose: leave out --adapter to see it")
+    for mode in ("pending_writes", "ticks"):  # its model has neither disk queues nor a bound on clock drift
+        if schedule and getattr(schedule.options, mode):
+            title = MODES[mode].title
+            raise UsageError(f"{start} has {title}, which the explorer cannot choose: leave out --adapter to see it")
     bounds = bounds_around(schedule) if schedule else start
     assert isinstance(bounds, Bounds)
     capabilities = capabilities_of(adapter)
     require_capable(capabilities, bounds)
-    explorer = LibraryExplorer(adapter, bounds, in_words(bounds, capabilities))
+    explorer = LibraryExplorer(adapter, bounds, in_words(bounds, capabilities), schedule)
     if schedule and not address:
         address = explorer.address_of_schedule(schedule)
     return cluster_page(explorer, address, is_live)

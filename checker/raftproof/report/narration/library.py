@@ -41,9 +41,10 @@ class LibraryLabels(PlainLabels):
 class LibraryNarrator(Narrator):
     """Narrates a model whose steps go on after unsafe deviations. It judges each step again, to point them out."""
 
-    def __init__(self, steps: LibrarySteps, invariants: Sequence[Property], footer: str) -> None:
+    def __init__(self, steps: LibrarySteps, invariants: Sequence[Property], footer: str, is_lagging: bool) -> None:
         super().__init__(invariants, LibraryLabels())
         self._steps = steps
+        self._is_lagging = is_lagging
         self._judge = ServerValidator(steps.library.header, steps.library.names[steps.bounds.servers :], allow=())
         self.footer = footer
 
@@ -78,7 +79,7 @@ class LibraryNarrator(Narrator):
             steps = outcome.report.steps
             told.changes = [describe_result(step) for step in steps]
             if told.kind != "crash":
-                add_sentence(told, self.state(node), steps[0])
+                add_sentence(told, self.state(node), steps[0], self._is_lagging)
             told.text += "".join(f"; it answers read {answer.read}" for step in steps for answer in step.answers)
             told.notes += self._deviation(node, input, outcome.report) if transition.error is None else []
         if transition.error is not None:

@@ -107,7 +107,8 @@ def content_of(message: RecordedMessage) -> Hashable:
 class TraceWindow:
     """Keeps the last steps of a trace, up to step number `end`, while the trace is judged."""
 
-    def __init__(self, end: int | None = None) -> None:
+    def __init__(self, end: int | None = None, is_lagging: bool = False) -> None:
+        self._is_lagging = is_lagging
         self._end = end
         self._steps: deque[ValidatedStep] = deque()
         self._earlier: dict[str, ValidatedStep] = {}  # the last step of each server before the window
@@ -173,7 +174,7 @@ class TraceWindow:
         members = [entry.configuration for entry in step.log.entries if entry.configuration] if step.log else []
         if step.event == "propose" and members:
             told.text = f"changes the members to {members[-1]}"
-        add_sentence(told, before or NEW_SERVER, step)
+        add_sentence(told, before or NEW_SERVER, step, self._is_lagging)
         return told
 
     def _state_after(self, judged: ValidatedStep) -> ShownState:
@@ -248,14 +249,14 @@ def narrate_trace(path: Path, format: FormatName, end: int | None = None) -> Nar
 def narrate_schedule(saved: SavedSchedule) -> Narration:
     """Narrate the steps that an implementation took in a schedule. Raises UsageError if they contradict themselves."""
     validator = TraceValidator(saved.header, saved.network)
-    window = TraceWindow()
+    window = TraceWindow(is_lagging=saved.options.lagging_apply)
     with suppress(InconclusiveError):
         for step in saved.trace:
             violation = validator.step(step)
             window.add(validator, step)
             if violation:
                 break
-    footer = f"{saved.implementation}, seed {saved.seed}, network {saved.network}"
+    footer = ", ".join([saved.implementation, *saved.options.describe(), f"seed {saved.seed}, network {saved.network}"])
     narration = window.narration("The implementation stops after these steps", footer)
     if saved.failed is not None and saved.failed.server in narration.lanes:
         add_failed_request(narration, saved)

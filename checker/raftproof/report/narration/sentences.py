@@ -43,8 +43,11 @@ def message_text(message: trace.Message) -> str:  # noqa: C901 - one case for ea
     return f"a {type(message).__name__} message"
 
 
-def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep) -> None:
-    """Describe a step by its effect. For other events than messages and timeouts, the text stays."""
+def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep, is_lagging: bool = False) -> None:
+    """Describe a step by its effect. For other events than messages and timeouts, the text stays.
+
+    `is_lagging` says that state machines apply entries in steps of their own, not when the entries are committed.
+    """
     after = told.state
     is_elected = after.role == "leader" and (before.role, before.term) != ("leader", after.term)
     has_led = "leader" in (before.role, after.role) and before.term == after.term
@@ -62,12 +65,14 @@ def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep) 
     elif step.event == "timeout":
         effects = {"candidate": f"starts an election for term {after.term}", "pre-candidate": "asks for pre-votes"}
         told.text = effects.get(after.role, "times out, but starts no election")
+    elif is_lagging and step.event == "other" and step.applied and step.applied.entries:
+        told.text = f"applies {entries_text(step.applied.keep + 1, step.applied.keep + len(step.applied.entries))}"
     if after.commit > before.commit:
         entries = entries_text(before.commit + 1, after.commit)
         if has_led and isinstance(step.message, trace.AppendEntriesResponse) and step.message.success:
             told.text = f"commits {entries} after an acknowledgement from {step.message.sender}"
         else:
-            effect = f"{'commits' if commits else 'applies'} {entries}"
+            effect = f"{'commits' if commits or is_lagging else 'applies'} {entries}"
             told.text = f"{told.text} and {effect}" if told.text else effect
     if step.message and before.role != "follower" and after.role == "follower":
         told.text += "; it steps down"

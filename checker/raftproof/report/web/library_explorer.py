@@ -10,7 +10,14 @@ from typing import Any
 
 from raftproof.adapter.explore.audit import audit, replay_new_state
 from raftproof.adapter.explore.library import Library, UnsoundHashError
-from raftproof.adapter.explore.process import EndlessStateError, LibraryMessage, LibrarySteps
+from raftproof.adapter.explore.process import (
+    CLIENT_REQUESTS,
+    EndlessStateError,
+    LibraryMessage,
+    LibraryNode,
+    LibrarySteps,
+    ModelInput,
+)
 from raftproof.adapter.explore.system import library_properties, library_system, of_library
 from raftproof.adapter.findings.saved import SavedSchedule
 from raftproof.adapter.protocol import (
@@ -40,20 +47,43 @@ Sent = dict[tuple[int, int, bool], list[Envelope]]
 """The messages of a schedule in their order, by their event, their receiver, and whether that one hears a leader."""
 
 
-class LibraryExplorer(ClusterExplorer):
-    """The cluster of a running adapter, within some bounds; `in_words` describes them. Raises AdapterError."""
+class ScheduleSteps(LibrarySteps):
+    """Also offers the inputs of a schedule that explorations never choose, such as `apply` and demotions."""
 
-    def __init__(self, adapter: Adapter, bounds: Bounds, in_words: str) -> None:
-        setup = ClusterSetup(options=ClusterOptions(bounds.pre_vote, bounds.batch)).resized(
-            bounds.servers, bounds.spares
-        )
+    def __init__(self, library: Library, bounds: Bounds, schedule: SavedSchedule) -> None:
+        super().__init__(library, bounds, allow=GUARDS)
+        self._is_lagging = schedule.options.lagging_apply
+        self._requests = [
+            ClusterEvent(0, event.do, "", member=event.member, to=event.to, add=event.add, remove=event.remove)
+            for event in schedule.events
+            if event.do in ("change", "change_voters", "transfer")
+        ]
+
+    def inputs(self, node: LibraryNode) -> Iterator[ModelInput]:
+        yield from dict.fromkeys([*super().inputs(node), *self._requests])
+        view = node.state.view.node
+        if self._is_lagging and len(view.applied) < view.server.commit_index:
+            yield ClusterEvent(0, "apply", "")
+
+
+class LibraryExplorer(ClusterExplorer):
+    """The cluster of a running adapter, within some bounds; `in_words` describes them. Raises AdapterError.
+
+    With a `schedule`, the cluster gets the schedule's seed, modes and library options.
+    """
+
+    def __init__(self, adapter: Adapter, bounds: Bounds, in_words: str, schedule: SavedSchedule | None = None) -> None:
+        setup = ClusterSetup(options=ClusterOptions(bounds.pre_vote, bounds.batch))
+        setup = schedule.schedule.setup if schedule else setup.resized(bounds.servers, bounds.spares)
         begun = begin_run(adapter, setup)
         self.title = f"Explore {begun.implementation}"
         self._library = Library(adapter, begun, setup.servers)
         self._library.on_new_state = partial(replay_new_state, self._library)
-        steps = LibrarySteps(self._library, bounds, allow=GUARDS)
+        library = self._library
+        steps = ScheduleSteps(library, bounds, schedule) if schedule else LibrarySteps(library, bounds, allow=GUARDS)
         properties = library_properties(bounds)
-        narrator = LibraryNarrator(steps, properties, f"{begun.implementation}. Bounds: {in_words}.")
+        subject = ", ".join([str(begun.implementation), *(setup.options.describe() if schedule else ())])
+        narrator = LibraryNarrator(steps, properties, f"{subject}. Bounds: {in_words}.", setup.options.lagging_apply)
         with plain_errors():
             super().__init__(replace(library_system(steps), permute=None), properties, narrator)
 
@@ -114,7 +144,12 @@ def note_sends(sent: Sent, source: int, sender: int, step: Step | None) -> None:
 
 def bounds_around(schedule: SavedSchedule) -> Bounds:
     """Return bounds that allow the events of a schedule, and one more term, write and crash."""
-    counts = Counter(event.do for event in schedule.events)
+    counts = Counter[str](event.do for event in schedule.events)
+    # The bounds count each arrival of a forwarded request, and a schedule may deliver such a message repeatedly.
+    forwarded = [
+        (event.source, event.server, event.position) for event in schedule.events if event.message_type == "Other"
+    ]
+    counts.update({do: len(forwarded) - len(set(forwarded)) for do in CLIENT_REQUESTS if counts[do]})
     crash_points = sum(event.crash_after is not None for event in schedule.events)
     options: dict[str, Any] = {} if schedule.options.batch is None else {"batch": schedule.options.batch}
     return Bounds(
