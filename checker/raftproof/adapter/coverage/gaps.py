@@ -61,6 +61,7 @@ class CodeCoverage:
         not_measured: Why there are no figures, and how to get them; empty if coverage was measured.
         tool: The coverage tool of the library's language.
         root: The common directory or import path of the measured files. Gaps name their files relative to it.
+        is_only_main: Whether only Go's package `main` was measured, which may be the adapter without its library.
         lost_processes: The adapter processes that ended without writing data. Code in `gaps` may have run in them.
     """
 
@@ -71,6 +72,7 @@ class CodeCoverage:
     functions_run: int = 0
     statements: int = 0
     statements_run: int = 0
+    is_only_main: bool = False
     lost_processes: int = 0
     gaps: tuple[CodeGap, ...] = ()
 
@@ -87,6 +89,7 @@ def summarize_coverage(tool: str, functions: Sequence[MeasuredFunction], lost_pr
         functions_run=len(functions) - sum(gap.kind == "function" for gap in gaps),
         statements=sum(block.statements for block in blocks),
         statements_run=sum(block.statements for block in blocks if block.has_run),
+        is_only_main=all("package main" in function.source for function in functions),
         lost_processes=lost_processes,
         gaps=tuple(gaps),
     )

@@ -45,6 +45,9 @@ def unseen_code_section(coverage: CodeCoverage) -> CoverageSection:
     rows = [ReportRow(file, text) for file in files if (text := summarize_file(by_file[file]))]
     if len(rows) > MAX_FILES:
         rows[MAX_FILES:] = [ReportRow("and", counted(len(rows) - MAX_FILES, "more file"))]
+    if coverage.is_only_main:
+        advice = "if the library is elsewhere, build with -coverpkg=.,LIBRARY/..."
+        rows.append(ReportRow("warning", f"only the package main was measured; {advice}"))
     if coverage.lost_processes:
         lost = counted(coverage.lost_processes, "adapter process", "adapter processes")
         rows.append(ReportRow("warning", f"{lost} ended without writing data, so some of this code may have run"))

@@ -137,7 +137,8 @@ def test_go_gaps_are_those_of_the_library(tmp_path, monkeypatch):
     assert [gap[:2] for gap in gaps_of(coverage)] == [("assertion", "Step"), ("branch", "Step"), ("function", "Unused")]
     assert (coverage.root, coverage.gaps[1].excerpt[8]) == ("example.org/lib", "\tif term > 5 {")
     assert list(tmp_path.glob("kept/covcounters.*"))
-    assert gaps_of(measure(tmp_path, command, "adapter")) == [("function", "spare", 4)]
+    of_main = measure(tmp_path, command, "adapter")
+    assert (gaps_of(of_main), of_main.is_only_main, coverage.is_only_main) == ([("function", "spare", 4)], True, False)
     assert "-coverpkg" in measure(tmp_path, command, "example.org/other").not_measured
     monkeypatch.setenv("PATH", "")
     assert "needs `go`" in measure(tmp_path, command).not_measured
