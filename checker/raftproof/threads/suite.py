@@ -32,6 +32,7 @@ from raftproof.wording import counted
 SEARCH_WORK = 50_000_000
 SEARCH_WORK_WITH_FINDINGS = 40_000_000
 SHRINK_WORK = 6_000_000
+MIN_SHRINK_WORK = 500_000
 BATCH_WORK = 200_000
 
 BATCHES_PER_ROUND = 24
@@ -154,6 +155,15 @@ def candidate_of(run: SimulatedRun, violation: RunViolation, schedule: FaultSche
     return Candidate((is_harsh, schedule.servers, violation.position), violation.symptom, schedule, found_by, features)
 
 
+def shrink_work(effort: float, symptoms: int) -> int:
+    """Return the budget of a first attempt, so that shrinking all symptoms costs about as much as the search.
+
+    The further attempts for a symptom cost as much again as the first attempt.
+    """
+    share = int(SEARCH_WORK_WITH_FINDINGS * effort) // (2 * max(symptoms, 1))
+    return max(MIN_SHRINK_WORK, min(share, SHRINK_WORK))
+
+
 def reproduce(program: Program, work: int, candidates: list[Candidate]) -> list[RunReproduction]:
     """Shrink the most promising run of a symptom, and further ones that may be shorter or show another bug."""
     best: dict[frozenset[str], RunReproduction] = {}  # by the features that it needs
@@ -161,10 +171,14 @@ def reproduce(program: Program, work: int, candidates: list[Candidate]) -> list[
     def is_promising(candidate: Candidate) -> bool:
         return not any(needs <= candidate.features and each.length < SHORT_TIMELINE for needs, each in best.items())
 
-    for attempt, candidate in enumerate(islice(filter(is_promising, candidates), MAX_ATTEMPTS), 1):
+    # The first candidate has the mildest faults. If it stays long, the shortest runs are the best second chance.
+    ordered = [*candidates[:1], *sorted(candidates[1:], key=lambda candidate: candidate.rank[-1])]
+    for attempt, candidate in enumerate(islice(filter(is_promising, ordered), MAX_ATTEMPTS), 1):
         if found := shrunk_reproduction(program, candidate, work // attempt):
             rivals = (best.get(found.features, found), found)
-            best[found.features] = min(rivals, key=lambda each: (len(each.harsh_needs), each.length))
+            best[found.features] = min(
+                rivals, key=lambda rival: (max(rival.length, SHORT_TIMELINE), len(rival.harsh_needs), rival.length)
+            )
     return list(best.values())
 
 
@@ -237,7 +251,7 @@ class ThreadsSuite:
     def _shrink(self, tasks: Tasks) -> None:
         groups = list(self.candidates().values())[:MAX_SHRUNK_SYMPTOMS]
         self._progress(SuiteProgress(f"shrinking {counted(len(groups), 'schedule')}"))
-        work = partial(reproduce, self._program, SHRINK_WORK)
+        work = partial(reproduce, self._program, shrink_work(self.plan.effort, len(groups)))
         for group, found in tasks.completed(work, groups, tasks.width, in_new_process=False):
             if found:
                 self.reproductions[group[0].symptom] = found

@@ -2,14 +2,15 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import get_args
 
 from raftproof.findings.judgement import SkippedPart, SuiteJudgement
-from raftproof.findings.merging import merge_findings
-from raftproof.findings.symptoms import Symptom
+from raftproof.findings.merging import Finding, merge_findings
+from raftproof.findings.symptoms import FaultClass, Symptom
 from raftproof.threads.monitor import BEHIND, NO_COMMIT
 from raftproof.threads.reproductions import RunReproduction
 from raftproof.threads.schedules import RECOVERY_TIME, SECOND
-from raftproof.threads.suite import NOT_REPEATED, ThreadsSuite
+from raftproof.threads.suite import NOT_REPEATED, SHORT_TIMELINE, ThreadsSuite
 from raftproof.wording import counted
 from raftspec import properties
 
@@ -46,7 +47,7 @@ class ThreadsJudgement(SuiteJudgement[RunReproduction]):
 
 def judgement_of(suite: ThreadsSuite, subject: str, left_out: list[SkippedPart], seconds: float) -> ThreadsJudgement:
     totals = suite.totals
-    findings = tuple(merge_findings(distinct([each for found in suite.reproductions.values() for each in found])))
+    findings = short_first(merge_findings(distinct([each for found in suite.reproductions.values() for each in found])))
     return ThreadsJudgement(
         subject=subject,
         checked=totals.runs.total(),
@@ -64,6 +65,15 @@ def judgement_of(suite: ThreadsSuite, subject: str, left_out: list[SkippedPart],
         simulated_seconds=totals.microseconds / SECOND,
         repeated_runs=totals.repeated_runs,
     )
+
+
+def short_first(findings: Sequence[Finding[RunReproduction]]) -> tuple[Finding[RunReproduction], ...]:
+    """Order findings for a reader: the short ones by severity and length, then the ones that did not shrink well."""
+
+    def key(finding: Finding[RunReproduction]) -> tuple[bool, int, int]:
+        return finding.main.length > SHORT_TIMELINE, get_args(FaultClass).index(finding.kind), finding.main.length
+
+    return tuple(sorted(findings, key=key))
 
 
 def distinct(reproductions: Sequence[RunReproduction]) -> Iterator[RunReproduction]:
