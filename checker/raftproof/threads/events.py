@@ -22,13 +22,14 @@ class RecordedEntry(Struct, frozen=True, gc=False):
 
 
 class RecordedState(Struct, frozen=True):
-    """The variables of Figure 2. The log has the entries after `offset`."""
+    """The variables of Figure 2. The log has the entries after `offset`; the disk's snapshot ends at `saved`."""
 
     term: int
     vote: int
     commit: int
     offset: int
     log: tuple[RecordedEntry, ...] = ()
+    saved: int = 0
 
 
 class RecordedMessage(Struct, frozen=True):
@@ -41,6 +42,7 @@ class RecordedMessage(Struct, frozen=True):
     entries: tuple[RecordedEntry, ...] = ()
     commit: int = 0
     ok: bool = False
+    content: int | None = None
 
 
 class RunEvent(Struct, frozen=True, gc=False):
@@ -61,10 +63,12 @@ class RunEvent(Struct, frozen=True, gc=False):
     | apply | of `command` at `index`. For the first time of an index, `servers` have the command on their disks |
     | snapshot, restore | up to `index`; `content` is the index that the restored data really has |
 
+    If an apply or a restore came through a channel, the goroutine `sender` sent it at `place`; `ok`: under a lock.
+
     Only in a detailed run:
 
     | call, deliver, reply, return | the way of `call` between `server` and `peer`; `text` has its own fields |
-    | state, unreadable | its `state` has changed, before `place`, in the handler of `call`; or cannot be read |
+    | state, unreadable | its `state` has changed, before `place`, in the handler of `call`; `text`: why it is unknown |
     """
 
     kind: Literal[
@@ -83,6 +87,7 @@ class RunEvent(Struct, frozen=True, gc=False):
     content: int = 0
     ok: bool = False
     call: int = 0
+    sender: int = 0
     message: RecordedMessage | None = None
     state: RecordedState | None = None
     fault: SingleFault | None = None

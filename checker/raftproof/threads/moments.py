@@ -7,18 +7,14 @@ So a sent message is moved back to a state that explains it, and a reply counts 
 The roles are inferred, because their names differ too much: a server leads from the first sign of it.
 """
 
-from collections.abc import Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from raftproof.judgement import Deviation
 from raftproof.oracle import steps as trace
-from raftproof.oracle.errors import InconclusiveError, MalformedStepError
-from raftproof.oracle.trace.validator import TraceValidator
 from raftproof.threads.events import (
     NOBODY,
     RecordedEntry,
@@ -41,6 +37,11 @@ class ObservedState(NamedTuple):
     commit: int = 0
     log: tuple[RecordedEntry, ...] = ()
     offset: int = 0
+    saved: int = 0
+    """The last index of the snapshot on its disk, or 0 if that is unknown."""
+
+    def command_at(self, index: int) -> int | None:
+        return self.log[index - 1].command if 0 < index <= len(self.log) else None
 
 
 @dataclass(eq=False)
@@ -88,6 +89,12 @@ class ServerMoment:
 
 def traced(entries: Sequence[RecordedEntry]) -> tuple[trace.TracedEntry, ...]:
     return tuple(trace.TracedEntry(entry.term, command_name(entry.command)) for entry in entries)
+
+
+def is_snapshot(message: trace.Message | None) -> bool:
+    """Return whether a message is an InstallSnapshot request, even if its fields could not be decoded."""
+    is_named_so = isinstance(message, trace.Other) and "snapshot" in message.what.lower()
+    return is_named_so or isinstance(message, trace.InstallSnapshot)
 
 
 def request_of(event: RunEvent) -> trace.Message:
@@ -212,12 +219,15 @@ class MomentBuilder:
     def _extend(self, moment: ServerMoment, event: RunEvent, after: ObservedState) -> None:
         moment.after = after
         self._set_view(event, after)
-        moment.position, moment.place = self._position, event.place or moment.place
+        moment.position = self._position
+        if event.kind != "call":  # a call only reveals a change that was made elsewhere
+            moment.place = event.place or moment.place
 
     def _change(self, event: RunEvent, after: ObservedState) -> None:
         """Add a change without an input. Directly after a reply, it is the effect of that reply."""
         last = self._steps[event.server][-1]
         is_effect = last.event.kind == "return" and last.event.time + 2 >= event.time and not last.sends
+        is_effect &= after.offset == last.after.offset  # the state machine asks for a compaction, not a reply
         if after.role == "leader" != last.after.role:
             is_effect &= isinstance(last.message, trace.RequestVoteResponse)
         if is_effect and last.after.term in (last.before.term, after.term):
@@ -280,7 +290,7 @@ class MomentBuilder:
         if len(self._committed) < commit <= len(log):
             self._committed = log[:commit]
         role = before.role if state.term == before.term else "follower"
-        return ObservedState(state.term, state.vote, role, commit, log, state.offset)
+        return ObservedState(state.term, state.vote, role, commit, log, state.offset, state.saved)
 
     def _cause_of(self, event: RunEvent, before: ObservedState, after: ObservedState) -> ObservedCall | None:
         """Return the request that has caused a change. In some libraries, another goroutine than its handler acts."""
@@ -290,10 +300,12 @@ class MomentBuilder:
         if after.vote not in (NOBODY, event.server) and (after.term, after.vote) != (before.term, before.vote):
             return next((call for call in recent if call.request.sender == server_name(after.vote)), None)
         if after.role != "leader" and (after.log, after.commit) != (before.log, before.commit):
-            kinds = trace.InstallSnapshot if after.offset > before.commit else FROM_LEADER
+            if after.offset > before.offset:
+                snapshots = (call for call in recent if is_snapshot(call.request))
+                return next((c for c in snapshots if getattr(c.request, "index", after.offset) == after.offset), None)
             added = set(traced([entry for entry in after.log[after.offset :] if entry not in before.log]))
             fitting = (call for call in recent if added <= set(getattr(call.request, "entries", ())))
-            return next((call for call in fitting if isinstance(call.request, kinds)), None)
+            return next((call for call in fitting if isinstance(call.request, FROM_LEADER)), None)
         return None
 
     def _handle(self, call: ObservedCall, event: RunEvent, after: ObservedState) -> ServerMoment:
@@ -339,6 +351,10 @@ class MomentBuilder:
 
     def _on_restore(self, event: RunEvent) -> None:
         view = self.views[event.server]
+        for call in self._delivered[event.server]:
+            # A handler that changes no readable state would otherwise appear after its effect, or not at all.
+            if call.handling is None and is_snapshot(call.request):
+                self._handle(call, replace(event, kind="deliver", place=""), view).is_guessed = True
         if not self.is_readable and event.content > len(view.log):
             log = self._committed[: event.content]
             view = view._replace(log=log, commit=len(log), offset=len(log))
@@ -373,6 +389,8 @@ class MomentBuilder:
             view = view._replace(term=term, vote=NOBODY, role="follower")
         if call.handling is None:
             self._handle(call, event, view).is_guessed = view != call.receiver_before
+        elif view != self.views[event.server]:
+            self._handle(call, event, view)
         assert call.handling
         call.reply, call.replied_at = (
             reply_to(call.request, event.message, call.handling.after, self.is_readable),
@@ -384,42 +402,3 @@ class MomentBuilder:
         call = self._calls[event.call]
         moment = self._add(event, input="receive")
         moment.message, moment.sent_at, moment.call = call.reply, call.replied_at, call.id
-
-
-class DeviatingMoment(NamedTuple):
-    """A moment that the specification forbids."""
-
-    moment: ServerMoment
-    deviation: Deviation
-
-
-def unsafe_deviations(moments: Sequence[ServerMoment], servers: int) -> Iterator[DeviatingMoment]:
-    """Yield the deviations from guards that the proof needs, up to the first state that violates a property."""
-    validator = TraceValidator(trace.TraceHeader(trace.FORMAT, tuple(map(server_name, range(servers)))))
-    with suppress(InconclusiveError, MalformedStepError):
-        for moment in (each for each in moments if each.input):
-            before, after = moment.before, moment.after
-            is_changed = (
-                before.log != after.log or before.commit != after.commit or after.vote not in (before.vote, NOBODY)
-            )
-            if is_changed and (isinstance(moment.message, trace.Other) or (moment.is_guessed and not moment.message)):
-                return  # from here on, this library is not understood
-            violation = validator.step(without_other_messages(moment))
-            unsafe = [each for each in validator.step_deviations if each.is_unsafe]
-            if violation and not unsafe:
-                unsafe = [Deviation(violation, violation.rule, is_unsafe=True)]
-            yield from (DeviatingMoment(moment, each) for each in unsafe if not moment.is_guessed)
-            if violation:
-                return
-
-
-def without_other_messages(moment: ServerMoment) -> trace.TraceStep:
-    """Return a step without the messages on which safety does not depend. Their terms still count."""
-
-    def matters(message: trace.Message) -> bool:
-        return not isinstance(message, (trace.Other, trace.PreVote, trace.PreVoteResponse))
-
-    step = moment.as_step()
-    if step.message and not matters(step.message):
-        step = replace(step, event="other", message=None)
-    return replace(step, sends=tuple(filter(matters, step.sends)))

@@ -9,18 +9,19 @@ from typing import NamedTuple
 import msgspec
 
 from raftproof.errors import FormatError
-from raftproof.findings.causes import LAYER_OF_PROPERTY, DeviatingStep, ProofLayer, layer_of
+from raftproof.findings.causes import DeviatingStep
 from raftproof.findings.symptoms import Symptom
 from raftproof.judgement import Violation
 from raftproof.saved_files import FileKind, read_saved
+from raftproof.threads.diagnosis.causes import find_cause
+from raftproof.threads.diagnosis.evidence import RunEvidence
 from raftproof.threads.events import RunEvent
-from raftproof.threads.moments import DeviatingMoment, MomentBuilder, ObservedState, ServerMoment, unsafe_deviations
+from raftproof.threads.moments import MomentBuilder, ObservedState, ServerMoment
 from raftproof.threads.monitor import RunViolation, violations_in
 from raftproof.threads.program import Program, SimulatedRun
 from raftproof.threads.schedules import MILLISECOND, RECOVERY_TIME, FaultSchedule
 from raftproof.threads.shrinking import FaultShrinker
 from raftproof.threads.timeline import shown_moments
-from raftspec import properties
 
 FORMAT = FileKind.THREADS_SCHEDULE.format
 
@@ -33,18 +34,6 @@ VERY_LATE_REPLY = "a reply that is more than 2.2 s late"
 EVEN_CLUSTER = "an even number of servers"
 HARSH_NEEDS = (PAUSE, LATE_REQUEST, VERY_LATE_REPLY, EVEN_CLUSTER)
 """The circumstances that the tests of that lab do not inject."""
-
-BEYOND_THE_SPECIFICATION = frozenset(
-    each.name
-    for each in (
-        properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER,
-        properties.SNAPSHOTS_ONLY_ADVANCE,
-        properties.SNAPSHOTS_MATCH_THEIR_ENTRIES,
-        properties.DOES_AS_REQUESTED,
-        properties.NO_DISRUPTIVE_ELECTION,
-    )
-)
-"""The specification has no state machine, no answers and no timers, so none of its guards is the cause of these."""
 
 FEATURES = {"crash": "a restart", "snapshot": "a snapshot", "transfer": "a transfer"}
 """By the kind of event. Runs with the same symptom, but without a feature that one of them needs, show another bug."""
@@ -81,12 +70,12 @@ class RunReproduction:
     """A schedule that shows a violation each time it runs.
 
     Attributes:
-        causes: The first step that the specification forbids, with its number in `timeline`.
+        causes: The step to which the violation was traced, if any, with its number in `timeline`.
         needs: The unusual circumstances of the schedule, such as "a restart".
         events: All events up to the violation.
         timeline: The moments that a reader needs.
         end: The state of each server after them.
-        is_readable: Whether the servers' states could be read. If not, no cause is named.
+        is_readable: Whether the servers' states could be read. If not, fewer causes can be named.
         found_by: The part of the suite, and the seed.
         original_size: The number of steps and faults before shrinking.
     """
@@ -148,7 +137,7 @@ def reproduction_of(run: SimulatedRun, violation: RunViolation, found_by: str) -
     """Explain a violation in a detailed run."""
     events = run.events[: violation.position + 1]
     built = MomentBuilder(events, run.schedule.servers)
-    cause = cause_of(violation.symptom, built.moments, run.schedule.servers) if built.is_readable else None
+    cause = find_cause(RunEvidence(violation, run.events, built.moments, run.schedule.servers, built.is_readable))
     timeline = shown_moments(built.moments, violation, [cause.moment] if cause else [], built.is_readable)
     causes = (DeviatingStep(timeline.index(cause.moment) + 1, cause.deviation),) if cause else ()
     needs = {*circumstances_in(events), *([EVEN_CLUSTER] if run.schedule.servers % 2 == 0 else [])}
@@ -156,14 +145,6 @@ def reproduction_of(run: SimulatedRun, violation: RunViolation, found_by: str) -
     return RunReproduction(
         violation, schedule, causes, tuple(sorted(needs)), events, timeline, built.views, built.is_readable, found_by
     )
-
-
-def cause_of(symptom: Symptom, moments: Sequence[ServerMoment], servers: int) -> DeviatingMoment | None:
-    """Return the first unsafe deviation on which the violated property can depend."""
-    if symptom.rule in BEYOND_THE_SPECIFICATION:
-        return None
-    layer = LAYER_OF_PROPERTY.get(symptom.rule, ProofLayer.COMMITS)
-    return next((each for each in unsafe_deviations(moments, servers) if layer_of(each.deviation) <= layer), None)
 
 
 def circumstances_in(events: Sequence[RunEvent]) -> Iterator[str]:

@@ -7,7 +7,7 @@ from itertools import groupby
 from raftproof.oracle import steps as trace
 from raftproof.oracle.inference import is_refusal
 from raftproof.threads.events import server_name
-from raftproof.threads.moments import ServerMoment
+from raftproof.threads.moments import ServerMoment, is_snapshot
 from raftproof.threads.monitor import DEADLOCK, NO_LEADER, RunViolation
 from raftspec import properties
 
@@ -33,8 +33,12 @@ def shown_moments(
         return summarized(with_timeouts(shown, moments), causes, moments)
     chosen = {*notable(moments, is_readable), *causes, *(last_commit(moments, each) for each in witnesses)}
     chosen |= {shown_as(moments, each) for each in witnesses}
-    shown = [each for each in moments if each in chosen]
-    if violation.symptom.rule != properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name:  # that is about all disks
+    # A reply means little without its request. Without the state, the last reply is the best hint at a commit.
+    replies = [*causes, *(last_reply(moments, witness) for witness in witnesses if not is_readable)]
+    calls = {reply.call for reply in replies if reply and reply.event.kind == "return"}
+    shown = [each for each in moments if each in chosen or each.call in calls]
+    # A lost write is about all disks. Without the state, the chains of messages that matter are unknown.
+    if is_readable and violation.symptom.rule != properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name:
         shown = causal_past(shown, [*witnesses, *causes])
     return summarized(with_timeouts(shown, moments), {*witnesses, *causes}, moments)
 
@@ -112,8 +116,8 @@ def brings_news(moment: ServerMoment, known: set[object], is_readable: bool) -> 
     message, count = moment.message, len(known)
     is_accepted = any(isinstance(each, trace.AppendEntriesResponse) and each.success for each in moment.sends)
     if isinstance(message, trace.InstallSnapshot):
-        known.add((moment.server, message.index))
-    elif isinstance(message, trace.Other) and "snapshot" in message.what.lower():
+        known.add((moment.server, message.index, message.term))
+    elif isinstance(message, trace.Other) and is_snapshot(message):
         known.add((moment.server, message.what, message.term))
     elif moment.after.role != "leader" and any(isinstance(each, trace.AppendEntries) for each in moment.sends):
         known.add((moment.server, "sends as a follower", moment.after.term))
@@ -132,6 +136,11 @@ def last_commit(moments: Sequence[ServerMoment], witness: ServerMoment) -> Serve
     """Return the step in which a server has learned that the entry is committed which it applies."""
     steps = earlier_steps(moments, witness) if witness.event.kind == "apply" else ()
     return next((each for each in steps if each.before.commit < witness.event.index <= each.after.commit), None)
+
+
+def last_reply(moments: Sequence[ServerMoment], witness: ServerMoment) -> ServerMoment | None:
+    steps = earlier_steps(moments, witness) if witness.event.kind == "apply" and witness.after.role == "leader" else ()
+    return next((step for step in steps if step.event.kind == "return"), None)
 
 
 def shown_as(moments: Sequence[ServerMoment], witness: ServerMoment) -> ServerMoment:

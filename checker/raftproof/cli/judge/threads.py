@@ -2,6 +2,8 @@
 
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -34,6 +36,7 @@ MAIN_FOLDER = typer.Argument(
     metavar="FOLDER", help="A main package that calls simulation.Main; see `raftproof docs guides/threads`."
 )
 PART = SUITE.option("A|B|C|D", "Test only up to this part: A elections, B log, C persistence, D snapshots.")
+FIELD = SUITE.option("VAR=NAME", "Your field for term, vote, commit or log, if a report asks for it (repeatable).")
 RUN_COURSE = COURSE.flag("Run them in virtual time, with many seeds.", "--course")
 TEST = COURSE.option("REGEX", "Only the tests with a matching name, such as Figure8 or 3C.")
 
@@ -47,7 +50,11 @@ WithoutOption = Annotated[list[str] | None, SUITE.option("KIND", f"Leave out (re
 LogOption = Annotated[bool, o.OUTPUT.flag("For a single run: print its events, and your own debug output.", "--log")]
 
 OF_THE_SEARCH = ["effort", "runs", "seed", "servers", "without", "part", "fail_fast", "max_seconds"]
-CONFLICTS = {"replay": [*OF_THE_SEARCH, "course"], "course": ["servers", "without", "part"], "runs": ["effort"]}
+CONFLICTS = {
+    "replay": [*OF_THE_SEARCH, "course"],
+    "course": ["servers", "without", "part", "field"],
+    "runs": ["effort"],
+}
 
 
 def lab(
@@ -61,6 +68,7 @@ def lab(
     servers: ServersOption = None,
     without: WithoutOption = None,
     replay: f.ReplayOption = None,
+    field: Annotated[list[str] | None, FIELD] = None,
     course: Annotated[bool, RUN_COURSE] = False,
     test: Annotated[str | None, TEST] = None,
     save: f.SaveReportOption = None,
@@ -98,8 +106,10 @@ def lab(
     search: dict[str, Any] = {"effort": effort, "runs": runs, "seed": seed, "fail_fast": fail_fast}
     search |= {"max_seconds": max_seconds, "workers": workers}
     if not course:
-        report = simulate("lab", folder, build_lab, replay, log, json, servers=servers, without=omitted, **search)
-        return finish(report, save, json, junit)
+        build = partial(build_lab, fields=dict(map(parse_field, field or ())))
+        report = simulate("lab", folder, build, replay, log, json, servers=servers, without=omitted, **search)
+        command = [*report.command, *(f"--field={text}" for text in field or ())]
+        return finish(replace(report, command=command), save, json, junit)
     with progress_line("lab") as progress:
         judgement = run_course_tests(folder, tests=test or "", progress=progress, **search)
     if log:
@@ -148,6 +158,13 @@ def threads(
     search: dict[str, Any] = {"effort": effort, "runs": runs, "seed": seed, "fail_fast": fail_fast}
     search |= {"max_seconds": max_seconds, "workers": workers, "servers": servers, "without": without or ()}
     return finish(simulate("threads", folder, build_simulation, replay, log, json, **search), save, json, junit)
+
+
+def parse_field(text: str) -> tuple[str, str]:
+    variable, _, name = text.partition("=")
+    if not name:
+        raise UsageError(f"invalid --field {text!r}: expected a variable and its field, such as vote=ballot")
+    return variable, name
 
 
 def prepare(

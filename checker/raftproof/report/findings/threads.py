@@ -94,13 +94,16 @@ def cause_rows(found: RunReproduction, narrator: TimelineNarrator) -> Iterator[R
     if is_safety:
         yield ReportRow("rule", CATALOGUE[found.symptom.rule].description)
     for number, deviation in found.causes:
-        place = found.timeline[number - 1].place
-        where = f"in event {narrator.numbers[number]}{place and f', before {place}'}"
-        first = deviation.first
-        reason = first.reason if first.rule == deviation.guard else f"{first.rule}: {first.reason}"
-        yield ReportRow("cause" if is_safety else "after", f"{deviation.guard}, {where}: {reason}")
-    if is_safety and not found.is_readable:
-        yield ReportRow("cause", "not named: the term, the vote, the commit index or the log could not be read")
+        moment = found.timeline[number - 1]
+        # A change of the state is seen only at the end of its critical section.
+        place = moment.place and f", {'before' if moment.input else 'at'} {moment.place}"
+        where = f"in event {narrator.numbers[number]}{place}"
+        yield ReportRow("cause" if is_safety else "after", f"{deviation.guard}, {where}: {deviation.first.reason}")
+    if is_safety and not found.causes:
+        yield ReportRow("cause", "not named: the violation could not be traced to a single event")
+    for event in found.events:
+        if event.kind == "unreadable":
+            yield ReportRow("state", f"unknown, so the events omit logs and commits: {event.text}")
 
 
 def circumstance_rows(found: RunReproduction, is_lab: bool) -> Iterator[ReportRow]:

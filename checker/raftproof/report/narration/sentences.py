@@ -39,7 +39,7 @@ def message_text(message: trace.Message) -> str:  # noqa: C901 - one case for ea
         case trace.TimeoutNow():
             return "a request to take over leadership"
         case trace.Other() if message.what:
-            return f"a {message.what} message"
+            return f"{'an' if message.what[0] in 'AEIO' else 'a'} {message.what} message"
     return f"a {type(message).__name__} message"
 
 

@@ -1,13 +1,15 @@
 """Narrates the timeline of a Raft with threads: its steps as those of any trace, and its faults with their lines."""
 
+import re
 from collections.abc import Iterator
 
 from raftproof.oracle import steps as trace
 from raftproof.report.narration.recordings import MAX_ENTRIES, NEW_SERVER, add_violation
 from raftproof.report.narration.records import NarratedStep, Narration, Note, ShownEntry, ShownMessage, ShownState
 from raftproof.report.narration.sentences import add_sentence, entries_text, message_text
+from raftproof.threads.diagnosis.causes import STATE_MACHINE_RULES
 from raftproof.threads.events import DECODER, NOBODY, RECORD, RunEvent, command_name, server_name
-from raftproof.threads.moments import ObservedState, ServerMoment, request_of
+from raftproof.threads.moments import ObservedState, ServerMoment, request_of, traced
 from raftproof.threads.reproductions import RunReproduction
 from raftproof.threads.schedules import MILLISECOND, SECOND
 from raftproof.threads.timeline import OF_THE_NETWORK
@@ -42,8 +44,13 @@ def is_effect_unknown(moment: ServerMoment) -> bool:
     return not any(isinstance(sent, trace.RequestVoteResponse | trace.PreVoteResponse) for sent in moment.sends)
 
 
-def shown_state(view: ObservedState) -> ShownState:
-    offset = max(view.offset, len(view.log) - MAX_ENTRIES)
+def holds_entries(view: ObservedState, request: trace.AppendEntries) -> bool:
+    """Return whether a request has entries, and a log has them at their indexes."""
+    return bool(request.entries) and traced(view.log[request.prev_index :][: len(request.entries)]) == request.entries
+
+
+def shown_state(view: ObservedState, is_complete: bool = False) -> ShownState:
+    offset = view.offset if is_complete else max(view.offset, len(view.log) - MAX_ENTRIES)
     log = tuple(ShownEntry(entry.term, command_name(entry.command)) for entry in view.log[offset:])
     return ShownState(
         view.role, view.term, "" if view.vote == NOBODY else server_name(view.vote), log, offset, view.commit
@@ -69,6 +76,7 @@ class TimelineNarrator:
         self._calls = {event.call: event for event in found.events if event.kind == "call"}
         self._replies = {event.call: event for event in found.events if event.kind == "reply"}
         self._told: list[ServerMoment] = []
+        self._is_about_sends = found.symptom.rule in STATE_MACHINE_RULES
         self.numbers: dict[int, int] = {}
         """The number of each step, by the number of its moment in the timeline."""
         servers = found.schedule.servers
@@ -89,16 +97,25 @@ class TimelineNarrator:
             self._describe_step(told, moment)
         else:
             self._describe_event(told, moment)
+        if moment.repeats or isinstance(moment.message, trace.Other):
+            told.text += self._call_details(moment)
         if moment.repeats:
             told.repeats = True
-            fields = self._calls if moment.event.kind != "return" else self._replies
-            told.text += f": {compact(fields[moment.call].text)}"
             if not any(step.repeats for step in self.narration.steps):
                 told.heading = "At the end, calls like these repeat"
         elif moment.event.kind == "waiter" and not any(each.event.kind == "waiter" for each in self._told):
             told.heading = "At the end, these goroutines wait"
         self.narration.steps.append(told)
         self._told.append(moment)
+
+    def _call_details(self, moment: ServerMoment) -> str:
+        """Return a message in the program's own fields. If it repeats, add the line of the call or of the reply."""
+        call, reply = self._calls[moment.call], self._replies.get(moment.call)
+        if reply and moment.event.kind == "return":
+            fields, line = reply.text, call.place and f"; the call is at {call.place}"
+        else:
+            fields, line = call.text, f"; it replies after {reply.place}" if reply and reply.place else ""
+        return f": {compact(fields)}{line if moment.repeats else ''}"
 
     def _describe_step(self, told: NarratedStep, moment: ServerMoment) -> None:
         before, after = moment.before, moment.after
@@ -110,7 +127,15 @@ class TimelineNarrator:
             before = before._replace(commit=after.commit)
         if before.role == "candidate" and after.role == "follower":  # its lost election is not shown
             before = before._replace(role="follower")
-        add_sentence(told, shown_state(before), moment.as_step())
+        # A picture has room only for the end of a log, but the sentence must be true of the whole log.
+        told.state = shown_state(after, is_complete=True)
+        known = shown_state(before, is_complete=True)
+        add_sentence(told, known, moment.as_step())
+        told.state = shown_state(after)
+        if isinstance(moment.message, trace.AppendEntries) and not holds_entries(after, moment.message):
+            told.text = told.text.replace("stores", "gets", 1)
+        if not self._found.is_readable:  # then the log contains only the applied commands
+            told.text = re.sub(r": it lacks entry \d+ of term \d+", "", told.text)
         if moment.message:
             told.kind = "receive"
             told.message = self._add_message(moment.message, moment.sent_at)
@@ -149,6 +174,8 @@ class TimelineNarrator:
                 told.text = f"never gets the reply of {request.to} to {message_text(request)}"
         else:
             told.text = event_text(event) + f", after {counted(moment.count - 1, 'other')}" * (moment.count > 1)
+        if event.sender and moment.position in self._found.found.witnesses and self._is_about_sends:
+            told.text += f", sent at {event.place}"
         if event.kind == "resume":
             pauses = [
                 e
@@ -180,8 +207,8 @@ def input_text(moment: ServerMoment, is_readable: bool) -> str:
     if moment.input == "propose":
         commands = [command_name(entry.command) for entry in after.log[len(before.log) :]]
         added = listed(commands) if len(commands) <= 3 else f"{len(commands)} commands"
-        # Roles are inferred, but a server that has not voted for itself cannot have won its term.
-        although = "" if after.role == "leader" or after.vote == moment.server else ", although it has not won its term"
+        # Roles are inferred, and a server that has voted for itself may lead without having shown it yet.
+        although = ", although it is a follower" if after.role == "follower" and after.vote != moment.server else ""
         return f"appends {added} as {entries_text(len(before.log) + 1, len(after.log))}{although}"
     if after.log != before.log:
         return f"changes its log, which now ends at index {len(after.log)}"
@@ -204,7 +231,7 @@ def event_text(event: RunEvent) -> str:
         "waiter": f"has a goroutine that waits {WAITS.get(event.text, f'({event.text})')}{at}{locked}",
         "apply": f"applies {command_name(event.command)} at index {event.index}",
         "snapshot": f"takes a snapshot up to entry {event.index}",
-        "restore": f"gives its state machine a snapshot up to entry {event.index}",
+        "restore": f"restores its state machine from a snapshot up to entry {event.index}",
         "promise": f"accepts {command_name(event.command)} as entry {event.index} in term {event.term}",
         "leadership": f"says that it {'leads' if event.ok else 'is in'} term {event.term}",
         "vote": f"votes for {server_name(event.peer)} in term {event.term}",

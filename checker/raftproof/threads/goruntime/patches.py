@@ -34,6 +34,8 @@ CONTEXTS = (
     Patch("runtime/runtime2.go", r"coroarg .*\n\tbubble +\*synctestBubble", r"\g<0>; deterministic deterministicG"),
     after("runtime/proc.go", "newg.bubble = callergp.bubble", "; deterministicInherit(newg, callergp)"),
     at_start("time/sleep.go", "AfterFunc", "f = inCurrentContext(f)"),
+    at_start("runtime/chan.go", "send", "deterministicNoteSender(getg(), sg.g)"),
+    at_start("runtime/chan.go", "recv", "deterministicNoteSender(sg.g, getg())"),
 )
 
 SEEDED_CHOICES = (

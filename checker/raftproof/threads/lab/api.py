@@ -1,6 +1,7 @@
 """`judge_lab` and `replay_lab`."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
+from functools import partial
 from pathlib import Path
 
 from raftproof.errors import unknown_name
@@ -22,6 +23,7 @@ def judge_lab(
     folder: str | Path,
     *,
     part: str = "D",
+    fields: Mapping[str, str] | None = None,
     effort: float = 1.0,
     runs: int | None = None,
     seed: int = 1,
@@ -37,6 +39,7 @@ def judge_lab(
     Args:
         folder: The folder that contains raft.go, or the root of the course.
         part: The last part of the lab to test: "A" elections, "B" log, "C" persistence, or "D" snapshots.
+        fields: The solution's own names for some of "term", "vote", "commit" and "log", if they are unusual.
         effort: A factor for the budget, which counts simulated work rather than seconds.
         runs: The number of runs, in place of the budget.
         seed: Seed for the first run; later runs use `seed + 1`, `seed + 2`, and so on.
@@ -60,7 +63,7 @@ def judge_lab(
         'accept'
     """
     return judge_program(
-        build_lab,
+        partial(build_lab, fields=fields),
         folder,
         effort=effort,
         runs=runs,
@@ -74,12 +77,19 @@ def judge_lab(
     )
 
 
-def replay_lab(folder: str | Path, schedule: str | Path, *, progress: Progress = lambda _: None) -> ThreadsJudgement:
+def replay_lab(
+    folder: str | Path,
+    schedule: str | Path,
+    *,
+    fields: Mapping[str, str] | None = None,
+    progress: Progress = lambda _: None,
+) -> ThreadsJudgement:
     """Replay a saved schedule on a lab solution. Any code change other than debug output may lead to a different run.
 
     Args:
         folder: The folder that contains raft.go, or the root of the course.
         schedule: A file written by `raftproof judge lab --save`.
+        fields: The solution's own names for its variables, as for `judge_lab`.
         progress: Called with a status line while the solution is built.
 
     Returns:
@@ -95,4 +105,4 @@ def replay_lab(folder: str | Path, schedule: str | Path, *, progress: Progress =
         >>> replay_lab("src/raft1", "found/finding-1-election-safety.json").verdict  # doctest: +SKIP
         'reject'
     """
-    return replay_program(build_lab, folder, schedule, progress)
+    return replay_program(partial(build_lab, fields=fields), folder, schedule, progress)

@@ -2,11 +2,12 @@
 
 import json
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
 
-from raftproof.errors import UsageError
+from raftproof.errors import UsageError, unknown_name
 from raftproof.files import read_file
 from raftproof.findings.judgement import SkippedPart
 from raftproof.threads.goruntime.overlay import Overlay
@@ -22,6 +23,9 @@ TESTERS = ("config.go", "server.go")
 """The course's file that calls a solution: until 2024, and since."""
 
 USUAL_PLACES = ("", "raft1", "raft", "src/raft1", "src/raft")
+
+VARIABLES = ("term", "vote", "commit", "log")
+"""The variables of Figure 2 that go/lab/state.go reads."""
 
 ENTRY_FILE = "raftproof_test.go"
 
@@ -39,6 +43,7 @@ func TestRaftproof(*raftproofTesting.T) {{
 	raftproofLab.Simulate(raftproofLab.Solution{{
 		Make: Make, Root: {root}, Intercept: &raftproofRPC.Intercept,
 		UsesSnapshot: {uses_snapshot}, UsesCondInstallSnapshot: {uses_conditional},
+		Fields: map[string]string{fields},
 	}})
 }}
 """
@@ -113,12 +118,23 @@ def lab_overlay() -> Overlay:
     return overlay
 
 
-def build_lab(folder: Path, directory: Path) -> Program:
+def require_fields(lab: LabFolder, fields: Mapping[str, str]) -> None:
+    """Raise UsageError unless each key is a variable of Figure 2, and each value is a name in the solution."""
+    names = set(re.findall(r"\w+", " ".join(lab.sources.values())))
+    for variable, name in fields.items():
+        if variable not in VARIABLES:
+            raise unknown_name("variable", variable, VARIABLES)
+        if name not in names:
+            raise UsageError(f"invalid field {name!r} for {variable}: expected the name of a field in {lab.path}")
+
+
+def build_lab(folder: Path, directory: Path, fields: Mapping[str, str] | None = None) -> Program:
     """Build a solution of the lab, for `judge_threads`. Nothing is written to its folder.
 
     Args:
         folder: The folder with `func Make`, or the root of the course.
         directory: Gets the program.
+        fields: The solution's own names for some of "term", "vote", "commit" and "log".
 
     Returns:
         The program.
@@ -129,6 +145,7 @@ def build_lab(folder: Path, directory: Path) -> Program:
         UsageError: The folder is no lab.
     """
     lab = find_lab(folder)
+    require_fields(lab, fields or {})
     overlay = lab_overlay()
     network = lab.directory_of(overlay, lab.labrpc)
     intercept_calls(overlay, network)
@@ -144,6 +161,7 @@ def build_lab(folder: Path, directory: Path) -> Program:
         package=lab.package,
         labrpc=lab.labrpc,
         root=json.dumps(str(network.parent if network.parent in lab.path.parents else lab.path), ensure_ascii=False),
+        fields=json.dumps(dict(fields or {}), ensure_ascii=False),
         uses_snapshot=json.dumps(not lack),
         uses_conditional=json.dumps(bool(conditional)),
     )

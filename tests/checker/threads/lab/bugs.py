@@ -15,7 +15,7 @@ LIVENESS = "Liveness Under Synchrony"
 
 
 class PlantedBug(NamedTuple):
-    """Replacements in raft.go; a property that they violate; and the guard that is the cause, if one is."""
+    """Replacements in raft.go; a property that they violate; and the name of the cause, if it is always the same."""
 
     changes: dict[str, str]
     rule: str
@@ -32,7 +32,7 @@ BUGS = {
         {'"leader" || r.CurrentTerm != args.Term': '"leader"'}, NEVER_LOST, "commit-without-a-quorum"
     ),
     "two-goroutines-race-at-applych": PlantedBug(
-        {"\tgo r.applyCommitted()\n": "\tgo r.applyCommitted()\n" * 2}, IN_ORDER
+        {"\tgo r.applyCommitted()\n": "\tgo r.applyCommitted()\n" * 2}, IN_ORDER, "unordered-applies"
     ),
     "a-snapshot-races-at-applych": PlantedBug(
         {INSTALLED: INSTALLED + "if r.lastApplied < r.Base { m := r.nextToApply(); go func() { r.applyCh <- m }() }\n"},
@@ -41,7 +41,9 @@ BUGS = {
     "send-under-the-lock": PlantedBug({"r.mu.Unlock()\n\t\tr.applyCh <- m": "r.applyCh <- m; r.mu.Unlock()"}, LIVENESS),
     "call-under-the-lock": PlantedBug({CALL + LOCK: LOCK + CALL}, LIVENESS),
     "reply-before-the-save": PlantedBug(
-        {"r.persist()\n\t\t\tbreak": "go func() { r.mu.Lock(); r.persist(); r.mu.Unlock() }(); break"}, NEVER_LOST
+        {"r.persist()\n\t\t\tbreak": "go func() { r.mu.Lock(); r.persist(); r.mu.Unlock() }(); break"},
+        NEVER_LOST,
+        "acknowledge-before-the-write",
     ),
     "vote-is-not-saved": PlantedBug({"true\n\t\tr.persist()\n": "true\n"}, "One Vote per Term", "Restart.vote"),
     "vote-of-an-earlier-term": PlantedBug(
@@ -64,6 +66,23 @@ BUGS = {
     "state-and-snapshot-in-two-saves": PlantedBug(
         {"r.persister.Save(": "_, old := r.persister.Read(); r.persister.Save(state.Bytes(), old); r.persister.Save("},
         IN_ORDER,
+        "log-saved-without-snapshot",
+    ),
+    "restart-applies-from-the-start": PlantedBug(
+        {
+            "snapshot, r.Base, r.Base,": "snapshot, r.Base, max(0, r.Base-1),",
+            "lastApplied < r.Base {": "lastApplied < r.Base-1 {",
+        },
+        IN_ORDER,
+        "restart-ignores-snapshot",
+    ),
+    "snapshot-is-not-restored": PlantedBug(
+        {"= snapshot, r.Base, r.Base,": "= snapshot[:0], r.Base, r.Base,"}, IN_ORDER, "save-drops-snapshot"
+    ),
+    "old-snapshot-is-applied": PlantedBug(
+        {INSTALLED: INSTALLED + "if args.LastIncludedIndex == r.Base { r.lastApplied = 0 }\n"},
+        "Snapshots Only Advance",
+        "install-stale-snapshot",
     ),
     "lost-wakeup": PlantedBug(
         {"r.committed.Signal()": "if r.lastApplied >= r.Base { r.committed.Signal() }"}, LIVENESS

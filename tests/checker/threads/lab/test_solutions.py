@@ -308,3 +308,28 @@ def test_a_late_answer_of_getstate_invents_no_events(tmp_path: Path, capsys: Cap
     assert set(re.findall(r"deviates: (\S+)", text)) == {"commit-without-a-quorum"}
     assert "although" not in text
     assert "steps down, in term" not in text
+
+
+def test_the_report_asks_for_a_missing_field_and_the_option_names_it(tmp_path: Path, capsys: Capture) -> None:
+    source = lab_with(tmp_path, BUGS["figure-8"].changes) / "raft.go"
+    source.write_text(source.read_text().replace("VotedFor", "Ballot"))
+    command = ["judge", "lab", str(source.parent), "--replay", str(saved_schedule("figure-8"))]
+    assert main(command) == 1
+    assert "found for vote (an integer); give --field vote=NAME" in " ".join(capsys.readouterr().out.split())
+    assert main([*command, "--field", "vote=Ballot"]) == 1
+    assert "commit-of-old-terms" in capsys.readouterr().out
+    assert [main([*command, "--field", text]) for text in ("vote", "role=Ballot", "vote=Balot")] == [2, 2, 2]
+
+
+def test_a_first_term_of_one_keeps_the_cause(tmp_path: Path) -> None:
+    folder = lab_with(tmp_path, BUGS["figure-8"].changes | {"Durable{VotedFor": "Durable{CurrentTerm: 1, VotedFor"})
+    assert replay_lab(folder, saved_schedule("figure-8")).findings[0].main.guards == {"commit-of-old-terms"}
+
+
+def test_a_standstill_names_the_lines_of_the_repeating_call(tmp_path: Path, capsys: Capture) -> None:
+    folder = lab_with(tmp_path, {"if !isCurrent || !r.has": "if !isCurrent || len(args.Entries) > 0 || !r.has"})
+    assert main(["judge", "lab", str(folder), "--part", "B", "--runs", "1"]) == 1
+    text = " ".join(capsys.readouterr().out.split())
+    lines = (folder / "raft.go").read_text().splitlines()
+    assert lines[int(re.findall(r"replies after raft\.go:(\d+) \(AppendEntries\)", text)[0]) - 1].strip() == "return"
+    assert re.search(r"the call is at raft\.go:\d+ \(sendEntries\)", text)

@@ -68,13 +68,15 @@ type cluster struct {
 	digest       uint64
 	isUnreadable bool
 	sites        map[stack]site
+	lastPlaces   map[int]string // by call: the last point that its handler has passed
+	senders      map[uint64]int // numbers for goroutines, because the runtime's ids differ between runs
 }
 
 func newCluster(library Library, plan schedule) *cluster {
 	return &cluster{
 		library: library, plan: plan, began: time.Now(), hosts: make([]*Host, plan.Servers), sides: make([]int, plan.Servers),
 		favourite: Nobody, released: make(chan struct{}), nextCommand: firstCommand, progress: make(chan struct{}, 1),
-		throws: map[throw]int{}, sites: map[stack]site{},
+		throws: map[throw]int{}, sites: map[stack]site{}, lastPlaces: map[int]string{}, senders: map[uint64]int{},
 	}
 }
 

@@ -26,6 +26,7 @@ type event struct {
 	Content  int      `json:"content,omitempty"`
 	OK       bool     `json:"ok,omitempty"`
 	Call     int      `json:"call,omitempty"`
+	Sender   int      `json:"sender,omitempty"`
 	Message  *Message `json:"message,omitempty"`
 	State    *State   `json:"state,omitempty"`
 	Fault    *fault   `json:"fault,omitempty"`
@@ -66,6 +67,11 @@ func (c *cluster) recordMessage(kind string, call, server, peer int, message any
 		return
 	}
 	e := event{Kind: kind, Call: call, Server: server, Peer: peer}
+	if kind == "call" {
+		e.Place = c.here().place
+	} else if kind == "reply" {
+		e.Place = c.lastPlaces[call]
+	}
 	if message != nil {
 		described := c.library.Describe(message)
 		if described.Fields == nil {
@@ -93,10 +99,14 @@ func (c *cluster) recordVote(voter, candidate int, request, reply any) {
 	}
 }
 
-func (c *cluster) noteUnreadable() {
+func (c *cluster) noteUnreadable(server Server) {
 	if !c.isUnreadable {
 		c.isUnreadable = true
-		c.record(event{Kind: "unreadable"})
+		reason := "State returned false"
+		if explainer, ok := server.(interface{ WhyUnreadable() string }); ok {
+			reason = explainer.WhyUnreadable()
+		}
+		c.record(event{Kind: "unreadable", Text: reason})
 	}
 }
 

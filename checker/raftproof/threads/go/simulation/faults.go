@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"math"
+	"regexp"
 	"runtime"
 	"strings"
 	"time"
@@ -140,6 +141,11 @@ func (c *cluster) atPoint(context *deterministic.Context) {
 	if c.work() > maxWork {
 		c.end("the run exceeds its limit of work, perhaps in a flood of calls or a busy loop")
 	}
+	if c.plan.IsDetailed && t.call != 0 {
+		if at := c.here(); at.isPoint {
+			c.lastPlaces[t.call] = at.place
+		}
+	}
 	if !holdsLock {
 		h.observe(t.call)
 	}
@@ -193,7 +199,7 @@ func (c *cluster) interfere(h *Host, holdsLock bool) {
 func (c *cluster) atFailure(context *deterministic.Context) {
 	h := context.Value.(task).host
 	h.stopIfCrashed()
-	c.record(event{Kind: "failure", Server: h.ID, Place: c.siteOf(callers(64)).place, Digest: c.digest})
+	c.record(event{Kind: "failure", Server: h.ID, Place: c.siteOf(callers(64)).place, Work: c.work(), Digest: c.digest})
 }
 
 // A site is the innermost line of the library in a stack.
@@ -224,6 +230,8 @@ func (c *cluster) here() site {
 // Their locks and channels count as those of their caller.
 var transparent = []string{"runtime.", "time.", "sync.(*Mutex)", "sync.(*RWMutex)", "sync.(*Cond)", "sync.before", "sync.after", "main."}
 
+var lockWrapper = regexp.MustCompile(`(?i)^(r|w|mu|acquire|release)?_?(un)?lock(mu|mutex)?$`)
+
 func (c *cluster) siteOf(pcs []uintptr) site {
 	isPoint := true
 	for frames, hasMore := runtime.CallersFrames(pcs), len(pcs) > 0; hasMore; {
@@ -231,7 +239,11 @@ func (c *cluster) siteOf(pcs []uintptr) site {
 		frame, hasMore = frames.Next()
 		if c.library.IsTested(frame.Function, frame.File) {
 			function := shortName(frame.Function)
-			return site{function, placeText(frame.File, frame.Line, function), isPoint}
+			// The line within a wrapper of Lock or Unlock would be the same for every critical section.
+			if caller, _ := frames.Next(); lockWrapper.MatchString(function) && c.library.IsTested(caller.Function, caller.File) {
+				frame = caller
+			}
+			return site{function, placeText(frame.File, frame.Line, shortName(frame.Function)), isPoint}
 		}
 		isPoint = isPoint && isTransparent(frame.Function)
 	}

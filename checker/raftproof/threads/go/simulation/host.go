@@ -15,6 +15,10 @@ type Host struct {
 	ID, Servers int // servers count from 0
 	Disk        Disk
 
+	// If the state machine reads from a channel, let deterministic.WatchSenders fill this field. Reports can then
+	// name the goroutines that race for the channel.
+	Sender deterministic.Sender
+
 	cluster *cluster
 	server  Server // nil during its start
 	crashed chan struct{}
@@ -130,7 +134,7 @@ func (h *Host) observe(call int) {
 	defer deterministic.Enter(previous)
 	state, isReadable := h.server.State()
 	if !isReadable {
-		h.cluster.noteUnreadable()
+		h.cluster.noteUnreadable(h.server)
 	} else if !reflect.DeepEqual(state, h.observed) {
 		h.observed = state
 		h.observed.Log = slices.Clone(state.Log)
@@ -155,13 +159,29 @@ func (h *Host) Apply(index, command int) (wantsSnapshot bool) {
 			}
 		}
 	}
-	c.record(applied)
+	c.record(h.withSender(applied))
 	if index <= h.applied {
 		return false
 	}
 	h.applied, h.lastCommand = index, max(h.lastCommand, command)
 	c.noteProgress()
 	return c.library.HasSnapshots && c.wantsSnapshot(h)
+}
+
+// withSender adds the goroutine that has sent a command or a snapshot to the state machine, if that is known.
+func (h *Host) withSender(e event) event {
+	c, sender := h.cluster, h.Sender
+	if sender.Goroutine == 0 {
+		return e
+	}
+	if c.senders[sender.Goroutine] == 0 {
+		c.senders[sender.Goroutine] = len(c.senders) + 1
+	}
+	if _, isKnown := c.sites[sender.Stack]; !isKnown {
+		c.sites[sender.Stack] = c.siteOf(sender.Stack[:])
+	}
+	e.Sender, e.Place, e.OK = c.senders[sender.Goroutine], c.sites[sender.Stack].place, sender.HeldLocks > 0
+	return e
 }
 
 var snapshotMark = []byte("<snapshot>")
@@ -191,7 +211,7 @@ func parseSnapshot(data []byte) (index, lastCommand int) {
 func (h *Host) Restore(index int, data []byte) {
 	defer h.serve()()
 	content, lastCommand := parseSnapshot(data)
-	h.cluster.record(event{Kind: "restore", Server: h.ID, Index: index, Content: content})
+	h.cluster.record(h.withSender(event{Kind: "restore", Server: h.ID, Index: index, Content: content}))
 	if content > h.applied {
 		h.applied, h.lastCommand = content, lastCommand
 		h.cluster.noteProgress()

@@ -80,6 +80,7 @@ type State struct {
 	Commit int     `json:"commit"`
 	Offset int     `json:"offset"`
 	Log    []Entry `json:"log,omitempty"`
+	Saved  int     `json:"saved,omitempty"` // optional: SnapshotIndex of the snapshot on the disk
 }
 
 // An Entry has the Command that Server.Propose got, or 0.
@@ -108,6 +109,8 @@ type Message struct {
 	Entries []Entry `json:"entries,omitempty"`
 	Commit  int     `json:"commit,omitempty"`
 	OK      bool    `json:"ok,omitempty"` // a reply grants the vote, or accepts the entries or the snapshot
+
+	Content *int `json:"content,omitempty"` // optional: SnapshotIndex of the data in an InstallSnapshot
 
 	// Reports show Fields as JSON; by default, the whole message.
 	Fields any `json:"-"`

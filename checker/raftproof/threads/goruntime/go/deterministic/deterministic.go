@@ -85,6 +85,12 @@ func HeldLocks() int { return runtime.DeterministicHeldLocks() }
 // but omits inlined functions: use the result as the key of a cache.
 func ReturnAddresses(pcs []uintptr) { runtime.DeterministicReturnAddresses(pcs) }
 
+// A Sender describes a goroutine at the moment of a send: its id, the number of its locks, and its stack.
+type Sender = runtime.DeterministicSender
+
+// WatchSenders fills sender whenever this goroutine receives from an unbuffered channel. Pass nil to stop.
+func WatchSenders(sender *Sender) { runtime.DeterministicWatchSenders(sender) }
+
 // A Waiter is a goroutine that has a context, and waits.
 type Waiter struct {
 	Context   *Context

@@ -25,19 +25,19 @@ func named(pattern string, fits func(reflect.Type) bool) *field {
 
 var (
 	termField      = named(`(leader|candidate|follower|response|reply|cur|curr|current)?_?term`, isInt)
-	voteField      = named(`voted?_?(for|to).*`, isInt)
-	commitField    = named(`(leader|ld)?_?commit(ted|ed)?_?(index|idx)?`, isInt)
-	logField       = named(`.*(log|entr).*`, isLog)
+	commitField    = named(`(leaders?|ld|last)?_?comm?it(ted|ed)?_?(log)?_?(index|idx|id)?`, isInt)
 	entriesField   = named(`.*`, isLog)
-	entryTerm      = named(`(log|entry|command|cmd)?_?term.*`, isInt)
+	entryTerm      = named(`.*term.*`, isInt)
 	entryIndex     = named(`(log|entry|command|cmd)?_?(index|idx)`, isInt)
 	entryCommand   = named(`.*`, isInterface)
 	grantedField   = named(`(is)?_?(vote)?_?grant.*`, isBool)
 	successField   = named(`(is)?succe.*|ok`, isBool)
-	previousIndex  = named(`prev?_?(log)?_?(index|idx)`, isInt)
-	previousTerm   = named(`prev?_?(log)?_?term`, isInt)
+	previousIndex  = named(`(leader)?pre(v|vious)?_?(log)?_?(index|idx|id)`, isInt)
+	previousTerm   = named(`(leader)?pre(v|vious)?_?(log)?_?term`, isInt)
 	lastIndex      = named(`(candidate)?last_?(log|included?)?_?(index|idx)`, isInt)
 	lastTerm       = named(`(candidate)?last_?(log|included?)?_?term`, isInt)
+	snapshotIndex  = named(`.*(includ|snap|last).*(index|idx)|index`, isInt)
+	snapshotTerm   = named(`.*(includ|snap|last).*term`, isInt)
 	flagField      = named(`.*`, isBool)
 	selectorField  = named(`(is)?pre.*|.*(type|kind|phase|stage|mode)`, func(reflect.Type) bool { return true })
 	snapshotFields = named(`.*`, func(t reflect.Type) bool { return t == reflect.TypeFor[[]byte]() })
@@ -99,6 +99,9 @@ func read(value reflect.Value, fields ...*field) ([]reflect.Value, bool) {
 }
 
 func number(v reflect.Value) int {
+	if v.Kind() == reflect.Struct { // such as atomic.Int64
+		v = v.FieldByName("v")
+	}
 	if v.CanUint() {
 		return int(v.Uint())
 	}
@@ -127,43 +130,6 @@ func entriesIn(log reflect.Value) (entries []simulation.Entry) {
 	return entries
 }
 
-// offsetOf returns the index before some entries, if Start has told the index of one of them.
-func (l *lab) offsetOf(entries []simulation.Entry) (int, bool) {
-	for i, entry := range slices.Backward(entries) {
-		if index, isKnown := l.indexOf[entry.Command]; isKnown {
-			return index - i - 1, true
-		}
-	}
-	return 0, false
-}
-
-// State does not guess how a solution computes the indexes of its log: the commands tell them.
-func (s *server) State() (simulation.State, bool) {
-	found, ok := read(s.raft, termField, voteField, commitField, logField)
-	if !ok || s.hasOtherIndexes {
-		return simulation.State{}, false
-	}
-	state := simulation.State{Term: number(found[0]), Vote: number(found[1]), Log: entriesIn(found[3])}
-	if state.Vote < 0 || state.Vote >= s.host.Servers || state.Term == 0 {
-		state.Vote = simulation.Nobody
-	}
-	compacted := simulation.SnapshotIndex(*s.host.Disk.(disk).field("snapshot"))
-	if len(state.Log) > 0 && state.Log[0].Command == 0 { // most logs begin with a dummy entry
-		state.Log = state.Log[1:]
-		if index := entryIndex.in(found[3].Index(0)); index.IsValid() {
-			compacted = max(compacted, number(index))
-		}
-	}
-	if state.Offset, ok = s.offsetOf(state.Log); !ok {
-		state.Offset = compacted
-	} else if state.Offset+1 == compacted { // or with the last entry of the snapshot
-		state.Offset, state.Log = compacted, state.Log[1:]
-	}
-	state.Commit = max(0, number(found[2]))
-	isOdd := func(entry simulation.Entry) bool { return entry.Command == 0 || entry.Term < 1 }
-	return state, state.Offset >= 0 && state.Term >= 0 && !slices.ContainsFunc(state.Log, isOdd)
-}
-
 func (l *lab) describe(r rpc) simulation.Message {
 	value := reflect.ValueOf(r.value)
 	m := simulation.Message{Type: r.method + " call", Fields: r.value}
@@ -185,6 +151,11 @@ func (l *lab) describe(r rpc) simulation.Message {
 	default:
 		l.describeEntries(&m, value)
 	}
+	if !r.isReply && (m.Type == simulation.RequestVote || m.Type == simulation.AppendEntries) {
+		m.Index, m.Commit = m.Index+l.shift, m.Commit+l.shift
+	} else if l.shift != 0 && m.Content != nil {
+		m.Index = *m.Content // such solutions differ in how they count the index of a snapshot
+	}
 	return m
 }
 
@@ -204,19 +175,18 @@ func describeVote(m *simulation.Message, value reflect.Value, isReply bool) {
 func describeSnapshot(m *simulation.Message, value reflect.Value, isReply bool) {
 	if isReply {
 		m.Type = simulation.InstallSnapshot // it does not say whether the snapshot was installed
-	} else if found, ok := read(value, termField, lastIndex, lastTerm, snapshotFields); ok {
+	} else if found, ok := read(value, termField, snapshotIndex, snapshotTerm, snapshotFields); ok {
+		content := simulation.SnapshotIndex(found[3].Bytes())
+		m.Content = &content
 		m.Type, m.Index, m.IndexTerm = simulation.InstallSnapshot, number(found[1]), number(found[2])
 	}
 }
 
 func (l *lab) describeEntries(m *simulation.Message, value reflect.Value) {
 	found, ok := read(value, termField, previousIndex, previousTerm, commitField, entriesField)
-	if !ok {
+	if !ok || number(found[1])+l.shift < 0 { // some solutions mark a heartbeat with the index -1
 		return
 	}
 	m.Type, m.Index, m.IndexTerm, m.Commit = simulation.AppendEntries, number(found[1]), number(found[2]), number(found[3])
 	m.Entries = entriesIn(found[4])
-	if m.Index < 0 {
-		l.hasOtherIndexes = true
-	}
 }

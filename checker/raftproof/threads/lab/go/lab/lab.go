@@ -27,6 +27,9 @@ type Solution struct {
 
 	// Whether the course's tester calls these methods. Before 2021, each solution had its own interface for snapshots.
 	UsesSnapshot, UsesCondInstallSnapshot bool
+
+	// Fields contains the names that the user has given for some of the variables in state.go.
+	Fields map[string]string
 }
 
 // Simulate is simulation.Main for a solution.
@@ -36,6 +39,8 @@ func Simulate(solution Solution) {
 		fmt.Println("it does not have the lab's interface: expected", lacking)
 		os.Exit(2)
 	}
+	l.lastCompacted = map[int]int{}
+	useNames(solution.Fields)
 	*solution.Intercept = l.call
 	simulation.Main(simulation.Library{
 		Start:        l.start,
@@ -79,11 +84,15 @@ func lackOf(make reflect.Type) string {
 
 type lab struct {
 	Solution
-	make    reflect.Value
-	links   map[any]link // by *labrpc.ClientEnd
-	indexOf map[int]int  // the index that Start has returned for each command
+	make          reflect.Value
+	links         map[any]link // by *labrpc.ClientEnd
+	indexOf       map[int]int  // the index that Start has returned for each command
+	lastCompacted map[int]int  // by server: the index of its latest known snapshot
 
-	hasOtherIndexes bool // its messages do not count entries from 1, as the paper does
+	shift        int    // 1 if the solution counts its entries from 0, unlike the paper
+	isInspected  bool   // the first state has been read
+	hasSnapshots bool   // some server has been asked to take one
+	unreadable   string // why the state cannot be read
 }
 
 type link struct {
@@ -145,7 +154,12 @@ func (l *lab) start(host *simulation.Host) simulation.Server {
 	}
 	applyCh := reflect.MakeChan(reflect.ChanOf(reflect.BothDir, signature.In(3).Elem()), 0)
 	go func() {
-		for message, isOpen := applyCh.Recv(); isOpen; message, isOpen = applyCh.Recv() {
+		for {
+			deterministic.WatchSenders(&host.Sender)
+			message, isOpen := applyCh.Recv()
+			if deterministic.WatchSenders(nil); !isOpen {
+				return
+			}
 			s.apply(reflect.Indirect(message))
 		}
 	}()
@@ -209,6 +223,7 @@ func (s *server) apply(message reflect.Value) {
 		index := number(message.FieldByName("CommandIndex"))
 		if s.host.Apply(index, commandIn(message.FieldByName("Command"))) {
 			<-s.made
+			s.hasSnapshots = true
 			s.invoke("Snapshot", index, s.host.Snapshot())
 		}
 	}
