@@ -87,7 +87,7 @@ SUBJECTS = (
     Part(
         "libraries-rust",
         "raft-rs, openraft, noraft, little_raft, simple-raft",
-        libraries("raft_rs", "openraft", "noraft", "little_raft", "simple_raft"),
+        libraries("raft_rs", "raft_rs_bugs", "openraft", "noraft", "little_raft", "simple_raft"),
     ),
     Part(
         "libraries-other",

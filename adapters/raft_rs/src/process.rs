@@ -15,7 +15,7 @@ use crate::words;
 
 pub struct Process {
     pub node: RawNode<Cache>,
-    flags: Flags,
+    pub flags: Flags,
     /// The batches of committed entries that wait for the state machine.
     unapplied: VecDeque<Vec<pb::Entry>>,
     /// The confirmed reads, each with the index that must be applied before it is answered.
@@ -68,7 +68,7 @@ impl Process {
         loop {
             while !host.setup.lagging_apply && self.apply_batch(disk, host) {}
             self.leave_joint_consensus();
-            let is_busy = self.pending_writes > 0 && is_on(&host.setup, "one_ready_at_a_time");
+            let is_busy = self.pending_writes > 0 && settings::collects_outputs(&host.setup);
             if is_busy || !self.node.has_ready() {
                 break;
             }

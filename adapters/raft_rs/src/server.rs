@@ -11,7 +11,7 @@ use raft::{ProgressState, RawNode, SnapshotStatus, StateRole};
 
 use crate::disk::{Cache, Disk};
 use crate::process::Process;
-use crate::settings::{is_on, Flags, CLOCK, ELECTION_TICKS};
+use crate::settings::{is_on, priority, Flags, CLOCK, ELECTION_TICKS};
 use crate::words;
 
 pub type Host = kit::Host<Adapter>;
@@ -41,6 +41,11 @@ impl Adapter {
     fn step(&mut self, host: &mut Host, input: impl FnOnce(&mut Process, &mut Disk, &mut Host)) {
         let process = self.process.as_mut().expect("a crashed server gets only restart");
         let fetched = process.node.mut_store().fetches.get_mut().as_mut().map(take);
+        if !self.flags.no_precautions {
+            // A permanent priority makes the library panic in term 0, and can block all elections.
+            let has_priority = process.node.raft.leader_id != raft::INVALID_ID && process.node.raft.promotable();
+            process.node.set_priority(if has_priority { priority(&host.setup) } else { 0 });
+        }
         input(process, &mut self.disk, host);
         let waiting = process.node.store().fetches.take();
         for context in fetched.into_iter().flatten() {
@@ -74,12 +79,15 @@ impl Adapter {
         self.flags.workarounds && cache.machine.entries.len() < cache.compacted.len()
     }
 
-    /// Return whether a workaround keeps a message from the library.
+    /// Return whether a workaround or a precaution keeps a message from the library.
     fn drops(&mut self, message: &Message) -> bool {
         let process = self.process.as_mut().expect("a crashed server gets only restart");
         match message.get_msg_type() {
             MessageType::MsgReadIndex if self.flags.drop_repeated_reads => {
                 !process.seen_reads.insert(message.entries[0].data.to_vec())
+            }
+            MessageType::MsgSnapshot if !self.flags.no_precautions => {
+                message.get_snapshot().get_metadata().index < process.node.raft.pending_request_snapshot
             }
             MessageType::MsgTimeoutNow => self.must_not_campaign(),
             _ => false,
@@ -179,6 +187,10 @@ impl Server for Adapter {
             if !host.setup.ticks {
                 process.node.raft.election_elapsed = if host.hears_leader { 0 } else { ELECTION_TICKS };
             }
+            if !process.flags.no_precautions && message.term > process.node.raft.term {
+                // A new leader may need this server's acknowledgement to learn that the requested index is committed.
+                process.node.raft.pending_request_snapshot = raft::INVALID_INDEX;
+            }
             _ = process.node.step(message);
         });
     }
@@ -222,7 +234,9 @@ impl Server for Adapter {
                 cache.replace_log(cache.machine.entries[..index as usize].to_vec(), &cache.entries_after(index));
                 disk.compact(&cache.machine, index);
             }
-            if is_on(&host.setup, "request_snapshot") {
+            let log = &process.node.raft.raft_log;
+            let is_allowed = process.flags.no_precautions || log.committed == log.last_index();
+            if is_on(&host.setup, "request_snapshot") && is_allowed {
                 _ = process.node.request_snapshot();
             }
         });

@@ -23,6 +23,7 @@ pub struct Flags {
     pub step_down_on_removal: bool,
     pub drop_repeated_reads: bool,
     pub workarounds: bool,
+    pub no_precautions: bool,
 }
 
 impl Flags {
@@ -37,6 +38,7 @@ impl Flags {
             ("--step-down-on-removal", &mut flags.step_down_on_removal),
             ("--drop-repeated-reads", &mut flags.drop_repeated_reads),
             ("--workarounds", &mut flags.workarounds),
+            ("--no-precautions", &mut flags.no_precautions),
         ];
         for argument in arguments {
             let Some((_, flag)) = known.iter_mut().find(|(name, _)| name == argument) else {
@@ -55,29 +57,42 @@ impl Flags {
 
 /// Return the options that a run may draw; README.md explains them. Sizes are in bytes, and -1 means no limit.
 pub fn options(flags: Flags) -> Vec<(&'static str, Vec<i64>)> {
-    let switch = |name, is_available| (name, if is_available { vec![0, 1] } else { vec![0] });
-    vec![
+    let mut switches = vec![
+        "batch_append",
+        "skip_bcast_commit",
+        "priorities",
+        "pre_vote_without_check_quorum",
+        "always_joint",
+        "leave_joint_explicitly",
+        "request_snapshot",
+        "report_snapshot_finished",
+        "report_unreachable",
+        "resize_inflights",
+        "fetch_entries_later",
+        "durable_state_machine",
+        "sync_only_if_required",
+    ];
+    if flags.async_ready {
+        switches.push("one_ready_at_a_time");
+    }
+    let limits = [
         // An entry takes about 8 bytes, of which the uncommitted size counts only the 2 or 3 bytes of data.
         ("max_size_per_msg", vec![-1, 0, 20]),
         ("max_uncommitted_size", vec![-1, 1, 8]),
         ("max_committed_size_per_ready", vec![-1, 0, 20]),
         ("max_inflight_msgs", vec![256, 1, 2, 3]),
         ("retained_entries", vec![0, 1, 3]),
-        switch("batch_append", true),
-        switch("skip_bcast_commit", true),
-        switch("priorities", !flags.workarounds),
-        switch("pre_vote_without_check_quorum", flags.check_quorum && !flags.lease_reads),
-        switch("always_joint", true),
-        switch("leave_joint_explicitly", true),
-        switch("request_snapshot", !flags.workarounds),
-        switch("report_snapshot_finished", true),
-        switch("report_unreachable", true),
-        switch("resize_inflights", true),
-        switch("fetch_entries_later", true),
-        switch("durable_state_machine", true),
-        switch("sync_only_if_required", true),
-        switch("one_ready_at_a_time", flags.async_ready),
-    ]
+    ];
+    limits.into_iter().chain(switches.into_iter().map(|name| (name, vec![0, 1]))).collect()
+}
+
+/// Return whether the outputs of several inputs collect in one Ready while the previous Ready is being written.
+pub fn collects_outputs(setup: &Setup) -> bool {
+    setup.pending_writes && is_on(setup, "one_ready_at_a_time")
+}
+
+pub fn priority(setup: &Setup) -> i64 {
+    setup.option("priorities") * (setup.id % 3) as i64
 }
 
 pub fn is_on(setup: &Setup, switch: &str) -> bool {
@@ -97,15 +112,15 @@ pub fn config(setup: &Setup, flags: Flags, applied: u64) -> Config {
         heartbeat_tick: CLOCK.heartbeat_ticks,
         election_tick: ELECTION_TICKS,
         pre_vote,
-        check_quorum: flags.check_quorum && !(pre_vote && is_on(setup, "pre_vote_without_check_quorum")),
+        check_quorum: flags.check_quorum && !(pre_vote && !has_lease && is_on(setup, "pre_vote_without_check_quorum")),
         read_only_option: if has_lease { ReadOnlyOption::LeaseBased } else { ReadOnlyOption::Safe },
         max_size_per_msg: message_size.min(limit("max_uncommitted_size")), // Config::validate requires this
         max_uncommitted_size: limit("max_uncommitted_size"),
         max_committed_size_per_ready: limit("max_committed_size_per_ready"),
         max_inflight_msgs: setup.option("max_inflight_msgs") as usize,
-        batch_append: is_on(setup, "batch_append"),
+        batch_append: is_on(setup, "batch_append") && (flags.no_precautions || !collects_outputs(setup)),
         skip_bcast_commit: is_on(setup, "skip_bcast_commit"),
-        priority: if is_on(setup, "priorities") { setup.id as i64 % 3 - 1 } else { 0 },
+        priority: priority(setup),
         ..Default::default()
     }
 }

@@ -15,6 +15,7 @@ import pytest
 from adapters.catalogue import ADAPTERS, describe
 from raftproof.adapter import ScriptedCluster
 from raftproof.adapter.process import AdapterProcess
+from raftproof.adapter.protocol import NO_OPTIONS, ClusterOptions
 from raftproof.oracle.steps import TraceState, TraceStep
 from tests.support.toolchains import adapter
 
@@ -32,6 +33,7 @@ class Transcript:
         response = self._process.ask(request)
         steps = msgspec.convert(response.get("steps", ()), list[TraceStep])
         changes = [change for step in steps if (change := self._change(step))]
+        changes += [f"it answers {read.read} at index {read.applied}" for step in steps for read in step.answers]
         if request["do"] == "applied":
             changes.append(f"it has applied: {response['applied'] or 'nothing'}")
         comment = f"  # {'; '.join(changes)}" if changes and request["do"] != "begin" else ""
@@ -61,12 +63,18 @@ class Reproduction:
 
     @contextmanager
     def __call__(
-        self, library: str, *options: str, servers: str = "123", spares: str = "", is_kept: bool = True
+        self,
+        library: str,
+        *options: str,
+        servers: str = "123",
+        spares: str = "",
+        is_kept: bool = True,
+        run_options: ClusterOptions = NO_OPTIONS,
     ) -> Iterator[ScriptedCluster]:
         """Yield a cluster without a judge. A case of the test that shows no bug is not kept."""
         with closing(AdapterProcess(adapter(library, *options))) as process:
             transcript = Transcript(process)
-            cluster = ScriptedCluster(transcript, servers, spares, judged=False)
+            cluster = ScriptedCluster(transcript, servers, spares, judged=False, options=run_options)
             yield cluster
         if is_kept:
             self._keep(library, options, [*transcript.lines, "", *ending(cluster)])
