@@ -42,6 +42,8 @@ class ScheduleShrinker:
             before = self.best
             self._improve_by(suffixes)
             self._improve_by(without_kinds)
+            if self.best.setup.options.ticks:  # few ticks can be removed, and trying them may use up the budget
+                self._improve_by(simpler_setups)
             for _ in shrink(self.best, lambda schedule: schedule.events, self._try_events):
                 pass
             self._improve_by(simpler_setups)

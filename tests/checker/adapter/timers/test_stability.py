@@ -2,8 +2,10 @@
 
 from collections.abc import Iterable
 from functools import partial
+from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
@@ -140,6 +142,47 @@ def test_a_leader_that_leaves_the_voters_may_step_down(to: str, lagging_apply: b
     schedule = schedule_of(script, ReferenceAdapter())
     setup = schedule.setup._replace(options=ClusterOptions(lagging_apply=lagging_apply))
     assert replay(ReferenceAdapter(), schedule._replace(setup=setup, down=())).cluster.violation is None
+
+
+class TakesServersBack(Raft):
+    def configuration_after(self, state: core.ServerState, change: Any) -> core.Configuration | None:
+        members = super().configuration_after(state, change)
+        return members and replace(members, removed=frozenset())
+
+
+class ShutsDown(ReferenceServer):
+    """Server 4 ignores all messages once it has been told to compact, as if it had applied its own removal."""
+
+    is_shut_down = False
+
+    def compact(self) -> None:
+        self.is_shut_down = self.host.name == "4"
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        if not self.is_shut_down:
+            super().receive(sender, message)
+
+    def timeout(self) -> None:
+        if not self.is_shut_down:
+            super().timeout()
+
+
+@pytest.mark.parametrize(("server", "catches_up"), [(ReferenceServer, True), (ShutsDown, False)])
+def test_a_returning_server_catches_up_unless_it_has_shut_down(server: type, catches_up: bool) -> None:
+    def script(cluster: ScriptedCluster) -> None:
+        change_and_compact(cluster)
+        cluster.ask("compact", "4")
+        cluster.ask("change", "1", member="4", to="voter")
+
+    cluster = after(script, Cluster("", partial(server, TakesServersBack)), servers="1234").cluster
+    assert cluster.violation is None
+    assert "4" in cluster.configurations(cluster.committed_log)[-1].voters
+    assert (cluster.logs["4"] == cluster.committed_log) == catches_up
+
+
+def test_a_server_that_was_never_removed_must_not_shut_down() -> None:
+    run = after(lambda cluster: cluster.ask("compact", "4"), Cluster("", partial(ShutsDown, Raft)), servers="1234")
+    assert run.standstill.unmet_goal == "server 4 does not catch up"
 
 
 class WaitsForItsSuccessor(ignoring("propose")):
