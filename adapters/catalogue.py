@@ -23,6 +23,8 @@ class Description(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The subcommand of `raftproof judge`. With "threads", the judge builds the directory itself."""
     build: tuple[str, ...] = ()
     """More arguments for the compiler."""
+    source: str = ""
+    """For Go: the directory of another adapter, whose code is built with the versions in this directory's go.mod."""
     package: str = ""
     """For Go: the library's import path. The report then lists the library's code that never ran."""
     arguments: tuple[str, ...] = ()
@@ -63,7 +65,9 @@ def build_program(directory: Path, description: Description) -> tuple[str, ...]:
             return (str(toolchains.c_program(directory, flags)),)
         case "go":
             flags += ("-cover", f"-coverpkg=.,{description.package}/...") if description.package else ()
-            return (str(toolchains.go_program(directory, directory.name, command=("build", *flags))),)
+            flags += (f"-modfile={directory / 'go.mod'}",) if description.source else ()
+            source = ADAPTERS / description.source if description.source else directory
+            return (str(toolchains.go_program(source, directory.name, command=("build", *flags))),)
         case "rust":
             return (str(toolchains.rust_program(directory, flags)),)
         case "java":

@@ -13,13 +13,15 @@ trap 'rm -rf "$work"' EXIT
 grep '^{' "$1" > "$work/explained"
 sed 's/  *#.*//' "$work/explained" > "$work/requests"
 options=$(sed -n 's/^# Options: //p' "$1")
+build_flags=$(sed -n 's/^# Build flags: //p' "$1")
 expected=$(sed -n '/^# At the end/,$p' "$1")
 cd "$(dirname "$1")/.."
 
 # Build the adapter with the pinned version of the library. Its command goes to "$@".
 {
     if [ -f go.mod ]; then
-        go build -o "$work/adapter" .
+        # shellcheck disable=SC2086  # the flags are separate words
+        go build $build_flags -o "$work/adapter" .
         set -- "$work/adapter"
     elif [ -f Cargo.toml ]; then
         set -- cargo run --locked --quiet --

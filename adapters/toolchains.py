@@ -66,9 +66,9 @@ def go_program(directory: Path, name: str, package: str = ".", command: tuple[st
     """Return the program of a package of the Go module in a directory. `command` has the arguments of `go`."""
     require_tools(directory, "go")
     program = BUILD / name
-    with_tests = ["-test"] if command[0] == "test" else []
+    list_flags = ("-test",) if command[0] == "test" else command[1:]  # tags and -modfile select the dependencies
     with locked(directory):
-        download_in(directory, ["go", "list", "-deps", *with_tests, package])
+        download_in(directory, ["go", "list", "-deps", *list_flags, package])
         compile_in(directory, ["go", *command, "-o", str(program), package])
     return program
 

@@ -82,7 +82,9 @@ SUBJECTS = (
     Part(
         "libraries-go",
         "etcd's raft, HashiCorp's raft, dragonboat",
-        libraries("etcd_explorations", "etcd_raft", "etcd_traces", "hashicorp", "dragonboat"),
+        libraries(
+            "etcd_bugs", "etcd_inputs", "etcd_explorations", "etcd_raft", "etcd_traces", "hashicorp", "dragonboat"
+        ),
     ),
     Part(
         "libraries-rust",

@@ -83,12 +83,15 @@ class Reproduction:
         name = self._test.__name__.removeprefix("test_").replace("_", "-")
         path = ADAPTERS / library / "reproductions" / f"{name}.txt"
         description = describe(library)
+        options = (*description.arguments, *options)
+        go_flags = description.build if description.toolchain == "go" else ()
         heading = [
             f"{description.name} {description.version}: {name.replace('-', ' ')}.",
             *inspect.cleandoc(self._test.__doc__).splitlines(),
             "",
             f"To run it: adapters/reproduce.sh {path.relative_to(ADAPTERS.parent)}",
             "Each line is a request to the adapter. A message is lost unless a request delivers it.",
+            *([f"Build flags: {' '.join(go_flags)}"] if go_flags else []),
             *([f"Options: {' '.join(options)}"] if options else []),
         ]
         text = "\n".join([*(f"# {line}".rstrip() for line in heading), "", *lines, ""])

@@ -18,6 +18,7 @@ SCRIPT = ADAPTERS / "reproduce.sh"
 
 ONE_FOR_EACH_TOOLCHAIN = [
     ("dragonboat", "a-majority-elects-no-leader-if-an-observer-missed-its-promotion", ["-observers"]),
+    ("etcd_raft", "a-repeated-read-confirms-a-stale-read", ["-step-down-on-removal", "-check-quorum"]),
     ("little_raft", "half-of-the-servers-elect-a-leader", []),
     ("microraft", "a-removed-candidate-counts-its-own-vote", []),
     ("liferaft", "a-candidate-without-a-committed-entry-is-elected", []),

@@ -1,0 +1,107 @@
+"""The bugs of etcd's raft in docs/findings/README.md, each with its workaround."""
+
+from contextlib import closing
+
+import pytest
+
+from adapters.catalogue import describe
+from raftproof.adapter import ScriptedCluster, judge_adapter
+from raftproof.adapter.cluster import AdapterCluster
+from raftproof.adapter.process import AdapterProcess
+from raftproof.adapter.protocol import ClusterOptions, ClusterSetup
+from raftproof.adapter.schedules.macro_steps import complete, deliver_until_quiet
+from tests.support.seeds import discover
+from tests.support.toolchains import adapter
+from tests.system.adapters.reproductions import Reproduction
+from tests.system.adapters.support import ask_among, violated
+
+DEFAULTS = describe("etcd_raft").options
+
+
+def answered_reads(cluster: ScriptedCluster) -> dict[str, int]:
+    """Return the number of applied entries from which each read was answered."""
+    return {answer.read: answer.applied for step in cluster.steps for answer in step.answers}
+
+
+@pytest.mark.parametrize(
+    ("library", "options", "is_stale"),
+    [("etcd_raft", (), True), ("etcd_raft", ("-drop-repeated-reads",), False), ("etcd_raft_v37", (), False)],
+)
+def test_a_repeated_read_confirms_a_stale_read(
+    reproduction: Reproduction, library: str, options: tuple[str, ...], is_stale: bool
+) -> None:
+    """The deposed leader 1 answers the read r2 without the write a, which was committed before the read began."""
+    with reproduction(library, *DEFAULTS, *options, is_kept=is_stale) as cluster:
+        ask_among(cluster, "123", "timeout")
+        cluster.ask("read", "2", read="r1")
+        (forwarded,) = cluster.take("2", "1")
+        cluster.deliver(forwarded)
+        cluster.pass_on("1", "3")
+        (late_response,) = cluster.take("3", "1")
+        cluster.settle("12")
+        ask_among(cluster, "23", "timeout")
+        ask_among(cluster, "23", "propose", value="a")
+        cluster.ask("read", "1", read="r2")
+        cluster.deliver(forwarded)
+        cluster.deliver(late_response)
+        assert "a" in cluster.committed("2")
+        assert answered_reads(cluster).get("r2") == (1 if is_stale else None)
+
+
+@pytest.mark.thorough
+def test_the_default_suite_finds_the_stale_read() -> None:
+    command = adapter("etcd_raft", *DEFAULTS)
+    discover(lambda seed: "Linearizable Reads" in violated(judge_adapter(command, seed=seed)), at_least=4, of=5)
+
+
+def test_a_short_suite_finds_the_stale_read() -> None:
+    command = adapter("etcd_raft", *DEFAULTS)
+    discover(
+        lambda seed: judge_adapter(command, servers=3, effort=0.15, fail_fast=True, workers=1, seed=seed),
+        lambda judgement: "Linearizable Reads" in violated(judgement),
+    )
+
+
+@pytest.mark.parametrize(
+    ("library", "options", "is_stuck"),
+    [("etcd_raft", (), True), ("etcd_raft", ("-refuse-demotions",), False), ("etcd_raft_v37", (), True)],
+)
+def test_a_demoted_leader_blocks_all_elections(
+    reproduction: Reproduction, library: str, options: tuple[str, ...], is_stuck: bool
+) -> None:
+    """Server 2 missed the commit of the demotion, so it needs the vote of the learner 1, whose log is longer."""
+    is_kept = is_stuck and library == "etcd_raft"
+    with reproduction(library, *DEFAULTS, *options, servers="12", is_kept=is_kept) as cluster:
+        ask_among(cluster, "12", "timeout")
+        cluster.ask("change", "1", member="1", to="learner")
+        cluster.pass_on("1", "2")
+        cluster.ask("propose", "1", value="a")
+        cluster.pass_on("2", "1")
+        cluster.waiting.clear()
+        for servers in ["21", "12"] * 10:
+            ask_among(cluster, servers, "timeout")
+        assert bool(cluster.leaders()) != is_stuck
+
+
+@pytest.mark.parametrize("library", ["etcd_raft", "etcd_raft_v37"])
+def test_a_lease_outlasts_the_next_election_without_clock_drift(library: str) -> None:
+    def is_read_stale(seed: int) -> bool:
+        cluster = AdapterCluster(process, ClusterSetup(seed=seed, options=ClusterOptions(ticks=True)))
+        old = tick_until_elected(cluster, "123")
+        tick_until_elected(cluster, "123".replace(old, ""))
+        cluster.execute_at("read", old)
+        return cluster.violation is not None and cluster.violation.rule == "Linearizable Reads"
+
+    with closing(AdapterProcess(adapter(library, *DEFAULTS, "-lease-reads"))) as process:
+        discover(is_read_stale, of=20)  # the seed draws the election timeouts
+
+
+def tick_until_elected(cluster: AdapterCluster, group: str) -> str:
+    """Advance all clocks equally while only a group is connected, and return the group's first leader."""
+    for _ in range(50):
+        for server in cluster.servers:
+            cluster.execute_at("tick", server)
+            complete(deliver_until_quiet(cluster, group))
+        if leaders := set(cluster.running_leaders()) & set(group):
+            return leaders.pop()
+    pytest.fail(f"{group} elect no leader")
