@@ -47,7 +47,7 @@ QUESTIONS = {
         ("--zones 2,2,1 --down s0 --to 1,2,1", 0, ["1. remove s0"]),
         ("--servers 5 --down s0 --to 3", 0, ["1. remove s0", "2. remove s4"]),
         ("--servers 5 --down s0 --replace s4", 0, ["keeps a server that is down"]),
-        ("--servers 3 --down s0,s1 --replace s0", 1, ["recover.md"]),
+        ("--servers 3 --down s0,s1 --replace s0", 1, ["guides/recover"]),
         ("--zones eu/a=1,eu/b=1,us/a=1 --replace s0 --no-joint", 1, ["--temporary other/other"]),
         ("--zones 2,2,1 --down s4", 0, ["While s4 is down, it survives the loss of a server, but not of a zone"]),
         ("--zones 2,2,1 --down z0,s4", 1, ["does not survive the loss of s0, s1 and s4: it cannot elect"]),
