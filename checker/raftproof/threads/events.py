@@ -68,13 +68,14 @@ class RunEvent(Struct, frozen=True, gc=False):
     Only in a detailed run:
 
     | call, deliver, reply, return | the way of `call` between `server` and `peer`; `text` has its own fields |
+    | saved | the entries of `call` are on the disk before the reply |
     | state, unreadable | its `state` has changed, before `place`, in the handler of `call`; `text`: why it is unknown |
     """
 
     kind: Literal[
         "library", "end", "step", "start", "crash", "failure", "partition", "elect", "transfer", "watch", "recover",
         "recovery_ends", "waiter", "fault", "resume", "leadership", "propose", "promise", "vote", "apply", "snapshot",
-        "restore", "call", "deliver", "reply", "return", "state", "unreadable",
+        "restore", "call", "deliver", "reply", "return", "saved", "state", "unreadable",
     ]  # fmt: skip
     time: int = 0
     age: int = 0
@@ -99,7 +100,7 @@ class RunEvent(Struct, frozen=True, gc=False):
     """A hash of the times, the senders and the receivers of all messages so far."""
 
 
-DETAILS = frozenset(["call", "deliver", "reply", "return", "state", "unreadable"])
+DETAILS = frozenset(["call", "deliver", "reply", "return", "saved", "state", "unreadable"])
 
 DECODER = msgspec.json.Decoder(list[RunEvent])
 

@@ -220,7 +220,7 @@ class MomentBuilder:
         moment.after = after
         self._set_view(event, after)
         moment.position = self._position
-        if event.kind != "call":  # a call only reveals a change that was made elsewhere
+        if event.kind != "call" or not moment.place:  # a call only reveals a change that was made elsewhere
             moment.place = event.place or moment.place
 
     def _change(self, event: RunEvent, after: ObservedState) -> None:

@@ -57,6 +57,17 @@ RUNS = {
     "commit-without-a-quorum": COMMIT,
     "acknowledge-unmatched-entries": [*exchange(2, APPEND), *COMMIT],
     "acknowledge-before-the-write": [*STORE, *COMMIT],
+    "overwrite-a-promise": [*exchange(2, APPEND, has(1, entries=20, call=2), RunEvent("saved", call=2)), *COMMIT],
+    "apply-stale-snapshot": [
+        applies(1, 1, X1),
+        applies(1, 2, X2),
+        RunEvent("restore", server=1, index=1, content=1, sender=1),
+    ],
+    "snapshot-saved-without-log": [
+        *RESTART,
+        RunEvent("state", server=1, state=RecordedState(1, 0, 0, 0, saved=2)),
+        restores(1, 1, content=2),
+    ],
     "count-pending-entries": [*STORE, COMMIT[0], applies(0, 1, X1, servers=(1,))],
     "wrong-log-after-entries": [*STORE, *exchange(3, RecordedMessage("AppendEntries", 1), has(1, call=3)), *COMMIT],
     "Restart.log": [*STORE, *RESTART, has(1), *COMMIT],

@@ -132,7 +132,8 @@ class TimelineNarrator:
         known = shown_state(before, is_complete=True)
         add_sentence(told, known, moment.as_step())
         told.state = shown_state(after)
-        if isinstance(moment.message, trace.AppendEntries) and not holds_entries(after, moment.message):
+        is_ignored = isinstance(moment.message, trace.AppendEntries) and not holds_entries(after, moment.message)
+        if is_ignored or moment.event.kind == "return":
             told.text = told.text.replace("stores", "gets", 1)
         if not self._found.is_readable:  # then the log contains only the applied commands
             told.text = re.sub(r": it lacks entry \d+ of term \d+", "", told.text)
@@ -260,7 +261,7 @@ def log_text(event: RunEvent) -> str:
     name, peer = server_name(event.server), server_name(event.peer)
     if event.kind in OF_THE_NETWORK:
         return network_text(event)
-    if event.kind in ("library", "step", "watch", "end", "recovery_ends", "unreadable"):
+    if event.kind in ("library", "step", "watch", "end", "recovery_ends", "unreadable", "saved"):
         return ""
     if event.state:
         state = event.state

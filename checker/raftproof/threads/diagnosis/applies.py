@@ -39,6 +39,9 @@ def explain_old_snapshot(run: RunEvidence) -> Iterator[RunCause]:
     for request in snapshot_requests(since_start(run), last.event.index)[-1:]:
         reason = f"it accepts this snapshot, but sends entry {previous.event.index} to the state machine first"
         yield RunCause(request, "entries-overtake-snapshot", reason)
+    if last.event.sender:
+        reason = f"it sends its own snapshot to the state machine, which already has entry {previous.event.index}"
+        yield RunCause(last, "apply-stale-snapshot", reason)
 
 
 def explain_repetition(run: RunEvidence) -> Iterator[RunCause]:
@@ -46,6 +49,7 @@ def explain_repetition(run: RunEvidence) -> Iterator[RunCause]:
     index = last.event.index
     is_covered = previous.event.kind == "restore"
     if is_covered and previous.event.time == life[0].event.time:
+        yield from log_behind_snapshot(run)
         reason = f"it restarts from a snapshot up to entry {previous.event.index}, but applies from entry {index}"
         yield RunCause(life[0], "restart-ignores-snapshot", reason)
     yield from stale_install(run, index - 1)
@@ -102,6 +106,18 @@ def explain_snapshot_data(run: RunEvidence) -> Iterator[RunCause]:
             reason = f"{server_name(call.server)} sends index {last.event.index} with {data}, at {call.place}"
             yield RunCause(request, "send-other-snapshot-data", reason)
     yield from dropped_snapshot(run, last.server)
+    yield from log_behind_snapshot(run)
+
+
+def log_behind_snapshot(run: RunEvidence) -> Iterator[RunCause]:
+    """Blame a restart with a newer snapshot than the saved log expects."""
+    start = since_start(run)[0]
+    if start.after.saved > start.after.offset:
+        reason = (
+            f"its saved snapshot ends at entry {start.after.saved}, but its saved log starts after entry "
+            f"{start.after.offset}; they must be saved in one step"
+        )
+        yield RunCause(start, "snapshot-saved-without-log", reason)
 
 
 def stale_install(run: RunEvidence, index: int) -> Iterator[RunCause]:

@@ -20,8 +20,13 @@ DIAGNOSES: dict[str, list[Diagnosis]] = {
     properties.ONE_VOTE_PER_TERM.name: [elections.explain_votes, relevant_deviations],
     properties.ELECTION_SAFETY.name: [elections.explain_leaders, elections.explain_votes, relevant_deviations],
     properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name: [commits.explain_commit, relevant_deviations],
-    properties.STATE_MACHINE_SAFETY.name: [commits.explain_command, relevant_deviations, commits.explain_commit],
-    properties.LOG_MATCHING.name: [commits.explain_index, relevant_deviations],
+    properties.STATE_MACHINE_SAFETY.name: [
+        commits.explain_command,
+        commits.explain_append,
+        relevant_deviations,
+        commits.explain_commit,
+    ],
+    properties.LOG_MATCHING.name: [commits.explain_index, commits.explain_append, relevant_deviations],
     properties.DOES_AS_REQUESTED.name: [commits.explain_index, commits.explain_command, relevant_deviations],
     properties.NO_DISRUPTIVE_ELECTION.name: [],
 }

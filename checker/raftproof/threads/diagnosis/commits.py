@@ -21,6 +21,17 @@ def explain_index(run: RunEvidence) -> Iterator[RunCause]:
                 yield RunCause(witness, "return-another-index", reason)
 
 
+def explain_append(run: RunEvidence) -> Iterator[RunCause]:
+    """Blame a server that appends one of the violation's commands when it is no longer the leader."""
+    commands = {witness.event.command for witness in run.witnesses}
+    won = {(step.server, step.after.term) for step in run.moments if step.after.role == "leader"}
+    for step in run.moments:
+        for entry in step.after.log[len(step.before.log) :] if step.input == "propose" else ():
+            if entry.command in commands and (step.server, step.after.term) not in won:
+                reason = f"it appends {command_name(entry.command)} in term {step.after.term}, which it does not lead"
+                yield RunCause(step, "accept-without-leading", reason)
+
+
 def explain_command(run: RunEvidence) -> Iterator[RunCause]:
     """Blame a server that applies a command that its log has never contained at that index."""
     for witness in run.witnesses:
@@ -82,6 +93,7 @@ def check_copies(run: RunEvidence, commit: ServerMoment, entry: RunEvent) -> Ite
     if run.is_majority(len(holders)):
         for stored in holders.values():
             yield from lost_entry(run, stored, entry)
+        yield from broken_promise(run, commit, entry)
     else:
         reason = f"it commits entry {entry.index}, which has reached only {len(holders)} of {run.servers} logs"
         yield RunCause(commit, "commit-without-a-quorum", reason)
@@ -111,9 +123,13 @@ def broken_promise(run: RunEvidence, promise: ServerMoment, entry: RunEvent) -> 
         yield from lost_entry(run, promise, entry)
     elif 0 < len(entry.servers) <= run.servers // 2 and promise.server not in entry.servers:
         if promise.after.role == "leader":
-            yield RunCause(promise, "count-pending-entries", f"it counts itself, but has not saved {text}")
+            yield RunCause(promise, "count-pending-entries", f"it counts itself, but its disk lacks {text}")
+        elif any((event.kind, event.call) == ("saved", promise.call) for event in run.events):
+            resumed = [step for step in run.history(promise.server, promise.position) if step.event.kind == "resume"]
+            reason = f"it has saved and acknowledged {text}, but a later save overwrites the disk with an older log"
+            yield RunCause([promise, *resumed][-1], "overwrite-a-promise", reason)
         else:
-            reason = f"it reports success, but its disk lacks {text} when that entry is applied"
+            reason = f"it reports success, but has not saved {text}"
             yield RunCause(promise, "acknowledge-before-the-write", reason)
 
 
@@ -125,7 +141,7 @@ def lost_entry(run: RunEvidence, stored: ServerMoment, entry: RunEvent) -> Itera
         return
     is_overwritten = loss.after.term > stored.after.term and loss.after.log != loss.before.log[: len(loss.after.log)]
     if loss.input == "start":
-        reason = f"the restart loses {entry_text(entry)}: it was not saved, or is not restored"
+        reason = f"the restart loses {entry_text(entry)}: it is not on the disk, or is not read"
         yield RunCause(loss, "Restart.log", reason)
     elif not is_overwritten:
         name = "wrong-log-after-entries" if loss.message else "log-changes-without-entries"

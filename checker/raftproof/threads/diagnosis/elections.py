@@ -62,7 +62,7 @@ def forgotten_vote(run: RunEvidence, first: ServerMoment, second: ServerMoment, 
         goes_back = after.term < before.term and after.term <= term
         forgets = before.term == after.term == term and before.vote != after.vote
         if moment.input == "start" and (goes_back or forgets or not run.is_readable):
-            yield RunCause(moment, "Restart.vote", f"the restart loses {vote}: it was not saved, or is not restored")
+            yield RunCause(moment, "Restart.vote", f"the restart loses {vote}: it is not on the disk, or is not read")
         elif goes_back:
             yield RunCause(moment, "UpdateTerm.term", f"its term goes back from {before.term} to {after.term}")
         elif forgets and moment is second:

@@ -34,26 +34,29 @@ EXPLANATIONS = {
 }
 """The common guards, in words that need no knowledge of the specification."""
 
-ABOUT_ANY_ENTRY = frozenset(
-    [
-        *("lead-without-a-quorum", "lead-without-candidacy", "no-up-to-date-check", "show-another-log"),
-        *("append-entries-from-anyone", "send-other-entries", "send-another-previous-term", "snapshot-of-another-term"),
-    ]
-)
-"""These deviations can endanger an entry without touching it."""
+ABOUT_ELECTIONS = ("lead-without-a-quorum", "lead-without-candidacy", "no-up-to-date-check", "show-another-log")
+ABOUT_REQUESTS = ("append-entries-from-anyone", "send-other-entries", "send-another-previous-term")
 
 
 def relevant_deviations(run: RunEvidence) -> Iterator[RunCause]:
     """Yield the unsafe deviations on which the violation can depend, the earliest first."""
     layer = LAYER_OF_PROPERTY.get(run.violation.symptom.rule, ProofLayer.COMMITS)
     event = run.events[run.violation.position]
+    won = {(moment.server, moment.after.term) for moment in run.moments if moment.after.role == "leader"}
     for moment, deviation in unsafe_deviations(run) if run.is_readable else ():
         if run.violation.symptom.kind != "safety":
             is_relevant = True
         elif layer == ProofLayer.ELECTIONS:
             is_relevant = event.term in (moment.before.term, moment.after.term)
+        elif deviation.guard in ABOUT_REQUESTS:
+            receivers = [step for step in run.moments if step.message in moment.sends]
+            is_relevant = any(
+                step.before.command_at(event.index) != step.after.command_at(event.index) for step in receivers
+            )
+        elif deviation.guard in ABOUT_ELECTIONS:
+            is_relevant = (moment.after.vote, moment.after.term) in won or moment.after.role == "leader"
         else:
-            is_relevant = deviation.guard in ABOUT_ANY_ENTRY or concerns_entry(moment, deviation.guard, event.index)
+            is_relevant = concerns_entry(moment, deviation.guard, event.index)
         if is_relevant and layer_of(deviation) <= layer:
             yield RunCause(moment, deviation.guard, EXPLANATIONS.get(deviation.guard, deviation.first.reason))
 
@@ -89,7 +92,7 @@ def unsafe_deviations(run: RunEvidence) -> Iterator[tuple[ServerMoment, Deviatio
                 return  # from here on, this library is not understood
             violation = validator.step(without_other_messages(moment))
             unsafe = [deviation for deviation in validator.step_deviations if deviation.is_unsafe]
-            if violation and not unsafe:
+            if violation and not unsafe and violation.rule != run.violation.symptom.rule:
                 unsafe = [Deviation(violation, violation.rule, is_unsafe=True)]
             if not moment.is_guessed and moment.event.time > 0:  # a new server may start in any term
                 yield from ((moment, deviation) for deviation in unsafe)

@@ -83,6 +83,16 @@ func (c *cluster) recordMessage(kind string, call, server, peer int, message any
 	c.record(e)
 }
 
+// recordSaved notes that the entries of a request are on the disk when its handler returns.
+func (h *Host) recordSaved(call int, request any) {
+	if c := h.cluster; c.plan.IsDetailed {
+		m := c.library.Describe(request)
+		if count := len(m.Entries); count > 0 && h.Disk.Has(m.Index+count, m.Entries[count-1].Command) {
+			c.record(event{Kind: "saved", Server: h.ID, Call: call})
+		}
+	}
+}
+
 var bulk = regexp.MustCompile(`\[\{.*\}\]|"[\w+/=]{30,}"`) // entries, and snapshots
 
 func shortened(fields []byte) string {

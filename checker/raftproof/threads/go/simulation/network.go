@@ -48,6 +48,7 @@ func (h *Host) answer(call, from int, request any) (reply any, ok bool) {
 		leave()
 		h.stopIfCrashed()
 		h.observe(call)
+		h.recordSaved(call, request)
 		c.recordMessage("reply", call, h.ID, from, reply)
 		c.recordVote(h.ID, from, request, reply)
 		h.askSoon()

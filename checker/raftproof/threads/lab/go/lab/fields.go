@@ -32,8 +32,8 @@ var (
 	entryCommand   = named(`.*`, isInterface)
 	grantedField   = named(`(is)?_?(vote)?_?grant.*`, isBool)
 	successField   = named(`(is)?succe.*|ok`, isBool)
-	previousIndex  = named(`(leader)?pre(v|vious)?_?(log)?_?(index|idx|id)`, isInt)
-	previousTerm   = named(`(leader)?pre(v|vious)?_?(log)?_?term`, isInt)
+	previousIndex  = named(`(leader)?pre.*(index|idx|id)`, isInt)
+	previousTerm   = named(`(leader)?pre.*term`, isInt)
 	lastIndex      = named(`(candidate)?last_?(log|included?)?_?(index|idx)`, isInt)
 	lastTerm       = named(`(candidate)?last_?(log|included?)?_?term`, isInt)
 	snapshotIndex  = named(`.*(includ|snap|last).*(index|idx)|index`, isInt)
@@ -189,4 +189,7 @@ func (l *lab) describeEntries(m *simulation.Message, value reflect.Value) {
 	}
 	m.Type, m.Index, m.IndexTerm, m.Commit = simulation.AppendEntries, number(found[1]), number(found[2]), number(found[3])
 	m.Entries = entriesIn(found[4])
+	if len(m.Entries) == 1 && m.Entries[0].Command == 0 && m.Entries[0].Term < 1 { // a placeholder in a heartbeat
+		m.Entries = nil
+	}
 }

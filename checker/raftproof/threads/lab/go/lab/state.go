@@ -101,9 +101,11 @@ func (s *server) readLog(log reflect.Value, compacted int) (offset int, entries 
 			}
 		}
 	}
-	if base := baseField.in(s.raft); base.IsValid() {
-		compacted = max(compacted, number(base))
+	base := 0
+	if found := baseField.in(s.raft); found.IsValid() {
+		base = number(found)
 	}
+	compacted = max(compacted, base)
 	if compacted == 0 && len(entries) > 0 && entries[0].Term > 0 { // the disk may have lost the snapshot
 		compacted = s.lastCompacted[s.host.ID]
 	}
@@ -120,8 +122,8 @@ func (s *server) readLog(log reflect.Value, compacted int) (offset int, entries 
 	// The first command decides, so that later entries at wrong indexes are shown where they are.
 	for i, entry := range entries {
 		if index, isKnown := s.indexOf[entry.Command]; isKnown {
-			if compacted > 0 && index-i == compacted { // the log begins with the last entry of the snapshot
-				return compacted, entries[1:]
+			if first := index - i; first > 0 && (first == compacted || first == base) { // the log begins with the last entry of the snapshot
+				return first, entries[1:]
 			}
 			return max(0, index-i-1), entries
 		}
