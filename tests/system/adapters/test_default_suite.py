@@ -16,7 +16,7 @@ def judged(name: str, **options: Any) -> AdapterJudgement:
     return judge_adapter(adapter(name, *describe(name).options), **options)
 
 
-@pytest.mark.parametrize("name", ["etcd_raft", "raft_rs"])
+@pytest.mark.parametrize("name", ["raft_rs"])
 def test_a_correct_library_is_accepted(name: str) -> None:
     judgement = judged(name)
     assert judgement.is_accepted, str(judgement)

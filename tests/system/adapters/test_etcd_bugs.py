@@ -54,6 +54,13 @@ def test_the_default_suite_finds_the_stale_read() -> None:
     discover(lambda seed: "Linearizable Reads" in violated(judge_adapter(command, seed=seed)), at_least=4, of=5)
 
 
+@pytest.mark.thorough
+@pytest.mark.parametrize(("library", "options"), [("etcd_raft", ("-drop-repeated-reads",)), ("etcd_raft_v37", ())])
+def test_the_default_suite_accepts_the_workarounds(library: str, options: tuple[str, ...]) -> None:
+    judgement = judge_adapter(adapter(library, *DEFAULTS, "-refuse-demotions", *options))
+    assert judgement.is_accepted, str(judgement)
+
+
 def test_a_short_suite_finds_the_stale_read() -> None:
     command = adapter("etcd_raft", *DEFAULTS)
     discover(
