@@ -104,6 +104,7 @@ nav:
       - Solutions of the MIT lab: findings/lab.md
       - dragonboat: findings/dragonboat.md
       - openraft: findings/openraft.md
+      - raft-rs: findings/raft-rs.md
       - noraft: findings/noraft.md
       - simple-raft: findings/simple-raft.md
       - little_raft: findings/little-raft.md

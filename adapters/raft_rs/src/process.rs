@@ -160,10 +160,11 @@ impl Process {
         }
         let Some(batch) = self.unapplied.pop_front() else { return false };
         for entry in &batch {
-            self.node.mut_store().machine.entries.push(words::entry(entry));
             if let Some(change) = words::conf_change(entry) {
                 self.apply_change(&change);
             }
+            // This comes last, because the library may take a snapshot before it returns the new members.
+            self.node.mut_store().machine.entries.push(words::entry(entry));
         }
         if is_on(&host.setup, "durable_state_machine") {
             disk.machine = self.machine().clone();

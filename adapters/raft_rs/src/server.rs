@@ -179,7 +179,7 @@ impl Server for Adapter {
         self.call(host, |node, _| _ = node.propose(Vec::new(), value.into()));
     }
 
-    fn receive(&mut self, host: &mut Host, message: Message) {
+    fn receive(&mut self, host: &mut Host, mut message: Message) {
         if self.drops(&message) {
             return;
         }
@@ -190,6 +190,10 @@ impl Server for Adapter {
             if !process.flags.no_precautions && message.term > process.node.raft.term {
                 // A new leader may need this server's acknowledgement to learn that the requested index is committed.
                 process.node.raft.pending_request_snapshot = raft::INVALID_INDEX;
+            }
+            let is_pre_vote = message.get_msg_type() == MessageType::MsgRequestPreVote;
+            if process.flags.workarounds && is_pre_vote && message.term > process.node.raft.term + 1 {
+                message.commit = 0; // the library would adopt the commit index of a later term, but not the term
             }
             _ = process.node.step(message);
         });

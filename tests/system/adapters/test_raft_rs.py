@@ -155,3 +155,32 @@ def test_election_timeouts_are_reproducible_and_cover_the_declared_range() -> No
 
     assert count_ticks_per_term(1) == count_ticks_per_term(1) != count_ticks_per_term(2)
     assert set(count_ticks_per_term(1)) == {5, 6, 7, 8, 9}
+
+
+def test_a_snapshot_taken_while_a_change_is_applied_has_the_members_of_its_index() -> None:
+    with cluster_with(lagging_apply=True, library=(("request_snapshot", 1),)) as cluster:
+        cluster.lagging.add("1")
+        cluster.elect("1", "123")
+        cluster.replicate("1", "123")
+        cluster.ask("change", "1", member="3", to="learner")
+        cluster.settle("12")
+        cluster.ask("compact", "3")
+        cluster.pass_on("3", "1")
+        cluster.ask("apply", "1")
+        cluster.ask("apply", "1")
+        assert [type(message).__name__ for message in cluster.waiting] == ["InstallSnapshot"]
+        assert conforms(cluster)
+
+
+@pytest.mark.parametrize(("flags", "guards"), [((), ["learn-from-a-later-term"]), (("--workarounds",), [])])
+def test_a_refused_pre_vote_tells_the_commit_index_of_a_later_term(flags: tuple[str, ...], guards: list[str]) -> None:
+    with scripted(adapter("raft_rs", "--pre-vote", *flags)) as cluster:
+        cluster.elect("3", "123")
+        cluster.pass_on("3", "1")
+        cluster.exchange("3", "2")
+        cluster.take_over("1", "12")
+        cluster.reboot("1")
+        cluster.take_over("2", "23")
+        cluster.ask("timeout", "3")
+        cluster.pass_on("3", "1")
+        assert list(cluster.validator.deviations) == guards
