@@ -8,6 +8,7 @@ from adapters.catalogue import describe
 from raftproof.adapter import AdapterJudgement, judge_adapter
 from tests.support.seeds import discover
 from tests.support.toolchains import adapter
+from tests.system.adapters.support import violated
 
 pytestmark = pytest.mark.thorough
 
@@ -16,9 +17,16 @@ def judged(name: str, **options: Any) -> AdapterJudgement:
     return judge_adapter(adapter(name, *describe(name).options), **options)
 
 
-@pytest.mark.parametrize("name", ["raft_rs"])
-def test_a_correct_library_is_accepted(name: str) -> None:
-    judgement = judged(name)
+def test_the_stale_read_of_raft_rs_is_found() -> None:
+    discover(
+        lambda seed: judged("raft_rs", seed=seed, fail_fast=True),
+        lambda judgement: "Linearizable Reads" in violated(judgement),
+        at_least=4,
+    )
+
+
+def test_raft_rs_is_accepted_with_the_workarounds() -> None:
+    judgement = judge_adapter(adapter("raft_rs", "--check-quorum", "--workarounds", "--async-ready"), effort=0.5)
     assert judgement.is_accepted, str(judgement)
 
 
