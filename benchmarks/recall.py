@@ -23,6 +23,7 @@ IDEAS = {
     "nothing": [],
     "swarm": [(swarm.Swarm, "select", lambda self, rates, heavy_use=1: dict(rates))],
     "interruptions": [(random_steps, "INTERRUPTION_CHANCES", (0.0,))],
+    "novelty": [(random_steps, "NOVELTY_CHANCES", (0.0,))],
     "bursts": [(random_steps, "BURSTS", (1,)), (random_steps, "WRITE_BURSTS", (1,))],
     "replays": [(swarm, "REPLAY_LENGTHS", (0,))],
     "corpus": [(batches, "CORPUS_GROWTH", 0)],

@@ -12,6 +12,7 @@ from typing import Literal
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import EventKind
 from raftproof.adapter.schedules.macro_steps import campaign, complete, deliver_until_quiet, replicate, split, step_down
+from raftproof.adapter.schedules.novelty import Features, draw_novel_event
 from raftproof.adapter.schedules.swarm import Swarm
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.oracle.steps import Message, TraceConfiguration, TracedEntry
@@ -46,6 +47,9 @@ INTERRUPTION_RATES: Mapping[Interruption, float] = {"old message": 1, "input": 2
 INTERRUPTION_CHANCES = (0.0, 0.0, 0.05, 0.15)
 """A run draws one of these as the chance that a delivery is interrupted."""
 
+NOVELTY_CHANCES = (0.0, 0.3, 1.0)
+"""A run draws one of these as the chance to look for a novel event after a macro step."""
+
 MAX_INTERRUPTIONS = 6
 """The limit for one macro step. Interruptions cause further messages, so the step might otherwise never end."""
 
@@ -73,13 +77,18 @@ RARELY = 0.1
 """The relative weight of a server that a group tends to avoid."""
 
 
-def random_macro_steps(cluster: AdapterCluster, seed: int) -> Iterator[None]:
-    """Execute random macro steps without end; yield after each, and within some."""
+def random_macro_steps(cluster: AdapterCluster, seed: int, tried: Features | None = None) -> Iterator[None]:
+    """Execute random macro steps without end; yield after each, and within some.
+
+    With `tried`, which counts the novel events of earlier runs, such an event may follow a macro step.
+    """
     steps = RandomMacroSteps(cluster, seed)
     steps.maybe_warm_up()
     while True:
         yield from steps.execute_one()
         yield
+        if tried is not None:
+            yield from steps.maybe_execute_novel_event(tried)
 
 
 def holders_of(cluster: AdapterCluster, entries: list[TracedEntry]) -> list[str]:
@@ -119,6 +128,7 @@ class RandomMacroSteps:
             self._rates["slow apply"] = 2
         self._interruption_rates = swarm.select(INTERRUPTION_RATES)
         self._interruption_chance = self._rng.one_of(INTERRUPTION_CHANCES)
+        self._novelty_chance = self._rng.one_of(NOVELTY_CHANCES)
         self._interruptions = 0
 
     def maybe_warm_up(self) -> None:
@@ -149,15 +159,35 @@ class RandomMacroSteps:
         if kind == "bad link":  # its most unusual states last only until the next message
             yield from self._bad_link(server)
         else:
-            prefix = rng.one_of(PREFIXES) if rng.chance(self._prefix_chance) else None
-            self._interruptions = 0
-            cluster.interruption = self._maybe_interrupt
-            try:
-                complete(islice(self._begin(kind, server), prefix))
-            finally:
-                cluster.interruption = None
+            yield from self._execute_interrupted(kind, server)
         if "read" in cluster.can:
             self._read_at_stale_leaders()
+
+    def maybe_execute_novel_event(self, tried: Features) -> Iterator[None]:
+        """Execute an event that is new for the state of its server, if any, and often let its effects spread."""
+        cluster = self._cluster
+        rng = self._rng
+        if rng.chance(self._novelty_chance) and (event := draw_novel_event(cluster, tried, rng)):
+            cluster.messages.set_all_aside()
+            cluster.execute(event)
+            yield
+            if rng.chance(0.7):
+                complete(deliver_until_quiet(cluster, rng.one_of((cluster.servers, self._group(event.server)))))
+
+    def _execute_interrupted(self, kind: MacroKind, server: str) -> Iterator[None]:
+        """Execute a macro step or a prefix of it. Yield at each new commit, which the other servers do not know yet."""
+        cluster = self._cluster
+        prefix = self._rng.one_of(PREFIXES) if self._rng.chance(self._prefix_chance) else None
+        committed = len(cluster.committed_log)
+        self._interruptions = 0
+        cluster.interruption = self._maybe_interrupt
+        for _ in islice(self._begin(kind, server), prefix):
+            if len(cluster.committed_log) > committed:
+                committed = len(cluster.committed_log)
+                cluster.interruption = None  # the caller may end the run here, and begin a recovery
+                yield
+                cluster.interruption = self._maybe_interrupt
+        cluster.interruption = None
 
     def _draw_kind(self) -> MacroKind:
         cluster = self._cluster
@@ -330,12 +360,13 @@ class RandomMacroSteps:
         ordered = [server]
         while others:
             ordered.append(others.pop(rng.weighted([RARELY if other in rare else 1 for other in others])))
-        majority = 1 + len(members.voters) // 2
+        if is_quorum:
+            ordered = [other for other in ordered if other == server or members.is_voter(other)]
+        sizes = (size for size in range(1, len(ordered)) if members.is_quorum(frozenset(ordered[:size])))
+        size = next(sizes, len(ordered))
         if not is_quorum:
-            return ordered[: majority + rng.one_of((-1 - rng.below(majority), 0, 0, 0, 0, 1, len(ordered)))] or [server]
-        voters = [each for each in ordered if each == server or members.is_voter(each)]
-        size = next((size for size in range(1, len(voters)) if members.is_quorum(frozenset(voters[:size]))), None)
-        return voters[:size]
+            size += rng.one_of((-1 - rng.below(size), 0, 0, 0, 0, 1, len(ordered)))
+        return ordered[: max(1, size)]
 
     def _read_at_stale_leaders(self) -> None:
         """Read through each leader that has missed a commit, because such a read is the most likely to be stale.

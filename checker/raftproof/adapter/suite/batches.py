@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import cycle, islice, zip_longest
 from operator import itemgetter
 from typing import Any, NamedTuple
@@ -32,13 +33,14 @@ from raftproof.adapter.recovery import FULL_PATIENCE, recover
 from raftproof.adapter.replay import END_OF_RUN, FinishedRun, Schedule, replay, replayed_events
 from raftproof.adapter.schedules.events import random_events
 from raftproof.adapter.schedules.macro_steps import complete, split
+from raftproof.adapter.schedules.novelty import Features
 from raftproof.adapter.schedules.random_steps import holders_of, random_macro_steps, random_split
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 from raftproof.adapter.schedules.swarm import draw_options
 from raftproof.adapter.schedules.ticks import random_ticks
 from raftproof.adapter.suite.activity import statistics_of
 from raftproof.adapter.suite.parts import SCRIPTS, ExplorationPart, RandomPart, ScriptPart, ShrinkingPart, SuitePart
-from raftproof.adapter.suite.situations import Features, RecoveryStarts
+from raftproof.adapter.suite.situations import RecoveryStarts
 from raftproof.budget import SearchProgress
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, DeviationKind, Symptom
@@ -49,7 +51,7 @@ from raftproof.oracle.trace.validator import TraceValidator
 Player = Callable[[AdapterCluster, int], Iterator[None]]
 """Executes random events for a seed; yields at the states from which a recovery may begin."""
 
-PLAYERS = {"macro steps": random_macro_steps, "events": random_events, "ticks": random_ticks}
+PLAYERS: Mapping[str, Player] = {"macro steps": random_macro_steps, "events": random_events, "ticks": random_ticks}
 
 TICK_RUN_FACTOR = 2
 """Runs with ticks are longer, because most ticks and heartbeats change nothing."""
@@ -257,6 +259,9 @@ class BatchRunner:
     def _run_random(self, part: RandomPart) -> None:
         """Alternate between runs and recoveries. Half of the runs continue from a state that has got a recovery."""
         rng = self._rng
+        player = PLAYERS[part.method]
+        if part.method == "macro steps":
+            player = partial(random_macro_steps, tried=self._features)
         corpus = self.result.corpus
         corpus += self._batch.knowledge.corpus.get(str(part), ())
         while self._may_go_on(self._batch.requests):
@@ -266,11 +271,11 @@ class BatchRunner:
                 length = rng.one_of(RUN_EVENTS) * min(len(part.setup.servers), 5)
                 length *= TICK_RUN_FACTOR if part.setup.options.ticks else 1
                 if corpus and rng.chance(0.5):
-                    self._run(rng.one_of(corpus), PLAYERS[part.method], length // 2)
+                    self._run(rng.one_of(corpus), player, length // 2)
                 else:
                     options = draw_options(part.setup.options, part.capabilities.can, part.capabilities.options, rng)
                     setup = part.setup._replace(seed=rng.below(2**31), options=options)
-                    self._run(Schedule(setup, ()), PLAYERS[part.method], length)
+                    self._run(Schedule(setup, ()), player, length)
             rarest = self._recover_from_unusual_states(RECOVERY_SHARE * cycle_requests)
             max_events = MAX_CORPUS_EVENTS * len(part.setup.servers)
             corpus += [each for each in rarest if len(each.events) <= max_events][:CORPUS_GROWTH]

@@ -6,35 +6,28 @@ the rarest features come first, as with the coverage of a fuzzer.
 """
 
 import heapq
-from collections import Counter
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from functools import cache
 from itertools import combinations, permutations
-from typing import Any, NamedTuple
-from zlib import crc32
+from typing import NamedTuple
 
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.protocol import ClusterEvent, EventKind
 from raftproof.adapter.recovery import last_position, removed_servers, required_quorums
 from raftproof.adapter.replay import Schedule
+from raftproof.adapter.schedules.novelty import Features, compared, number_of, status_in
 from raftproof.oracle.steps import PreVoteResponse, RequestVoteResponse, TraceConfiguration, TracedEntry
 
 RECOVERY_REQUESTS = 50
 """The usual cost of a recovery, without the replay of its prefix."""
 
+COARSE_WEIGHT = 3
+"""A feature with few values counts this many times, or the many new values of detailed features would drown it."""
+
 RECENT_EVENTS = 25
 """Adapters do not report pending reads, votes and transfers, so they are inferred from this many of the last events."""
 
-Features = Counter[int]
-"""For each feature, the number of recoveries that have begun with it."""
-
 Pair = tuple[str, str]
-
-
-@cache
-def number_of(feature: Hashable) -> int:
-    """Return a number that stands for a feature in all processes. It is much faster to look up."""
-    return crc32(repr(feature).encode())
 
 
 class LiveSet(NamedTuple):
@@ -182,7 +175,8 @@ class ClusterFeatures:
             pairs.append(((one, other), number_of((relation, detail))))
             if cluster.states[other].last < snapshots[one]:  # the snapshot may also change the receiver's membership
                 membership = (status_in(self._committed[one], other), status_in(self._committed[other], other))
-                pairs.append(((one, other), number_of((membership, bool(self._committed[one].outgoing)))))
+                coarse = (membership, bool(self._committed[one].outgoing))
+                pairs += [((one, other), number_of((coarse, copy))) for copy in range(COARSE_WEIGHT)]
         pairs += self._pending
         pre_vote = cluster.setup.options.pre_vote
         return Situation(tuple(pairs), frozenset(leaders), self._live_sets, self._blocked, pre_vote)
@@ -241,18 +235,6 @@ def replication_feature(cluster: AdapterCluster, leader: str, follower: str, sna
     match = (cluster.states[leader].match or {}).get(follower, 0)
     positions = (state.last < snapshots[leader], match > 0, match < snapshots[follower])
     return state.role, state.vote in (None, leader), last_messages, positions
-
-
-def status_in(configuration: TraceConfiguration, server: str) -> str:
-    if server in configuration.voters:
-        return "voter"
-    if server in configuration.outgoing:
-        return "outgoing"
-    return "learner" if server in configuration.learners else "none"
-
-
-def compared(one: Any, other: Any) -> int:
-    return int(one > other) - int(one < other)
 
 
 def have_conflict(one: Sequence[TracedEntry], other: Sequence[TracedEntry]) -> bool:
