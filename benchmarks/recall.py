@@ -24,6 +24,9 @@ IDEAS = {
     "swarm": [(swarm.Swarm, "select", lambda self, rates, heavy_use=1: dict(rates))],
     "interruptions": [(random_steps, "INTERRUPTION_CHANCES", (0.0,))],
     "novelty": [(random_steps, "NOVELTY_CHANCES", (0.0,))],
+    "lossy-types": [(random_steps, "LOSSY_RUN_CHANCE", 0)],
+    "eager-compaction": [(random_steps, "EAGER_COMPACTION_CHANCE", 0)],
+    "coarse-features": [(situations.Situation, "coarse_features", situations.Situation.detailed_features)],
     "bursts": [(random_steps, "BURSTS", (1,)), (random_steps, "WRITE_BURSTS", (1,))],
     "replays": [(swarm, "REPLAY_LENGTHS", (0,))],
     "corpus": [(batches, "CORPUS_GROWTH", 0)],
@@ -64,6 +67,8 @@ def measure(bug: str, options: argparse.Namespace) -> tuple[int, int]:
             )
             requests += sum(part.requests for part in judgement.sampled)
             if judgement.verdict != "reject":
+                if options.verbose:
+                    print(" ", judgement)
                 break
             finds += 1
             if options.verbose:

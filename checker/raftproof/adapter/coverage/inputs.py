@@ -6,6 +6,7 @@ the scheduler fails to generate.
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import takewhile
 from typing import Literal, NamedTuple, get_args
 
 from raftproof.adapter.capabilities import Capabilities
@@ -70,13 +71,23 @@ def count_inputs(cluster: AdapterCluster) -> InputCounts:
     """Count the inputs of a run. A mode or an option value counts once for the whole run."""
     classifier = InputClassifier(cluster)
     inputs = [(kind, True) for kind in setup_kinds(cluster)] if cluster.executed else []
-    for executed in cluster.executed:
-        is_accepted = executed.event.do not in CHANGES or any(step.log for step in executed.steps)
+    for position, executed in enumerate(cluster.executed):
+        is_accepted = executed.event.do not in CHANGES or is_appended(cluster.executed[position:])
         inputs += [(kind, is_accepted) for kind in classifier.classify(executed)]
         if executed.event.crash_after is not None:
             inputs.append(("crash within a step", True))
         classifier.advance(executed)
     return Counter(inputs)
+
+
+def is_appended(run: Sequence[Executed]) -> bool:
+    """Return whether the change that begins a run is appended: at once, or after its new members have caught up."""
+    request = run[0].event
+    joining = {request.member} if request.member and request.to == "voter" else set(request.add)
+    own = (step for executed in run if executed.event.server == request.server for step in executed.steps)
+    leading = takewhile(lambda step: step.state.role == "leader", own) if joining else ()
+    later = (entry.configuration for step in leading if step.log for entry in step.log.entries)
+    return any(step.log for step in run[0].steps) or any(members and joining <= members.voters for members in later)
 
 
 def setup_kinds(cluster: AdapterCluster) -> Iterator[str]:

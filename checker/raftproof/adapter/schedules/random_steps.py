@@ -15,7 +15,15 @@ from raftproof.adapter.schedules.macro_steps import campaign, complete, deliver_
 from raftproof.adapter.schedules.novelty import Features, draw_novel_event
 from raftproof.adapter.schedules.swarm import Swarm
 from raftproof.engine.simulation.scheduler import Rng
-from raftproof.oracle.steps import Message, TraceConfiguration, TracedEntry
+from raftproof.oracle.steps import (
+    AppendEntries,
+    AppendEntriesResponse,
+    InstallSnapshot,
+    Message,
+    RequestVoteResponse,
+    TraceConfiguration,
+    TracedEntry,
+)
 
 MacroKind = Literal[
     "elect", "replicate", "input", "short term", "bad link", "shuffle", "late", "backlog", "split",
@@ -49,6 +57,13 @@ INTERRUPTION_CHANCES = (0.0, 0.0, 0.05, 0.15)
 
 NOVELTY_CHANCES = (0.0, 0.3, 1.0)
 """A run draws one of these as the chance to look for a novel event after a macro step."""
+
+LOSSY_TYPES = (AppendEntriesResponse, AppendEntriesResponse, AppendEntries, InstallSnapshot, RequestVoteResponse)
+LOSSY_RUN_CHANCE = 0.3
+"""Such a run holds back many messages of one type, like a link that is slow in one direction, or for large messages."""
+
+EAGER_COMPACTION_CHANCE = 0.4
+"""The share of runs with compaction whose leaders compact whenever that leaves a server in need of a snapshot."""
 
 MAX_INTERRUPTIONS = 6
 """The limit for one macro step. Interruptions cause further messages, so the step might otherwise never end."""
@@ -129,6 +144,8 @@ class RandomMacroSteps:
         self._interruption_rates = swarm.select(INTERRUPTION_RATES)
         self._interruption_chance = self._rng.one_of(INTERRUPTION_CHANCES)
         self._novelty_chance = self._rng.one_of(NOVELTY_CHANCES)
+        self._lossy_type = self._rng.one_of(LOSSY_TYPES) if self._rng.chance(LOSSY_RUN_CHANCE) else None
+        self._compacts_eagerly = "compact" in swarm.input_rates and self._rng.chance(EAGER_COMPACTION_CHANCE)
         self._interruptions = 0
 
     def maybe_warm_up(self) -> None:
@@ -160,6 +177,8 @@ class RandomMacroSteps:
             yield from self._bad_link(server)
         else:
             yield from self._execute_interrupted(kind, server)
+        if self._compacts_eagerly:
+            self._compact_at_leaders()
         if "read" in cluster.can:
             self._read_at_stale_leaders()
 
@@ -259,10 +278,21 @@ class RandomMacroSteps:
         self._send(kind, server)
         for _ in range(rng.one_of(WRITE_BURSTS if kind == "propose" else BURSTS) - 1):
             self._send(kind, server if kind in ("propose", "change", "change_voters") else rng.one_of(group))
+        if kind != "propose" and server in leaders and rng.chance(0.2):  # clients do not pause for an operator
+            self._send("propose", server)
         return deliver_until_quiet(cluster, group)
+
+    def _compact_at_leaders(self) -> None:
+        cluster = self._cluster
+        for leader in cluster.running_leaders():
+            compactable = range(cluster.snapshots[leader], cluster.states[leader].commit)
+            if any(state.last in compactable for state in cluster.states.values()):
+                cluster.execute_at("compact", leader)
 
     def _maybe_interrupt(self, message: Message) -> bool:
         """Maybe let something happen just before a message arrives. Return False if the message is lost."""
+        if type(message) is self._lossy_type and self._rng.chance(0.6 if self._lossy_type is InstallSnapshot else 0.3):
+            return False
         if self._interruptions >= MAX_INTERRUPTIONS or not self._rng.chance(self._interruption_chance):
             return True
         self._interruptions += 1

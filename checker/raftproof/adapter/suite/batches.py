@@ -40,7 +40,7 @@ from raftproof.adapter.schedules.swarm import draw_options
 from raftproof.adapter.schedules.ticks import random_ticks
 from raftproof.adapter.suite.activity import statistics_of
 from raftproof.adapter.suite.parts import SCRIPTS, ExplorationPart, RandomPart, ScriptPart, ShrinkingPart, SuitePart
-from raftproof.adapter.suite.situations import RecoveryStarts
+from raftproof.adapter.suite.situations import RecoveryStarts, live_sets_of
 from raftproof.budget import SearchProgress
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.findings.symptoms import TIMELY_RESPONSES, VIOLATIONS, DeviationKind, Symptom
@@ -70,7 +70,7 @@ MAX_CORPUS_EVENTS = 30
 FINAL_RECOVERY_CHANCE = 0.3
 """A recovery at the end of a run needs no replay. But most runs end in a common state."""
 
-RECOVERY_SHARE = 0.35
+RECOVERY_SHARE = 0.4
 SEARCH_SHARE = 0.6
 """Of the requests of a batch. Those of the search for a violation come on top, and only after an unsafe deviation."""
 
@@ -311,7 +311,10 @@ class BatchRunner:
                 self._play(cluster, player, length)
             if player is not None and cluster.violation is None and self._rng.chance(FINAL_RECOVERY_CHANCE):
                 self.result.recoveries += 1
-                standstill = recover(cluster, patience=self._patience)
+                live = self._rng.one_of(
+                    [live.servers for live in live_sets_of(cluster)] or [frozenset(cluster.servers)]
+                )
+                standstill = recover(cluster, sorted(set(cluster.servers) - live), self._patience)
         self.result.runs += 1
         self.result.statistics += statistics_of(cluster)
         self._collect_confirmed(FinishedRun(cluster, standstill))

@@ -3,12 +3,16 @@
 Both need a replay, so only a few of all states can be chosen. Most bugs involve two servers, for example two that wait
 for each other. So a state is described by a *feature* for each live server and each pair of them, and the states with
 the rarest features come first, as with the coverage of a fuzzer.
+
+There are two levels, which take turns. *Coarse* features have a few hundred values, so each is tried many times, with
+various library options. *Detailed* features have so many values that they would otherwise always be the rarest.
 """
 
 import heapq
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from functools import cache
-from itertools import combinations, permutations
+from itertools import chain, combinations, permutations
 from typing import NamedTuple
 
 from raftproof.adapter.cluster import AdapterCluster
@@ -21,8 +25,8 @@ from raftproof.oracle.steps import PreVoteResponse, RequestVoteResponse, TraceCo
 RECOVERY_REQUESTS = 50
 """The usual cost of a recovery, without the replay of its prefix."""
 
-COARSE_WEIGHT = 3
-"""A feature with few values counts this many times, or the many new values of detailed features would drown it."""
+FREQUENT_OFFERS = 10
+"""A feature counts as offered once for each ranking, or twice if more than this many of the ranked states have it."""
 
 RECENT_EVENTS = 25
 """Adapters do not report pending reads, votes and transfers, so they are inferred from this many of the last events."""
@@ -40,22 +44,32 @@ class LiveSet(NamedTuple):
 class Situation(NamedTuple):
     """The features of a cluster's state that the choice uses. A server paired with itself stands for it alone."""
 
-    pairs: tuple[tuple[Pair, int], ...]
+    coarse: tuple[tuple[Pair, int], ...]
+    detailed: tuple[tuple[Pair, int], ...]
     leaders: frozenset[str]
     live_sets: tuple[LiveSet, ...]
     blocked: frozenset[LiveSet]
     """The live sets in which no voter has a good enough log to win. Their recovery needs a rule for rare cases."""
     pre_vote: bool
 
-    def features(self, live: LiveSet) -> set[int]:
+    def coarse_features(self, live: LiveSet) -> set[int]:
+        servers = live.servers
+        has_leader = not self.leaders.isdisjoint(servers)
+        context = number_of((live.is_minimal, has_leader, self.pre_vote and not has_leader))
+        return {context ^ feature for (one, other), feature in self.coarse if one in servers and other in servers}
+
+    def detailed_features(self, live: LiveSet) -> set[int]:
         servers = live.servers
         has_leader = not self.leaders.isdisjoint(servers)
         context = number_of((live.is_minimal, has_leader, min(len(servers), 3), live in self.blocked, self.pre_vote))
-        return {context ^ feature for (one, other), feature in self.pairs if one in servers and other in servers}
+        return {context ^ feature for (one, other), feature in self.detailed if one in servers and other in servers}
 
 
 class RecoveryStarts:
-    """Collects the situations of some runs. `known` counts the features of earlier recoveries, and is updated."""
+    """Collects the situations of some runs.
+
+    `known` counts how often each feature has begun a recovery and, under its complement, how often it was offered.
+    """
 
     def __init__(self, known: Features) -> None:
         self._known = known
@@ -91,11 +105,28 @@ class RecoveryStarts:
 
     def rarest_first(self) -> Iterator[Schedule]:
         """Yield schedules that end with a recovery. The features of each count as known from then on."""
-        starts = [(each, live, each.features(live)) for each in self._prefixes for live in each.live_sets]
+        levels = self._rank_by(Situation.coarse_features, max), self._rank_by(Situation.detailed_features, sum)
+        chosen = set()
+        for schedule in chain.from_iterable(zip(*levels, strict=True)):
+            if schedule not in chosen:
+                chosen.add(schedule)
+                yield schedule
+
+    def _rank_by(
+        self, features_of: Callable[[Situation, LiveSet], set[int]], combine: Callable[[Iterator[int]], int]
+    ) -> Iterator[Schedule]:
+        starts = [(each, live, features_of(each, live)) for each in self._prefixes for live in each.live_sets]
+        count_of = self._known.get
+        # A state that runs seldom reach may not come again, so it goes before a common one that was tried as seldom.
+        offers = Counter(chain.from_iterable(features for _, _, features in starts))
+        self._known.update({~feature: 1 + (times > FREQUENT_OFFERS) for feature, times in offers.items()})
+
+        def rarity_of(feature: int) -> int:  # an integer, so that a sum does not depend on the order of a set
+            return 10**9 // ((1 + count_of(feature, 0)) * (count_of(~feature, 0) + 2 * count_of(feature, 0)))
 
         def priority(position: int) -> float:
             situation, _, features = starts[position]
-            return -self._rarity(features) / (RECOVERY_REQUESTS + len(self._prefixes[situation].events))
+            return -combine(map(rarity_of, features)) / (RECOVERY_REQUESTS + len(self._prefixes[situation].events))
 
         queue = [(priority(position), position) for position in range(len(starts))]
         heapq.heapify(queue)
@@ -109,11 +140,6 @@ class RecoveryStarts:
             self._known.update(features)
             prefix = self._prefixes[situation]
             yield prefix._replace(down=tuple(server for server in prefix.setup.servers if server not in live.servers))
-
-    def _rarity(self, features: set[int]) -> int:
-        # Integers, so that the sum does not depend on the order of a set.
-        count_of = self._known.get
-        return sum([1_000_000 // (1 + count_of(each, 0)) ** 2 for each in features])
 
 
 def events_at(do: EventKind, servers: Sequence[str], cluster: AdapterCluster) -> list[ClusterEvent]:
@@ -166,20 +192,42 @@ class ClusterFeatures:
 
     def situation_with(self, leaders: Sequence[str], snapshots: Mapping[str, int]) -> Situation:
         cluster = self._cluster
-        pairs = [
-            ((server, server), number_of((own, self._changes[server], server in leaders)))
-            for server, own in self._servers.items()
-        ]
+        states = cluster.states
+        coarse = list(self._pending)
+        detailed = []
+        for server, own in self._servers.items():
+            feature: Hashable = (own, self._changes[server], server in leaders)
+            detailed.append(((server, server), number_of(feature)))
+            has_work = states[server].commit < states[server].last
+            leading = (feature, has_work, len(self._committed[server].voters) == 1) if server in leaders else own
+            coarse.append(((server, server), number_of(leading)))
         for (one, other), relation in self._relations.items():
             detail = replication_feature(cluster, one, other, snapshots) if one in leaders else self._servers[one]
-            pairs.append(((one, other), number_of((relation, detail))))
-            if cluster.states[other].last < snapshots[one]:  # the snapshot may also change the receiver's membership
-                membership = (status_in(self._committed[one], other), status_in(self._committed[other], other))
-                coarse = (membership, bool(self._committed[one].outgoing))
-                pairs += [((one, other), number_of((coarse, copy))) for copy in range(COARSE_WEIGHT)]
-        pairs += self._pending
+            detailed.append(((one, other), number_of((relation, detail))))
+            if one in leaders:
+                coarse += [((one, other), number_of(each)) for each in self._follower_features(one, other, snapshots)]
         pre_vote = cluster.setup.options.pre_vote
-        return Situation(tuple(pairs), frozenset(leaders), self._live_sets, self._blocked, pre_vote)
+        return Situation(tuple(coarse), tuple(detailed), frozenset(leaders), self._live_sets, self._blocked, pre_vote)
+
+    def _follower_features(self, leader: str, follower: str, snapshots: Mapping[str, int]) -> Iterator[Hashable]:
+        """Yield what a follower has missed of the membership, and what makes it hard to bring its log up to date."""
+        states = self._cluster.states
+        terms = compared(states[leader].term, states[follower].term)
+        if terms < 0:  # the follower deposes the leader at once
+            yield "newer term", states[follower].role, compared(states[leader].last, states[follower].last)
+            return
+        needs_snapshot = states[follower].last < snapshots[leader]
+        yield (
+            status_in(self._committed[leader], follower),
+            status_in(self._committed[follower], follower),
+            needs_snapshot,
+        )
+        is_compacted_ahead = (states[leader].match or {}).get(follower, 0) < snapshots[follower]
+        yield (
+            needs_snapshot,
+            is_compacted_ahead,
+            have_conflict(self._cluster.logs[leader], self._cluster.logs[follower]),
+        )
 
 
 def pending_features(cluster: AdapterCluster) -> Iterator[tuple[Pair, Hashable]]:
@@ -193,11 +241,11 @@ def pending_features(cluster: AdapterCluster) -> Iterator[tuple[Pair, Hashable]]
             reads[server] = max(0, reads[server] + (event.do == "read") - sum(len(step.answers) for step in steps))
         if event.do == "transfer" and event.member and before.term == states[server].term:
             exchanges[server, event.member] = "transfer"
-        elif isinstance(message, RequestVoteResponse | PreVoteResponse) and states[server].role != "leader":
-            exchanges[server, message.sender] = message.granted, compared(message.term, states[server].term)
+        elif isinstance(message, RequestVoteResponse | PreVoteResponse) and "candidate" in states[server].role:
+            exchanges[server, message.sender] = message.granted
     for (one, other), exchange in exchanges.items():
-        is_ahead = compared(states[one].term, states[other].term), compared(states[one].last, states[other].last)
-        yield (one, other), (exchange, states[one].role, states[other].role, is_ahead)
+        is_ahead = compared(states[one].term, states[other].term), states[one].last > states[other].last
+        yield (one, other), (exchange, states[one].role, is_ahead)
     for server, state in states.items():
         if reads[server]:
             yield (server, server), ("reads", reads[server] > 1, state.role, state.commit < len(cluster.committed_log))
