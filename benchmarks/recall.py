@@ -1,20 +1,24 @@
-"""Measure how many requests the random runs of `judge adapter` need to find a bug, with and without each idea.
+"""Count how often the random runs of `judge adapter` hit a bug, with and without each idea of the scheduler.
 
-    python -m benchmarks.recall commit-old-term "./adapter-with-a-bug" --without nothing swarm interruptions
+    python -m benchmarks.recall count-old-votes+forget-log --without nothing swarm novelty
+    python -m benchmarks.recall "./adapter-with-bugs"
 
-Each bug is the name of a mutant or the command of an adapter. The search starts again with a new seed after each
-violation. A cell shows the requests for each find, or "miss". The figures do not depend on the machine.
+The subject is the command of an adapter, or mutants joined by "+". Hits are counted by symptom, so one run can measure
+several bugs if their symptoms differ. The budget is in requests, so the figures do not depend on the machine.
 """
 
 import argparse
+from collections import Counter
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager, nullcontext
-from itertools import count
+from contextlib import ExitStack, closing, contextmanager
 from unittest.mock import patch
 
 from raftproof.adapter import judge_adapter
+from raftproof.adapter.findings.reproductions import violation_symptom
 from raftproof.adapter.process import AdapterProcess
+from raftproof.adapter.protocol import Adapter
 from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.adapter.replay import FinishedRun
 from raftproof.adapter.schedules import random_steps, swarm
 from raftproof.adapter.suite import batches, parts, rounds, situations
 from raftproof.raft import MUTANTS
@@ -35,7 +39,7 @@ IDEAS = {
         method.replace(" ", "-"): [
             (parts, "RANDOM_SHARES", [share for share in parts.RANDOM_SHARES if share.method != method])
         ]
-        for method in batches.PLAYERS
+        for method in ("macro steps", "events")
     },
     **{
         kind.replace(" ", "-"): [(random_steps, "OPTIONAL_RATES", {**random_steps.OPTIONAL_RATES, kind: 0})]
@@ -45,55 +49,53 @@ IDEAS = {
 """For each idea, the attributes to replace in order to switch the idea off."""
 
 
-@contextmanager
-def switch_off(idea: str) -> Iterator[None]:
-    """Switch off an idea, and also shrinking, which does not affect the first find."""
+SHORTCUTS = [
+    (rounds.AdapterSuite, "_shrinking", lambda *_: ()),
+    (rounds.AdapterSuite, "_productivity", lambda *_: 1),
+    (batches.BatchRunner, "_search_for_violations", lambda *_: None),
+    (batches, "FULL_PATIENCE", 1),
+]
+"""Without these, a scheduler with more hits would lose more of its budget to following them up."""
+
+
+def count_hits(adapter: Adapter, without: str, requests: int, seed: int) -> Counter[str]:
+    """Return the number of runs and recoveries that end with each symptom."""
+    hits: Counter[str] = Counter()
+
+    def collect(_: batches.BatchRunner, run: FinishedRun) -> None:
+        if symptom := violation_symptom(run):
+            hits[symptom.detail[:40] or symptom.rule] += 1
+
     with ExitStack() as stack:
-        for owner, name, value in [(rounds.AdapterSuite, "_shrinking", lambda *_: ()), *IDEAS[idea]]:
+        for owner, name, value in [(batches.BatchRunner, "_collect_confirmed", collect), *SHORTCUTS, *IDEAS[without]]:
             stack.enter_context(patch.object(owner, name, value))
-        yield
+        judge_adapter(adapter, only=["random"], effort=requests / rounds.REQUESTS, seed=seed, workers=1)
+    return hits
 
 
-def measure(bug: str, options: argparse.Namespace) -> tuple[int, int]:
-    """Return the number of finds, and the requests that they took."""
-    is_mutant = bug in MUTANTS
-    finds = requests = 0
-    seeds = count(options.seed)
-    with nullcontext(ReferenceAdapter(MUTANTS[bug].variant)) if is_mutant else closing(AdapterProcess(bug)) as adapter:
-        while finds < options.finds and requests < options.requests:
-            effort = max(options.requests - requests, rounds.ROUND_REQUESTS[0]) / rounds.REQUESTS
-            judgement = judge_adapter(
-                adapter, only=["random", "ticks"], effort=effort, seed=next(seeds), fail_fast=True, workers=1
-            )
-            requests += sum(part.requests for part in judgement.sampled)
-            if judgement.verdict != "reject":
-                if options.verbose:
-                    print(" ", judgement)
-                break
-            finds += 1
-            if options.verbose:
-                finding = judgement.findings[0]
-                print(f"  {requests:,}: {finding.title} ({finding.main.found_by})", flush=True)
-    return finds, requests
+@contextmanager
+def open_subject(subject: str) -> Iterator[Adapter]:
+    names = subject.split("+")
+    if all(name in MUTANTS for name in names):
+        yield ReferenceAdapter(type("Mutants", tuple(MUTANTS[name].variant for name in names), {}))
+    else:
+        with closing(AdapterProcess(subject)) as adapter:
+            yield adapter
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("bugs", nargs="+", metavar="BUG")
-    parser.add_argument("--without", nargs="+", choices=IDEAS, default=["nothing"], help="a column for each idea")
-    parser.add_argument("--finds", type=int, default=5, help="stop after this many finds")
-    parser.add_argument("--requests", type=int, default=300_000, help="stop after about this many requests")
-    parser.add_argument("--seed", type=int, default=1, help="the first seed")
-    parser.add_argument("--verbose", action="store_true", help="show each find")
+    parser.add_argument("subject")
+    parser.add_argument(
+        "--without", nargs="+", choices=IDEAS, default=list(IDEAS), help="the ideas to switch off in turn"
+    )
+    parser.add_argument("--requests", type=int, default=150_000, help="the budget for each idea")
+    parser.add_argument("--seed", type=int, default=1)
     options = parser.parse_args()
-    print("bug", *(f"without {idea}" for idea in options.without), sep=" | ")
-    for bug in options.bugs:
-        cells = []
+    with open_subject(options.subject) as adapter:
         for idea in options.without:
-            with switch_off(idea):
-                finds, requests = measure(bug, options)
-            cells.append(f"{requests // finds:,} ({finds} finds)" if finds else f"miss in {requests:,}")
-        print(bug, *cells, sep=" | ", flush=True)
+            hits = count_hits(adapter, idea, options.requests, options.seed)
+            print(f"without {idea}", *(f"{name}: {hits[name]}" for name in sorted(hits)), sep=" | ", flush=True)
 
 
 if __name__ == "__main__":
