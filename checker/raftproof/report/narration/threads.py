@@ -217,6 +217,10 @@ def input_text(moment: ServerMoment, is_readable: bool) -> str:
         return f"steps down, in term {after.term}"
     if after.term != before.term:
         return f"enters term {after.term}"
+    if after.commit < before.commit:
+        return f"lowers its commit index from {before.commit} to {after.commit}"
+    if after.vote == NOBODY != before.vote:
+        return f"forgets its vote for {server_name(before.vote)}"
     sent = [f"sends {message_text(each)} of term {each.term} to {each.to}" for each in moment.sends]
     return "" if after.commit > before.commit and after.role == "leader" else next(iter(sent), "changes its state")
 

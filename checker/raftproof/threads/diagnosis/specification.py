@@ -48,17 +48,25 @@ def relevant_deviations(run: RunEvidence) -> Iterator[RunCause]:
             is_relevant = True
         elif layer == ProofLayer.ELECTIONS:
             is_relevant = event.term in (moment.before.term, moment.after.term)
+        elif deviation.guard.endswith(".term"):
+            # A forgotten term does harm if the server then stores the entry in an older term.
+            older = [
+                step for step in run.history(moment.server, moment.position) if step.after.term < moment.before.term
+            ]
+            is_relevant = any(changes_entry(step, event.index) for step in older)
         elif deviation.guard in ABOUT_REQUESTS:
             receivers = [step for step in run.moments if step.message in moment.sends]
-            is_relevant = any(
-                step.before.command_at(event.index) != step.after.command_at(event.index) for step in receivers
-            )
+            is_relevant = any(changes_entry(step, event.index) for step in receivers)
         elif deviation.guard in ABOUT_ELECTIONS:
             is_relevant = (moment.after.vote, moment.after.term) in won or moment.after.role == "leader"
         else:
             is_relevant = concerns_entry(moment, deviation.guard, event.index)
         if is_relevant and layer_of(deviation) <= layer:
             yield RunCause(moment, deviation.guard, EXPLANATIONS.get(deviation.guard, deviation.first.reason))
+
+
+def changes_entry(moment: ServerMoment, index: int) -> bool:
+    return moment.before.command_at(index) != moment.after.command_at(index)
 
 
 def concerns_entry(moment: ServerMoment, guard: str, index: int) -> bool:
@@ -72,7 +80,7 @@ def concerns_entry(moment: ServerMoment, guard: str, index: int) -> bool:
         isinstance(sent, trace.AppendEntriesResponse) and sent.index >= index for sent in moment.sends
     )
     follows_snapshot = before.offset < after.offset < index <= len(after.log)
-    return is_acknowledged or follows_snapshot or before.command_at(index) != after.command_at(index)
+    return is_acknowledged or follows_snapshot or changes_entry(moment, index)
 
 
 def unsafe_deviations(run: RunEvidence) -> Iterator[tuple[ServerMoment, Deviation]]:
