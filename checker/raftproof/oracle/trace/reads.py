@@ -32,7 +32,7 @@ class LinearizableReads:
             if needed is None and self._has_forgotten:
                 raise InconclusiveError(f"read {answer.read} is not among the last {MAX_REMEMBERED:,}; it may be older")
             if needed is None:
-                raise MalformedStepError(f"{step.server} answers the read {answer.read!r}, which it has not received")
+                raise self._unrequested_answer(step.server, answer.read)
             if answer.applied < needed:
                 reason = (
                     f"read {answer.read} is answered after entry {answer.applied}, "
@@ -40,6 +40,14 @@ class LinearizableReads:
                 )
                 raise violation(properties.LINEARIZABLE_READS, reason)
             self._needed[step.server, answer.read] = 0  # the client ignores further answers
+
+    def _unrequested_answer(self, server: str, read: str) -> Exception:
+        """Blame the library if the read began elsewhere, because only its messages can have carried the name here."""
+        origin = next((origin for origin, name in self._needed if name == read), None)
+        if origin is None:
+            return MalformedStepError(f"{server} answers the read {read!r}, which it has not received")
+        reason = f"read {read} is answered at server {server}, but its client asked server {origin}"
+        return violation(properties.LINEARIZABLE_READS, reason)
 
 
 def require_applied(step: TraceStep, applied: int) -> None:

@@ -86,3 +86,11 @@ def test_an_answer_that_contradicts_the_trace_is_invalid(tmp_path: Path, change:
     first(steps, "answers")[0].update(change)
     with pytest.raises(FormatError, match=said):
         verdict(tmp_path, steps)
+
+
+def test_an_answer_at_another_server_than_its_read_is_rejected(tmp_path: Path) -> None:
+    steps = recorded()
+    answering = next(step for step in steps if step.get("answers"))
+    other = next(step for step in reversed(steps) if step["server"] != answering["server"])
+    other["answers"] = answering.pop("answers")
+    assert verdict(tmp_path, steps) == "Linearizable Reads"
