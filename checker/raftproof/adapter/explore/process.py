@@ -315,7 +315,7 @@ class LibrarySteps:
         view = node.state.view
         require_matching(node.state.server, move, report)
         try:
-            monitor, contents = self.validator.judge(node.monitor, view.log, report.steps, content)
+            monitor, contents = self.validator.judge(node.monitor, view.log, report.steps, move.message, content)
         except StepViolation as refusal:
             is_property = refusal.action in properties.CATALOGUE
             name = refusal.action if is_property else properties.REFINES_THE_SPECIFICATION.name

@@ -41,13 +41,19 @@ class ServerValidator(TraceValidator):
         super().__init__(header, allow=HARMLESS | set(allow), strict=True)
         for spare in spares:
             self._actions.add_server(spare)
+        self._message: msg.Message | None = None
         self._received: Content = None
         self._sent: list[Content] = []
 
     def judge(
-        self, state: MonitorState, log: Sequence[msg.TracedEntry], steps: Sequence[msg.TraceStep], received: Content
+        self,
+        state: MonitorState,
+        log: Sequence[msg.TracedEntry],
+        steps: Sequence[msg.TraceStep],
+        message: msg.Message | None,
+        received: Content,
     ) -> ValidatedSteps:
-        """Judge consecutive steps of a server. `log` is its log before them, `received` the content of their message.
+        """Judge consecutive steps of a server. `log` is its log before them, `received` the content of `message`.
 
         Raises StepViolation, MalformedStepError and InconclusiveError.
         """
@@ -59,6 +65,7 @@ class ServerValidator(TraceValidator):
         self._properties = SafetyProperties()
         self._properties.restore(name, state.safety)
         self._properties.check_entries(0, log)
+        self._message = message
         self._received = received
         self._sent = []
         for step in steps:
@@ -71,8 +78,8 @@ class ServerValidator(TraceValidator):
     def _receive(self, message: msg.Message) -> Content:
         return self._received
 
-    def _deliverable_to(self, server: str) -> Iterable[Content]:
-        return [self._received]
+    def _deliverable_to(self, server: str) -> Iterable[tuple[msg.Message, Content]]:
+        return [(self._message, self._received)] if self._message else []
 
     def _send(self, message: msg.Message, content: Content) -> None:
         self._sent.append(content)

@@ -13,6 +13,7 @@ from raftproof.oracle.inference import (
     Content,
     apply_for,
     apply_reported,
+    has_appended,
     infer_actions,
     is_term_received,
     unexplained_values,
@@ -20,7 +21,7 @@ from raftproof.oracle.inference import (
 from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.sequence import ActionSequence
 from raftproof.oracle.server import AppliedConfiguration, SpecServer, TermIndex
-from raftproof.oracle.steps import InstallSnapshot, RequestVote, TraceStep
+from raftproof.oracle.steps import InstallSnapshot, Message, RequestVote, RequestVoteResponse, TraceStep
 from raftproof.oracle.trace.guards import UNCHANGED
 from raftproof.oracle.trace.members import is_sole_voter, may_be_no_voter, may_commit_alone, may_lead_unelected
 from raftproof.oracle.trace.safety import require_known
@@ -170,6 +171,14 @@ class ObservedStep(ActionSequence):
         else:
             self.truncate(log.last)
             self._note_last_entry(is_late=True)
+
+    def count_unreported_vote(self, messages: Iterable[Message]) -> None:
+        """Count the deciding vote of a candidate that won, and crashed between the writes of its first entries."""
+        if not (self.now.candidate and has_appended(self, self._step, self._log)):
+            return
+        for message in messages:
+            if type(message) is RequestVoteResponse and message.granted:
+                self.count_vote(message.sender, message.term)
 
     def update_term(self, term: int) -> None:
         if not self._abstains():

@@ -159,10 +159,14 @@ class TraceValidator(SafetyValidator):
 
     def _explained(self, step: msg.TraceStep, before: SpecServer, content: Content, log: SpecLog) -> ObservedStep:
         """Return the actions that lead to the reported state."""
+        may_have_crashed = step.event == "other" and step.log is not None and not step.sends
+        if may_have_crashed and step.state.role == "candidate" and log.term_at(log.last) == step.state.term:
+            step = replace(step, state=replace(step.state, role="follower"))  # it has won, so its campaign is over
         sequence = ObservedStep(self._actions, step, before, log, self._note_deviation)
         state = step.state
-        if step.event == "other" and step.log and state.role == "follower" and not step.sends:
-            sequence.store_part_of(self._deliverable_to(step.server))
+        if may_have_crashed and state.role == "follower":
+            sequence.store_part_of(content for _, content in self._deliverable_to(step.server))
+            sequence.count_unreported_vote(message for message, _ in self._deliverable_to(step.server))
         if step.event != "start":
             infer_actions(sequence, step, content, log)
         else:
@@ -175,9 +179,10 @@ class TraceValidator(SafetyValidator):
             self._check_counts(sequence, state)
         return sequence
 
-    def _deliverable_to(self, server: str) -> Iterable[Content]:
-        """Return the contents of the messages during which a server may have crashed. Its step does not say which."""
-        return (content for message, content in (self._all_sent or self._network).all_sent() if message.to == server)
+    def _deliverable_to(self, server: str) -> Iterable[tuple[msg.Message, Content]]:
+        """Return the messages during which a server may have crashed. Its step does not say which."""
+        sent = (self._all_sent or self._network).all_sent()
+        return ((message, content) for message, content in sent if message.to == server)
 
     def _check_sent(self, sequence: ActionSequence, message: msg.Message) -> None:
         content = content_of(message, sequence.now)

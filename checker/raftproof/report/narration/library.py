@@ -90,8 +90,9 @@ class LibraryNarrator(Narrator):
 
     def _deviation(self, node: LibraryNode, input: Any, report: ReportedSteps) -> list[Note]:
         content = cast(LibraryMessage, input.message).content if isinstance(input, Deliver) else None
+        message = self._steps.move_of(node, input).message
         try:
-            self._judge.judge(node.monitor, node.state.view.log, report.steps, content)
+            self._judge.judge(node.monitor, node.state.view.log, report.steps, message, content)
         except (StepViolation, UnknownStateError) as error:
             reason = f"{error.action}: {error.reason}" if isinstance(error, StepViolation) else str(error)
             return [Note(properties.REFINES_THE_SPECIFICATION.name, "Raft forbids this", reason)]

@@ -120,3 +120,40 @@ def test_an_entry_of_term_0_is_blamed_on_the_library(do):
     judgement = sampled(Changed(lead_unelected), 200, servers=1)
     assert (judgement.verdict, judgement.adapter_errors) == ("reject", ())
     assert judgement.violation.reason.startswith("entry 1 has term 0, which has no election")
+
+
+class WinsWithTwoEntries(ReferenceServer):
+    """A new leader writes its no-op and then a second entry, before it sends anything."""
+
+    def _step(self, input):
+        was_leader = self.server.role is core.Role.LEADER
+        self.server, outputs = self.raft.step(self.server, input)
+        if self.server.role is core.Role.LEADER and not was_leader:
+            self.server, more = self.raft.step(self.server, core.ClientRequest(b"w9"))
+            outputs = sorted((*outputs, *more), key=lambda output: not isinstance(output, core.Persist))
+        self._execute(outputs)
+
+
+def wins_with_two_entries() -> Cluster:
+    return Cluster("two entries for each election", partial(WinsWithTwoEntries, Raft))
+
+
+def test_a_new_leader_may_crash_between_its_first_entries():
+    cluster = ScriptedCluster(wins_with_two_entries(), "123")
+    cluster.ask("timeout", "1")
+    cluster.deliver(*cluster.take("1", "2"))
+    assert crash_within_next_message(cluster, "2", "1", 1) == [1]
+
+
+@pytest.mark.parametrize("servers", [1, 2])
+def test_explorations_accept_a_crash_between_the_first_entries_of_a_leader(servers):
+    bounds = Bounds(servers=servers, terms=1, writes=0, crashes=1, crash_points=True)
+    judgement = judge_adapter(wins_with_two_entries(), explore=bounds, workers=1)
+    assert not (judgement.findings or judgement.explorations[0].deviations), str(judgement)
+
+
+@pytest.mark.parametrize("role", ["follower", "candidate"])
+def test_a_candidate_that_appends_without_a_vote_is_still_unsafe(tmp_path, role):
+    campaign = step("a", "timeout", state(1, "a", "candidate", 0, 0))
+    records = [header(), *STARTED, campaign, step("a", "other", state(1, "a", role, 0, 1), log=log(0, FIRST))]
+    assert [deviation.guard for deviation in judged(tmp_path, records).deviations] == ["lead-without-a-quorum"]
