@@ -15,6 +15,7 @@ from raftproof.adapter.recovery.goals import (
     UnmetGoal,
     choose_change_trial,
 )
+from raftproof.adapter.recovery.resignations import find_needless_resignation
 from raftproof.adapter.recovery.ticking import RunningTimers
 from raftproof.adapter.schedules.macro_steps import campaign, commits_write, step_down
 from raftproof.judgement import Violation
@@ -91,9 +92,15 @@ class Recovery:
         unmet = self._pursue_goals()
         if unmet is None and tests_leader and schedule.is_recovery_owed():
             unmet = self._test_leader()
+        executed = self._cluster.executed
+        end = len(executed) if schedule.disturbance or (unmet and unmet.goal == "transfer") else None
         if schedule.disturbance:
             unmet = UnmetGoal("stability", *schedule.disturbance)
-        return self._standstill(unmet) if unmet and schedule.is_recovery_owed() else None
+        elif unmet is None and (position := find_needless_resignation(self._cluster, self._start)) is not None:
+            leader = executed[position].event.server
+            unmet = UnmetGoal("stability", leader, "it steps down although a quorum has answered it")
+            end = position + 1
+        return self._standstill(unmet, end) if unmet and schedule.is_recovery_owed() else None
 
     def _pursue_goals(self) -> UnmetGoal | None:
         """Run rounds until all goals are reached or the patience ends; return the goal that is still unmet."""
@@ -161,13 +168,14 @@ class Recovery:
         is_mended = schedule.established_leader() == leader and trial.succeeds(schedule, leader, cluster.next_number)
         return UnmetGoal(trial.goal, leader, trial.evidence) if is_mended else None
 
-    def _standstill(self, unmet: UnmetGoal) -> Standstill:
+    def _standstill(self, unmet: UnmetGoal, end: int | None) -> Standstill:
+        """Record the violation. If it is a single event and nothing repeats, `end` is the position after that event."""
         cluster = self._cluster
         rule = RULES.get(unmet.goal, properties.LIVENESS)
         unmet_goal = PROBLEMS[unmet.goal].format(unmet.server)
         reason = unmet_goal
-        if unmet.goal == "transfer" or self._schedule.disturbance:  # these happen once, so nothing repeats
-            loop = range(len(cluster.executed), len(cluster.executed))
+        if end is not None:
+            loop = range(end, end)
         else:
             loop = repeating_events(cluster.executed, self._round_starts)
             reason += f" in {counted(len(self._round_starts) - 1, 'round')} without faults"

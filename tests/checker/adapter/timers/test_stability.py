@@ -204,3 +204,29 @@ def test_a_leader_may_end_a_failed_transfer_by_stepping_down() -> None:
 def test_watching_a_healthy_leader_costs_one_request() -> None:
     events = replay(ReferenceAdapter(), IDLE).cluster.events
     assert [event.do for event in events[-2:]] == ["deliver", "heartbeat"]
+
+
+def resigning_at(method: str) -> type[ReferenceServer]:
+    def resign_if_broken(server: BreaksAtCompaction, *arguments: object) -> None:
+        if server.is_broken:
+            server.check_quorum()
+        else:
+            getattr(ReferenceServer, method)(server, *arguments)
+
+    return type(f"resigns_at_{method}", (BreaksAtCompaction,), {method: resign_if_broken})
+
+
+@pytest.mark.parametrize("method", ["heartbeat", "read"])
+def test_no_election_hides_a_leader_that_steps_down_without_a_reason(method: str) -> None:
+    adapter = Cluster("", partial(resigning_at(method), Raft))
+    cluster, standstill = after(change_and_compact, adapter, servers="1234")
+    assert cluster.violation.reason.endswith("it steps down although a quorum has answered it")
+    assert cluster.events[standstill.loop.stop - 1].do == method
+
+
+def test_a_leader_may_step_down_before_a_quorum_has_answered_it() -> None:
+    def script(cluster: ScriptedCluster) -> None:
+        leave_one_behind(cluster)
+        cluster.ask("compact", "1")
+
+    assert after(script, Cluster("", partial(resigning_at("heartbeat"), Raft))).cluster.violation is None
