@@ -13,7 +13,7 @@ from raftproof.adapter.capabilities import Capabilities
 from raftproof.adapter.cluster import AdapterCluster, Executed
 from raftproof.adapter.protocol import MODES, ClusterEvent, EventKind, OptionalKind
 from raftproof.model import Network
-from raftproof.oracle.steps import InstallSnapshot, TraceConfiguration, TracedEntry, WriteEvent
+from raftproof.oracle.steps import InstallSnapshot, TraceConfiguration, TracedEntry, TraceStep, WriteEvent
 
 CHANGES = ("change", "change_voters")
 
@@ -72,7 +72,7 @@ def count_inputs(cluster: AdapterCluster) -> InputCounts:
     classifier = InputClassifier(cluster)
     inputs = [(kind, True) for kind in setup_kinds(cluster)] if cluster.executed else []
     for position, executed in enumerate(cluster.executed):
-        is_accepted = executed.event.do not in CHANGES or is_appended(cluster.executed[position:])
+        is_accepted = executed.event.do not in CHANGES or classifier.is_appended(position)
         inputs += [(kind, is_accepted) for kind in classifier.classify(executed)]
         if executed.event.crash_after is not None:
             inputs.append(("crash within a step", True))
@@ -80,14 +80,20 @@ def count_inputs(cluster: AdapterCluster) -> InputCounts:
     return Counter(inputs)
 
 
-def is_appended(run: Sequence[Executed]) -> bool:
-    """Return whether the change that begins a run is appended: at once, or after its new members have caught up."""
-    request = run[0].event
-    joining = {request.member} if request.member and request.to == "voter" else set(request.add)
-    own = (step for executed in run if executed.event.server == request.server for step in executed.steps)
-    leading = takewhile(lambda step: step.state.role == "leader", own) if joining else ()
-    later = (entry.configuration for step in leading if step.log for entry in step.log.entries)
-    return any(step.log for step in run[0].steps) or any(members and joining <= members.voters for members in later)
+def stored_configurations(steps: Sequence[TraceStep]) -> Iterator[TraceConfiguration]:
+    return (entry.configuration for step in steps if step.log for entry in step.log.entries if entry.configuration)
+
+
+def requested_memberships(event: ClusterEvent) -> dict[str, str]:
+    if event.member and event.to:
+        return {event.member: event.to}
+    return dict.fromkeys(event.add, "voter") | dict.fromkeys(event.remove, "removed")
+
+
+def membership_of(server: str, members: TraceConfiguration) -> str:
+    if server in members.voters:
+        return "voter"
+    return "learner" if server in members.learners else "removed"
 
 
 def setup_kinds(cluster: AdapterCluster) -> Iterator[str]:
@@ -123,6 +129,24 @@ class InputClassifier:
                 self._applied[step.server] = step.applied.keep + len(step.applied.entries) if step.applied else 0
             if step.state.role == "leader":
                 self._last_leader_term = max(self._last_leader_term, step.state.term)
+
+    def is_appended(self, position: int) -> bool:
+        """Return whether the server appends the change that the next event requests, at once or while it still leads.
+
+        Some libraries refuse a change by appending an empty entry or the same members. That does not count.
+        """
+        asked, *later = self._cluster.executed[position:]
+        server = asked.event.server
+        current = self._cluster.configurations(self._logs[server])[-1]
+        if any(members != current for members in stored_configurations(asked.steps)):
+            return True
+        own = (executed for executed in later if executed.event.server == server)
+        waiting = takewhile(lambda executed: executed.before.role == "leader" and executed.event.do not in CHANGES, own)
+        return any(
+            all(membership_of(member, members) == to for member, to in requested_memberships(asked.event).items())
+            for executed in waiting
+            for members in stored_configurations(executed.steps)
+        )
 
     def classify(self, executed: Executed) -> Iterator[str]:
         event, before = executed.event, executed.before
@@ -171,9 +195,7 @@ class InputClassifier:
 def change_kinds(event: ClusterEvent, configurations: Sequence[TraceConfiguration]) -> Iterator[str]:
     """Classify a membership change that a leader is asked for, given all configurations in the leader's log."""
     current = configurations[-1]
-    targets: dict[str, str | None] = {event.member: event.to} if event.member else {}
-    targets |= dict.fromkeys(event.add, "voter") | dict.fromkeys(event.remove, "removed")
-    for member, target in targets.items():
+    for member, target in requested_memberships(event).items():
         if current.is_voter(member):
             if target != "voter":
                 whom = "the leader" if member == event.server else "a voter"

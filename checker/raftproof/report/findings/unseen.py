@@ -25,7 +25,7 @@ def unseen_input_sections(unseen: Sequence[UnseenInput]) -> Iterator[CoverageSec
         for reason, by_detail in groups.items()
         for position, (detail, kinds) in enumerate(by_detail.items())
     ]
-    remark = '"Not drawn" means that no sampled run contained the input; more --effort or another --seed may help.'
+    remark = '"Not drawn" means that no sampled run contained the input. Try the whole suite, or more --effort.'
     if rows:
         yield CoverageSection("Inputs never sent", rows, remark if groups["not drawn"] else "")
 

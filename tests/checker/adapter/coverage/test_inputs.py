@@ -79,6 +79,27 @@ def test_a_change_that_no_leader_appended_is_reported_as_refused():
     assert reasons(cluster)["removal of a voter"] == "always refused"
 
 
+def test_a_change_that_becomes_an_ordinary_entry_is_reported_as_refused():
+    class AppendsNoChange(ReferenceServer):
+        def change(self, member, to):
+            self.propose("nothing")
+
+    cluster = with_leader(Cluster("", partial(AppendsNoChange, Raft)))
+    cluster.execute_at("change", "1", member="3", to="learner")
+    assert reasons(cluster)["demotion of a voter"] == "always refused"
+
+
+def test_a_change_may_be_appended_in_a_later_step():
+    class ChangesAtHeartbeat(ReferenceServer):
+        def change(self, member, to):
+            self.heartbeat = partial(super().change, member, to)
+
+    cluster = with_leader(Cluster("", partial(ChangesAtHeartbeat, Raft)))
+    cluster.execute_at("change", "1", member="3", to="removed")
+    cluster.execute_at("heartbeat", "1")
+    assert "removal of a voter" not in reasons(cluster)
+
+
 def test_modes_and_option_values_come_from_the_setup_of_the_run():
     class WithOptions(ReferenceServer):
         declared_options = {"window": (8, 1, 2), "forwarding": (1, 0)}  # noqa: RUF012
