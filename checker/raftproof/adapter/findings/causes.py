@@ -14,6 +14,7 @@ from raftproof.findings.causes import (
     ProofLayer,
     layer_of,
 )
+from raftproof.oracle.steps import Other
 from raftspec import properties
 
 OF_ONE_SERVER = frozenset(
@@ -81,6 +82,8 @@ def unusual_events_of(run: Sequence[Executed]) -> Iterator[str]:
             yield "a learner"
         if executed.event.do in UNUSUAL_EVENTS:
             yield UNUSUAL_EVENTS[executed.event.do]
+        if executed.is_duplicate and type(executed.message) is Other and any(step.sends for step in executed.steps):
+            yield "a repeated message"  # such as a forwarded read, which changes only state that no step reports
         if executed.message is not None and any(step.state != executed.before for step in executed.steps):
             if executed.is_duplicate:
                 yield "a repeated message"
