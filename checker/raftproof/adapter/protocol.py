@@ -70,8 +70,8 @@ class DeclaredClock(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     heartbeat_ticks: Annotated[int, msgspec.Meta(ge=1)]
     min_election_ticks: Annotated[int, msgspec.Meta(ge=1)]
-    max_election_ticks: Annotated[int, msgspec.Meta(ge=1)]
-    max_drift: Annotated[float, msgspec.Meta(ge=0)] = 0.0
+    max_election_ticks: Annotated[int, msgspec.Meta(ge=1, le=1_000)]
+    max_drift: Annotated[float, msgspec.Meta(ge=0, le=10)] = 0.0
     """How much faster one server's clock may run than another's: 0.2 means 20%."""
 
     def __post_init__(self) -> None:

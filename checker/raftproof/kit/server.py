@@ -127,6 +127,9 @@ class Server(ABC):
 
     def __init__(self, host: Host) -> None:
         self.host = host
+        for name, values in self.declared_options.items():
+            if not (isinstance(values, Sequence) and values):
+                raise ValueError(f"invalid declared_options[{name!r}]: expected a list of values, the default first")
         host.options = {name: values[0] for name, values in self.declared_options.items()} | host.options
 
     @abstractmethod

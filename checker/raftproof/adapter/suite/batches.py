@@ -53,8 +53,9 @@ Player = Callable[[AdapterCluster, int], Iterator[None]]
 
 PLAYERS: Mapping[str, Player] = {"macro steps": random_macro_steps, "events": random_events, "ticks": random_ticks}
 
-TICK_RUN_FACTOR = 2
-"""Runs with ticks are longer, because most ticks and heartbeats change nothing."""
+MIN_TICK_RUN_FACTOR = 2
+TICKS_PER_RUN_FACTOR = 5
+"""Runs with ticks are longer, because most ticks change nothing. They grow with the library's election timeout."""
 
 RUN_EVENTS = (20, 30, 40, 60)
 """The lengths of runs for each server, up to five. Few bugs need more, and long schedules are slow to shrink."""
@@ -269,7 +270,6 @@ class BatchRunner:
             end_of_runs = self._adapter.requests + (1 - RECOVERY_SHARE) * cycle_requests
             while self._may_go_on(end_of_runs):
                 length = rng.one_of(RUN_EVENTS) * min(len(part.setup.servers), 5)
-                length *= TICK_RUN_FACTOR if part.setup.options.ticks else 1
                 if corpus and rng.chance(0.5):
                     self._run(rng.one_of(corpus), player, length // 2)
                 else:
@@ -320,6 +320,8 @@ class BatchRunner:
         self._collect_confirmed(FinishedRun(cluster, standstill))
 
     def _play(self, cluster: AdapterCluster, player: Player, length: int) -> None:
+        if cluster.setup.options.ticks and cluster.declared_clock:
+            length *= max(MIN_TICK_RUN_FACTOR, cluster.declared_clock.max_election_ticks // TICKS_PER_RUN_FACTOR)
         end = len(cluster.executed) + length
         for _ in islice(player(cluster, self._rng.below(2**31)), length):  # its events may all be impossible
             if cluster.violation is not None:

@@ -210,6 +210,32 @@ def test_the_self_check_compares_the_timers_with_the_declared_clock(declared: di
     assert reason in failed.reason
 
 
-def test_heartbeats_must_be_faster_than_elections() -> None:
-    with pytest.raises(AdapterError, match="expected heartbeat_ticks < min_election_ticks"):
-        AdapterCluster(adapter_of(declared_clock=CLOCK | {"heartbeat_ticks": 5}), SETUP)
+@pytest.mark.parametrize(
+    ("field", "value"), [("heartbeat_ticks", 5), ("max_election_ticks", 10**9), ("max_drift", 1e308)]
+)
+def test_an_unusable_clock_is_refused(field: str, value: float) -> None:
+    with pytest.raises(AdapterError, match=f"[Ee]xpected .*{field}"):
+        AdapterCluster(adapter_of(declared_clock=CLOCK | {field: value}), SETUP)
+
+
+@pytest.mark.parametrize("values", [[], 3])
+def test_an_option_without_a_list_of_values_is_named(values: object) -> None:
+    with pytest.raises(AdapterError, match=r"invalid declared_options\['window'\]"):
+        AdapterCluster(adapter_of(declared_options={"window": values}), SETUP)
+
+
+class HasFineClock(ReferenceServer):
+    declared_clock: ClassVar = {"heartbeat_ticks": 60, "min_election_ticks": 150, "max_election_ticks": 270}
+    ticks = 0
+
+    def advance_clock(self) -> None:
+        self.ticks += 1
+        if self.ticks % 30 == 0:
+            super().advance_clock()
+
+
+@pytest.mark.thorough
+def test_a_run_outlasts_a_long_election_timeout() -> None:
+    judgement = with_ticks(adapter_of(HasFineClock), 1)
+    assert not judgement.findings
+    assert judgement.statistics["elections won"] > 0

@@ -149,7 +149,7 @@ def test_a_new_leader_may_crash_between_its_first_entries():
 def test_explorations_accept_a_crash_between_the_first_entries_of_a_leader(servers):
     bounds = Bounds(servers=servers, terms=1, writes=0, crashes=1, crash_points=True)
     judgement = judge_adapter(wins_with_two_entries(), explore=bounds, workers=1)
-    assert not (judgement.findings or judgement.explorations[0].deviations), str(judgement)
+    assert (judgement.findings, judgement.explorations[0].deviations) == ((), ()), str(judgement)
 
 
 @pytest.mark.parametrize("role", ["follower", "candidate"])
