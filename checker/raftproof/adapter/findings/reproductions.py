@@ -254,5 +254,9 @@ def server_in_words(cluster: AdapterCluster, shown: Sequence[Executed], server: 
     later = [executed for executed in cluster.executed[len(shown) :] if executed.event.server == server]
     state = later[0].before if later else cluster.states[server]
     role = "crashed" if server in cluster.crashed else state.role
-    log = entries_text(cluster.logs[server][: state.last])
-    return f"{server}: {role}, term {state.term}, commit {state.commit}, log {log}"
+    log = list(cluster.logs[server])
+    if any(step.log and step.log.keep < state.last for executed in later for step in executed.steps):
+        changes = (step.log for executed in (cluster.start, *shown) for step in executed.steps if step.server == server)
+        for change in filter(None, changes):  # restore the entries that were overwritten later
+            log[change.keep :] = change.entries
+    return f"{server}: {role}, term {state.term}, commit {state.commit}, log {entries_text(log[: state.last])}"

@@ -14,7 +14,7 @@ from raftproof.adapter.protocol import ClusterOptions
 from raftproof.adapter.reference import ReferenceAdapter, ReferenceServer
 from raftproof.adapter.replay import replay
 from raftproof.kit import Cluster
-from tests.checker.adapter.adapters import is_rejected, responding, sampled, schedule_of
+from tests.checker.adapter.adapters import is_rejected, replayed, responding, sampled, schedule_of
 from tests.checker.adapter.test_recovery import (
     IDLE,
     ResendsOnlyAfterAWrite,
@@ -222,6 +222,29 @@ def test_no_election_hides_a_leader_that_steps_down_without_a_reason(method: str
     cluster, standstill = after(change_and_compact, adapter, servers="1234")
     assert cluster.violation.reason.endswith("it steps down although a quorum has answered it")
     assert cluster.events[standstill.loop.stop - 1].do == method
+
+
+def test_the_report_shows_the_logs_at_the_time_of_the_resignation() -> None:
+    def script(cluster: ScriptedCluster) -> None:
+        cluster.elect("3", "123")
+        cluster.replicate("3", "123")
+        cluster.replicate("3", "3", "lost")
+        cluster.elect("1", "12")
+        cluster.replicate("1", "12")
+        cluster.ask("compact", "1")
+
+    class ResignsAtSecondAnswer(ForgetsOneFollower):
+        answers = 0
+
+        def receive(self, sender: str, message: core.Message) -> None:
+            self.answers += self.is_broken and sender == "2"
+            if self.is_broken and self.answers == 2:
+                self.check_quorum()
+            super().receive(sender, message)
+
+    adapter = Cluster("", partial(ResignsAtSecondAnswer, Raft))
+    (finding,) = replayed(adapter, schedule_of(script, adapter)._replace(down=())).findings
+    assert finding.main.end[2].endswith("1:lost]")
 
 
 def test_a_leader_may_step_down_before_a_quorum_has_answered_it() -> None:
