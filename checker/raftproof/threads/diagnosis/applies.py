@@ -74,7 +74,8 @@ def explain_gap(run: RunEvidence) -> Iterator[RunCause]:
         moment.event.kind in ("snapshot", "restore") and moment.event.index == skipped for moment in earlier
     )
     is_first = not any(moment.event.kind == "apply" for moment in life)
-    offset = skipped if had_snapshot and is_first and not run.is_readable else start.after.offset
+    # The start of the log is not always readable, but a gap that ends exactly at an earlier snapshot reveals it.
+    offset = skipped if had_snapshot and is_first else start.after.offset
     if offset > applied:
         yield from dropped_snapshot(run, last.server)
         saved = f"the saved snapshot ends at entry {applied}" if applied else "no snapshot was saved"

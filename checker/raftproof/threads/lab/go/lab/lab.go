@@ -91,6 +91,7 @@ type lab struct {
 
 	shift        int    // 1 if the solution counts its entries from 0, unlike the paper
 	isInspected  bool   // the first state has been read
+	hasBase      bool   // baseField is the last index of the snapshot
 	hasSnapshots bool   // some server has been asked to take one
 	unreadable   string // why the state cannot be read
 }

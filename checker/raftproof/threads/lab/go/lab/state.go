@@ -24,7 +24,7 @@ var (
 		{"commit", "an integer", named(`(last|max|cur|current)?_?comm?it(ted|ed)?_?(log)?_?(index|idx|id)?`, isCounter)},
 		{"log", "a slice of structs with a term and a command", named(`.*(log|entr).*|data|items`, isLog)},
 	}
-	baseField = named(`(last_?(included?|snapshot)|snapshot_?(last)?)_?(index|idx)`, isCounter)
+	baseField = named(`(last_?(included?|snapshot)|snapshot_?(last)?)_?(index|idx)|base_?(index|idx)?`, isCounter)
 )
 
 func useNames(names map[string]string) {
@@ -79,6 +79,9 @@ func (s *server) State() (simulation.State, bool) {
 	}
 	term, commit, log := max(0, number(found[0])), number(found[2]), found[3]
 	if !s.isInspected {
+		// A base that starts at 1 is the first index of the log, not the last index of the snapshot.
+		base := baseField.in(s.raft)
+		s.hasBase = base.IsValid() && number(base) <= 0
 		if s.isInspected = true; log.Len() > 1 {
 			s.unreadable = "the log of a new server has more than a dummy entry"
 		} else if log.Len() == 0 && commit == -1 {
@@ -102,7 +105,7 @@ func (s *server) readLog(log reflect.Value, compacted int) (offset int, entries 
 		}
 	}
 	base := 0
-	if found := baseField.in(s.raft); found.IsValid() {
+	if found := baseField.in(s.raft); s.hasBase && found.IsValid() {
 		base = number(found)
 	}
 	compacted = max(compacted, base)
