@@ -31,6 +31,7 @@ IDEAS = {
     "lossy-types": [(random_steps, "LOSSY_RUN_CHANCE", 0)],
     "eager-compaction": [(random_steps, "EAGER_COMPACTION_CHANCE", 0)],
     "coarse-features": [(situations.Situation, "coarse_features", situations.Situation.detailed_features)],
+    "doomed-writes": [(random_steps, "DOOMED_WRITES", (0,))],
     "bursts": [(random_steps, "BURSTS", (1,)), (random_steps, "WRITE_BURSTS", (1,))],
     "replays": [(swarm, "REPLAY_LENGTHS", (0,))],
     "corpus": [(batches, "CORPUS_GROWTH", 0)],

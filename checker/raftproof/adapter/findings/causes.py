@@ -79,7 +79,8 @@ def unusual_events_of(run: Sequence[Executed]) -> Iterator[str]:
         if executed.event.do == "read" and executed.before.role != "leader":
             yield "a read at a follower"
         if executed.event.to == "learner":
-            yield "a learner"
+            members = executed.before.configuration
+            yield "a demotion" if members and executed.event.member in members.voters else "a learner"
         if executed.event.do in UNUSUAL_EVENTS:
             yield UNUSUAL_EVENTS[executed.event.do]
         if executed.is_duplicate and type(executed.message) is Other and any(step.sends for step in executed.steps):

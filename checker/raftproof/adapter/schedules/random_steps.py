@@ -6,7 +6,8 @@ any delivery, an old message can return, an input can arrive, or the message can
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
-from itertools import islice
+from itertools import islice, takewhile
+from operator import eq
 from typing import Literal
 
 from raftproof.adapter.cluster import AdapterCluster
@@ -26,7 +27,7 @@ from raftproof.oracle.steps import (
 )
 
 MacroKind = Literal[
-    "elect", "replicate", "input", "short term", "bad link", "shuffle", "late", "backlog", "split",
+    "elect", "replicate", "input", "short term", "bad link", "shuffle", "late",
     "slow writes", "lost writes", "failed writes", "slow apply",
 ]  # fmt: skip
 
@@ -36,10 +37,8 @@ BASIC_RATES: Mapping[MacroKind, float] = {"elect": 2, "replicate": 3}
 OPTIONAL_RATES: Mapping[MacroKind, float] = {
     "short term": 6,
     "bad link": 1.5,
-    "late": 2,
-    "backlog": 1.5,
-    "shuffle": 1,
-    "split": 0.5,
+    "late": 2.5,
+    "shuffle": 1.5,
 }
 """The relative frequencies of the macro steps from which a run selects."""
 
@@ -65,6 +64,9 @@ LOSSY_RUN_CHANCE = 0.3
 EAGER_COMPACTION_CHANCE = 0.4
 """The share of runs with compaction whose leaders compact whenever that leaves a server in need of a snapshot."""
 
+DOOMED_WRITES = (0, 0, 2, 5)
+"""A run draws one of these as the most writes that a leader appends just before it is replaced, so logs diverge."""
+
 MAX_INTERRUPTIONS = 6
 """The limit for one macro step. Interruptions cause further messages, so the step might otherwise never end."""
 
@@ -79,8 +81,6 @@ REQUESTS_OF_A_TERM: tuple[EventKind, ...] = ("propose", "change", "change", "cha
 
 PREFIXES = (0, 0, 1, 1, 2, 3, 5)
 """The numbers of deliveries, or of visible changes, after which a macro step may end early."""
-
-MAX_BACKLOG = 8
 
 BAD_LINK_EVENTS = 30
 
@@ -108,6 +108,10 @@ def random_macro_steps(cluster: AdapterCluster, seed: int, tried: Features | Non
 
 def holders_of(cluster: AdapterCluster, entries: list[TracedEntry]) -> list[str]:
     return [server for server in cluster.servers if cluster.logs[server][: len(entries)] == entries]
+
+
+def common_length(one: Sequence[TracedEntry], other: Sequence[TracedEntry]) -> int:
+    return sum(takewhile(bool, map(eq, one, other)))
 
 
 def random_split(cluster: AdapterCluster, rng: Rng) -> Iterator[None]:
@@ -144,6 +148,7 @@ class RandomMacroSteps:
         self._interruption_rates = swarm.select(INTERRUPTION_RATES)
         self._interruption_chance = self._rng.one_of(INTERRUPTION_CHANCES)
         self._novelty_chance = self._rng.one_of(NOVELTY_CHANCES)
+        self._doomed_writes = self._rng.one_of(DOOMED_WRITES)
         self._lossy_type = self._rng.one_of(LOSSY_TYPES) if self._rng.chance(LOSSY_RUN_CHANCE) else None
         self._compacts_eagerly = "compact" in swarm.input_rates and self._rng.chance(EAGER_COMPACTION_CHANCE)
         self._interruptions = 0
@@ -234,6 +239,8 @@ class RandomMacroSteps:
         """Execute the first events of a macro step; return the rest."""
         if kind == "input":
             return self._send_burst()
+        if kind in ("elect", "short term"):
+            self._write_at_doomed_leader(server)
         group = self._usual_group(server)
         macro_steps: dict[MacroKind, Callable[[], Iterator[object]]] = {
             "elect": partial(self._elect, server, group),
@@ -241,8 +248,6 @@ class RandomMacroSteps:
             "short term": partial(self._short_term, server),
             "shuffle": partial(self._shuffle, server, group),
             "late": self._deliver_late,
-            "backlog": self._deliver_backlog,
-            "split": partial(random_split, self._cluster, self._rng),
             "slow writes": partial(self._write_slowly, server, group),
             "lost writes": partial(self._send_and_settle, "crash", server, group),
             "failed writes": partial(self._send_and_settle, "fail", server, group),
@@ -282,11 +287,19 @@ class RandomMacroSteps:
             self._send("propose", server)
         return deliver_until_quiet(cluster, group)
 
+    def _write_at_doomed_leader(self, successor: str) -> None:
+        cluster = self._cluster
+        leader = next(iter(cluster.running_leaders()), successor)
+        if leader != successor and cluster.states[leader].last - cluster.states[leader].commit < self._doomed_writes:
+            for _ in range(self._rng.below(1 + self._doomed_writes)):
+                cluster.execute_at("propose", leader)
+            cluster.messages.set_all_aside()
+
     def _compact_at_leaders(self) -> None:
         cluster = self._cluster
         for leader in cluster.running_leaders():
             compactable = range(cluster.snapshots[leader], cluster.states[leader].commit)
-            if any(state.last in compactable for state in cluster.states.values()):
+            if any(common_length(cluster.logs[leader], log) in compactable for log in cluster.logs.values()):
                 cluster.execute_at("compact", leader)
 
     def _maybe_interrupt(self, message: Message) -> bool:
@@ -435,7 +448,7 @@ class RandomMacroSteps:
     def _deliver_late(self) -> Iterator[None]:
         """Deliver some old messages, and the responses to the last one."""
         cluster = self._cluster
-        if self._rng.chance(0.25):
+        if self._rng.chance(0.4):
             late = self._swarm.draw_replay(self._rng.one_of(cluster.servers))
         else:
             late = self._swarm.draw_old_messages()
@@ -444,16 +457,3 @@ class RandomMacroSteps:
         for message in late:
             cluster.deliver(message)
         return deliver_until_quiet(cluster, (late[-1].sender, late[-1].to))
-
-    def _deliver_backlog(self) -> Iterator[None]:
-        """Deliver the messages that a link has held back, in their order, as a connection does that was stalled."""
-        cluster = self._cluster
-        held = [message for message in cluster.messages.old if message.id not in cluster.messages.delivered]
-        if not held:
-            return iter(())
-        chosen = self._rng.one_of(held)
-        link = (chosen.sender, chosen.to)
-        backlog = sorted((each for each in held if (each.sender, each.to) == link), key=cluster.messages.origin_of)
-        for message in backlog[-MAX_BACKLOG:]:
-            cluster.deliver(message)
-        return deliver_until_quiet(cluster, link)

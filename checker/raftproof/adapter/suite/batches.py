@@ -87,6 +87,9 @@ STEPS_BEFORE_SPLIT = (0, 0, 0, 1, 2, 4, 8)
 BEHAVIOURS = 50
 """The behaviours of an exploration whose states are offered for recoveries."""
 
+SECOND_LOOK_CHANCE = 0.05
+"""The chance to confirm a standstill that looks known. A long run may have a known bug's ingredients by coincidence."""
+
 MAX_SHRUNK_ALIKE = 2
 """The most runs with one signature that are shrunk."""
 
@@ -210,8 +213,10 @@ class BatchRunner:
             result.error = str(error)
             result.is_silent = isinstance(error, NoResponseError)
         finally:
+            part = self._batch.part
+            found_by = part.found.found_by if isinstance(part, ShrinkingPart) else str(part)
             for signature, (_, run, symptom) in self._faults.items():
-                result.faults[signature] = reproduction_of(run, symptom, str(self._batch.part))
+                result.faults[signature] = reproduction_of(run, symptom, found_by)
             result.requests = self._adapter.requests
             result.features = self._features - self._batch.knowledge.features
         return result
@@ -234,9 +239,18 @@ class BatchRunner:
             case ExplorationPart():
                 self._run_exploration(part)
             case ShrinkingPart():
-                self.result.shrunk = shrunk_reproduction(
-                    self._adapter, part.found, self._batch.requests, self._is_late, self._known
-                )
+                self._shrink(part.found)
+
+    def _shrink(self, found: Reproduction) -> None:
+        shrunk = shrunk_reproduction(self._adapter, found, self._batch.requests, self._is_late, self._known)
+        self.result.shrunk = shrunk
+        guard = shrunk.symptom.rule
+        is_unsafe = any(cause.deviation.is_unsafe for cause in shrunk.causes if cause.deviation.guard == guard)
+        if shrunk.symptom.kind == "deviation" and is_unsafe and shrunk.is_repeated:
+            # This is the best start for a search: shrinking has removed the deliveries that made up for the deviation.
+            cluster = replay(self._adapter, shrunk.saved.schedule, "properties").cluster
+            if cluster.violation is None:
+                self._keep_as_start(guard, set(shrunk.guards), cluster, len(cluster.executed))
 
     def _run_script(self, part: ScriptPart) -> None:
         """Follow a script as far as the library can, then judge its events like those of any run."""
@@ -351,7 +365,8 @@ class BatchRunner:
         A wrong vote violates a property only if the right events follow, and a random run has usually moved on by then.
         """
         is_new = any(guard not in self._batch.knowledge.guards for guard in self.result.examples)
-        budget = self._adapter.requests + max(SEARCH_SHARE * self._batch.requests, is_new * FIRST_SEARCH_REQUESTS)
+        requests = max(SEARCH_SHARE * self._batch.requests, is_new * FIRST_SEARCH_REQUESTS)
+        budget = self._adapter.requests + (FIRST_SEARCH_REQUESTS if self.result.shrunk else requests)
         starts = [start for _, start in sorted(self._deviating.values(), key=itemgetter(0))[:MAX_SEARCH_STARTS]]
         rng = self._rng
         for attempt, start in enumerate(cycle(starts)):
@@ -379,7 +394,7 @@ class BatchRunner:
         if symptom is None or symptom.kind not in VIOLATIONS:
             self._collect(run)
         elif symptom.kind == "standstill" and self._patience < FULL_PATIENCE:
-            if pattern_of(run, symptom).is_explained_by(self._known):
+            if pattern_of(run, symptom).is_explained_by(self._known) and not self._rng.chance(SECOND_LOOK_CHANCE):
                 self.result.rediscoveries += 1
                 self._collect_steps(run)
             else:

@@ -169,17 +169,25 @@ class AdapterSuite:
                     self.questions.append(answer)
                     if answer.answer == "no":
                         self._progress(SuiteProgress(f"adapter: {answer.question} no", is_news=True))
-            shrink_requests = max(MIN_SHRINK_REQUESTS, round(SHRINK_REQUESTS * min(1, self.plan.effort)))
             for parts in self._rounds():
                 self._run_round(tasks, parts)
-                if self.early_end in ("", FAIL_FAST):
-                    self._run_round(tasks, [(part, shrink_requests) for part in self._shrinking()])
+                self._shrink_faults(tasks)
                 if self.early_end:
                     return
         except NoResponseError as error:
             self.early_end = str(error)
         except KeyboardInterrupt:
             self.early_end = "interrupted"
+
+    def _shrink_faults(self, tasks: Tasks) -> None:
+        """Shrink the new faults, and then the violations that were found by continuing a shrunk deviation."""
+        requests = max(MIN_SHRINK_REQUESTS, round(SHRINK_REQUESTS * min(1, self.plan.effort)))
+        while self.early_end in ("", FAIL_FAST):
+            first = len(self.results)
+            self._run_round(tasks, [(part, requests) for part in self._shrinking()])
+            found = (fault for result in self.results[first:] for fault in result.faults.values())
+            if not any(is_unexplained(fault, self._patterns) for fault in found):
+                return
 
     # The plan
 

@@ -45,6 +45,8 @@ class Situation(NamedTuple):
     """The features of a cluster's state that the choice uses. A server paired with itself stands for it alone."""
 
     coarse: tuple[tuple[Pair, int], ...]
+    electoral: tuple[tuple[Pair, int], ...]
+    """Coarse features that matter only without a live leader: whether one server can get the vote of another."""
     detailed: tuple[tuple[Pair, int], ...]
     leaders: frozenset[str]
     live_sets: tuple[LiveSet, ...]
@@ -55,8 +57,9 @@ class Situation(NamedTuple):
     def coarse_features(self, live: LiveSet) -> set[int]:
         servers = live.servers
         has_leader = not self.leaders.isdisjoint(servers)
-        context = number_of((live.is_minimal, has_leader, self.pre_vote and not has_leader))
-        return {context ^ feature for (one, other), feature in self.coarse if one in servers and other in servers}
+        context = number_of((live.is_minimal, has_leader, self.pre_vote and not has_leader, live in self.blocked))
+        coarse = self.coarse if has_leader else self.coarse + self.electoral
+        return {context ^ feature for (one, other), feature in coarse if one in servers and other in servers}
 
     def detailed_features(self, live: LiveSet) -> set[int]:
         servers = live.servers
@@ -183,6 +186,12 @@ class ClusterFeatures:
             for one, other in permutations(cluster.servers, 2)
         }
         self._committed = {server: configurations[0] for server, configurations in in_use.items()}
+        self._electoral = tuple(
+            (pair, number_of(feature))
+            for pair, (status, own_status, terms, logs, _) in self._relations.items()
+            if logs > 0
+            for feature in (("terms", terms), (self._servers[pair[0]][1], status, own_status))
+        )
         self._pending = [(pair, number_of(feature)) for pair, feature in pending_features(cluster)]
         self._live_sets = live_sets_of(cluster)
         is_changing = len(set(latest.values())) > 1
@@ -207,7 +216,15 @@ class ClusterFeatures:
             if one in leaders:
                 coarse += [((one, other), number_of(each)) for each in self._follower_features(one, other, snapshots)]
         pre_vote = cluster.setup.options.pre_vote
-        return Situation(tuple(coarse), tuple(detailed), frozenset(leaders), self._live_sets, self._blocked, pre_vote)
+        return Situation(
+            tuple(coarse),
+            self._electoral,
+            tuple(detailed),
+            frozenset(leaders),
+            self._live_sets,
+            self._blocked,
+            pre_vote,
+        )
 
     def _follower_features(self, leader: str, follower: str, snapshots: Mapping[str, int]) -> Iterator[Hashable]:
         """Yield what a follower has missed of the membership, and what makes it hard to bring its log up to date."""
