@@ -96,10 +96,12 @@ nav:
       - The runtime for Go: design/go-runtime.md
       - The proof: design/proof.md
       - The proof of liveness: design/liveness.md
+      - The scheduler of judge adapter: design/scheduler.md
       - Claims: design/claims.md
       - Dependencies: design/dependencies.md
   - Findings:
       - Results: findings/README.md
+      - Recall: findings/recall.md
       - Our own core: findings/core.md
       - Solutions of the MIT lab: findings/lab.md
       - dragonboat: findings/dragonboat.md

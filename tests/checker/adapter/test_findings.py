@@ -1,13 +1,16 @@
 """One finding for each cause, and only the guards that a violation needs as its causes."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
 from raftproof.adapter import AdapterJudgement, ScriptedCluster
-from raftproof.adapter.findings.reproductions import Reproduction
+from raftproof.adapter.findings.reproductions import Reproduction, shrunk_reproduction
+from raftproof.adapter.protocol import ClusterEvent, ClusterSetup
 from raftproof.adapter.reference import ReferenceAdapter
+from raftproof.adapter.replay import Schedule
 from raftproof.findings.causes import DeviatingStep
 from raftproof.findings.merging import merge_findings
 from raftproof.findings.symptoms import FaultClass, Symptom
@@ -15,6 +18,8 @@ from raftproof.judgement import Deviation, Violation
 from raftproof.raft import MUTANTS
 from raftproof.report.findings.adapters import deviation_facts
 from tests.checker.adapter.adapters import (
+    Ask,
+    Changed,
     mutant,
     replayed,
     sampled,
@@ -164,3 +169,24 @@ def test_the_suite_has_one_finding_for_each_bug(bugs: tuple[str, ...]) -> None:
 def test_the_title_of_a_liveness_violation_does_not_depend_on_its_reason() -> None:
     (finding,) = merge_findings([replace(found("standstill", "Liveness"), unmet_goal="1 stays in joint consensus")])
     assert finding.title == "standstill: 1 stays in joint consensus"
+
+
+def test_a_rare_bug_does_not_shrink_into_a_known_one() -> None:
+    """A read fails before the first election, and also after a restart."""
+    seen: list[str] = []
+
+    def fail_at_reads(request: Mapping[str, Any], ask: Ask) -> Any:
+        seen[:] = [] if request["do"] == "begin" else [*seen, request["do"]]
+        fails = request["do"] == "read" and ("restart" in seen or "timeout" not in seen)
+        return {"error": "boom"} if fails else ask(request)
+
+    def run(*requests: str) -> Reproduction:
+        events = tuple(ClusterEvent(number, do, "1") for number, do in enumerate(requests, 1))
+        return replayed(adapter, Schedule(ClusterSetup(("1",)), events)).findings[0].main
+
+    adapter = Changed(fail_at_reads)
+    frequent, rare = run("read"), run("crash", "restart", "timeout", "heartbeat", "read")
+    assert not rare.pattern.is_explained_by([frequent.pattern])
+    assert shrunk_reproduction(adapter, rare, 1_000, lambda: False).pattern == frequent.pattern
+    kept = shrunk_reproduction(adapter, rare, 1_000, lambda: False, [frequent.pattern])
+    assert [event.do for event in kept.saved.events] == ["crash", "restart", "timeout", "read"]
