@@ -207,4 +207,7 @@ def repeating_events(executed: Sequence[Executed], round_starts: Sequence[int]) 
 def kind_of(executed: Executed) -> Hashable:
     message = executed.message
     is_positive = getattr(message, "success", None) or getattr(message, "granted", None)
-    return executed.event.do, executed.event.server, executed.event.sender, type(message).__name__, is_positive
+    # An entry is stored or committed only once, although the same kind of message keeps arriving.
+    is_progress = any(step.log or step.state.commit != executed.before.commit for step in executed.steps)
+    event = executed.event
+    return event.do, event.server, event.sender, type(message).__name__, is_positive, is_progress
