@@ -152,3 +152,25 @@ def is_one_write_accepted(command: Sequence[str], fault: str | None = None) -> b
         cluster.exchange("1", "3")
         assert cluster.states["1"].commit == 1
         return conforms(cluster)
+
+
+def answered_reads(cluster: ScriptedCluster) -> dict[str, int]:
+    """Return the number of applied entries from which each read was answered."""
+    return {answer.read: answer.applied for step in cluster.steps for answer in step.answers}
+
+
+def repeat_a_read_at_a_deposed_leader(cluster: ScriptedCluster) -> None:
+    """Give the deposed leader 1 the new read r2, the old read r1 again, and a delayed confirmation of r1."""
+    ask_among(cluster, "123", "timeout")
+    cluster.ask("read", "2", read="r1")
+    (forwarded,) = cluster.take("2", "1")
+    cluster.deliver(forwarded)
+    cluster.pass_on("1", "3")
+    (late_response,) = cluster.take("3", "1")
+    cluster.settle("12")
+    ask_among(cluster, "23", "timeout")
+    ask_among(cluster, "23", "propose", value="a")
+    cluster.ask("read", "1", read="r2")
+    cluster.deliver(forwarded)
+    cluster.deliver(late_response)
+    assert "a" in cluster.committed("2")

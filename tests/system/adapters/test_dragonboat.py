@@ -6,8 +6,10 @@ from adapters.faulty import with_fault
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
+    answered_reads,
     ask_among,
     assert_random_runs_find,
+    repeat_a_read_at_a_deposed_leader,
     sampled,
     violated,
 )
@@ -38,3 +40,10 @@ def test_a_majority_elects_no_leader_if_an_observer_missed_its_promotion(
             ask_among(cluster, servers, "timeout")
         assert cluster.states["2"].configuration.voters == set("1234")
         assert bool(cluster.leaders().keys() - {"1"}) == knows_promotion
+
+
+def test_a_repeated_read_confirms_a_stale_read(reproduction: Reproduction) -> None:
+    """The deposed leader 1 answers the read r2 without the write a, which was committed before the read began."""
+    with reproduction("dragonboat") as cluster:
+        repeat_a_read_at_a_deposed_leader(cluster)
+        assert answered_reads(cluster)["r2"] == 1

@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from adapters.catalogue import describe
-from raftproof.adapter import ScriptedCluster, judge_adapter
+from raftproof.adapter import judge_adapter
 from raftproof.adapter.cluster import AdapterCluster
 from raftproof.adapter.process import AdapterProcess
 from raftproof.adapter.protocol import ClusterOptions, ClusterSetup
@@ -13,14 +13,9 @@ from raftproof.adapter.schedules.macro_steps import complete, deliver_until_quie
 from tests.support.seeds import discover
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
-from tests.system.adapters.support import ask_among, violated
+from tests.system.adapters.support import answered_reads, ask_among, repeat_a_read_at_a_deposed_leader, violated
 
 DEFAULTS = describe("etcd_raft").options
-
-
-def answered_reads(cluster: ScriptedCluster) -> dict[str, int]:
-    """Return the number of applied entries from which each read was answered."""
-    return {answer.read: answer.applied for step in cluster.steps for answer in step.answers}
 
 
 @pytest.mark.parametrize(
@@ -32,19 +27,7 @@ def test_a_repeated_read_confirms_a_stale_read(
 ) -> None:
     """The deposed leader 1 answers the read r2 without the write a, which was committed before the read began."""
     with reproduction(library, *DEFAULTS, *options, is_kept=is_stale) as cluster:
-        ask_among(cluster, "123", "timeout")
-        cluster.ask("read", "2", read="r1")
-        (forwarded,) = cluster.take("2", "1")
-        cluster.deliver(forwarded)
-        cluster.pass_on("1", "3")
-        (late_response,) = cluster.take("3", "1")
-        cluster.settle("12")
-        ask_among(cluster, "23", "timeout")
-        ask_among(cluster, "23", "propose", value="a")
-        cluster.ask("read", "1", read="r2")
-        cluster.deliver(forwarded)
-        cluster.deliver(late_response)
-        assert "a" in cluster.committed("2")
+        repeat_a_read_at_a_deposed_leader(cluster)
         assert answered_reads(cluster).get("r2") == (1 if is_stale else None)
 
 

@@ -116,3 +116,22 @@ def test_a_follower_that_compacts_after_a_lost_response_never_catches_up(reprodu
             cluster.ask("heartbeat", "1")
             cluster.settle("123")
         assert cluster.states["3"].commit < cluster.states["1"].commit
+
+
+@pytest.mark.parametrize("gets_entries", [False, True])
+def test_a_new_voter_with_an_empty_log_refuses_all_pre_votes(reproduction: Reproduction, gets_entries: bool) -> None:
+    """Both servers run and reach each other, but 20 election timeouts give no leader."""
+    with reproduction("sofa_jraft", servers="1", spares="2", is_kept=not gets_entries) as cluster:
+        cluster.ask("change", "1", member="2", to="voter")
+        cluster.exchange("1", "2")
+        cluster.exchange("1", "2")
+        if gets_entries:
+            cluster.pass_on("1", "2")
+        cluster.waiting.clear()
+        cluster.ask("crash", "1")
+        cluster.ask("restart", "1")
+        for server in "21" * 10:
+            cluster.ask("timeout", server)
+            cluster.settle("12")
+        assert cluster.states["1"].configuration.voters == set("12")
+        assert bool(cluster.leaders()) == gets_entries
