@@ -376,6 +376,9 @@ class BatchRunner:
             with suppress(*END_OF_RUN):
                 if cluster.has_pending_writes:
                     lose_or_stall_writes(cluster, loses=attempt < len(starts) or rng.chance(0.3))
+                if cluster.setup.options.lagging_apply and (attempt < len(starts) or rng.chance(0.7)):
+                    # An outdated configuration does harm only while its server's state machine stays behind.
+                    cluster.lagging = {event.server for event in start.events[-1:]}
                 if attempt < len(starts):  # an entry that was committed too early is lost without its few holders
                     complete(split(cluster, holders_of(cluster, cluster.committed_log)))
                 else:
