@@ -36,7 +36,7 @@ MAIN_FOLDER = typer.Argument(
     metavar="FOLDER", help="A main package that calls simulation.Main; see `raftproof docs guides/threads`."
 )
 PART = SUITE.option("A|B|C|D", "Test only up to this part: A elections, B log, C persistence, D snapshots.")
-FIELD = SUITE.option("VAR=NAME", "Your field for term, vote, commit or log, if a report asks for it (repeatable).")
+FIELD = o.OUTPUT.option("VAR=NAME", "Your field for term, vote, commit or log, if a report asks for it (repeatable).")
 RUN_COURSE = COURSE.flag("Run them in virtual time, with many seeds.", "--course")
 TEST = COURSE.option("REGEX", "Only the tests with a matching name, such as Figure8 or 3C.")
 
