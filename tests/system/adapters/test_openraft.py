@@ -66,3 +66,19 @@ def test_a_removed_leader_panics_at_the_next_change(reproduction: Reproduction) 
 def test_a_voter_is_demoted_and_returns_after_its_removal() -> None:
     with scripted(adapter("openraft")) as cluster:
         assert_demotion_and_return(cluster)
+
+
+@pytest.mark.parametrize("learner_is_ahead", [True, False])
+def test_an_abandoned_promotion_blocks_all_elections(reproduction: Reproduction, learner_is_ahead: bool) -> None:
+    """Only server 3 is down. Server 1 needs the vote of learner 4, which has a newer log but never campaigns."""
+    with reproduction("openraft", spares="4", is_kept=learner_is_ahead) as cluster:
+        ask_among(cluster, "123", "timeout")
+        ask_among(cluster, "1234", "change", member="4", to="learner")
+        cluster.ask("change", "1", member="4", to="voter")
+        cluster.reboot("1")
+        cluster.take_over("3", "23")
+        cluster.settle("34" if learner_is_ahead else "3")
+        cluster.ask("crash", "3")
+        for servers in ["124", "241", "412"] * 20:
+            ask_among(cluster, servers, "timeout")
+        assert bool(cluster.leaders().keys() - {"3"}) != learner_is_ahead

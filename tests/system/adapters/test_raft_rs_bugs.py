@@ -1,5 +1,7 @@
 """The bugs of raft-rs 0.7.0, confirmed without the judge: see docs/findings/raft-rs.md."""
 
+from contextlib import nullcontext
+
 import pytest
 
 from raftproof.adapter.protocol import ClusterOptions, StoppedError
@@ -127,3 +129,15 @@ def test_a_lease_outlasts_the_next_election(reproduction: Reproduction) -> None:
         assert max(cluster.applied.values()) == 2
         cluster.ask("read", leader, read="r1")
         assert [answer.applied for answer in cluster.steps[-1].answers] == [1]
+
+
+@pytest.mark.parametrize("workaround", [(), ("--step-down-on-removal",)])
+def test_a_removed_leader_panics_when_it_commits(reproduction: Reproduction, workaround: tuple[str, ...]) -> None:
+    """Leader 1 applies its own removal, and panics when server 2 acknowledges the write that follows it."""
+    with reproduction("raft_rs", *workaround, servers="12", is_kept=not workaround) as cluster:
+        ask_among(cluster, "12", "timeout")
+        cluster.ask("change", "1", member="1", to="removed")
+        cluster.ask("propose", "1", value="a")
+        with nullcontext() if workaround else pytest.raises(StoppedError, match="on a `None` value"):
+            cluster.exchange("1", "2")
+        assert cluster.states["1"].configuration.voters == {"2"}
