@@ -34,7 +34,9 @@ def test_a_repeated_read_confirms_a_stale_read(
 @pytest.mark.thorough
 def test_the_default_suite_finds_the_stale_read() -> None:
     command = adapter("etcd_raft", *DEFAULTS)
-    discover(lambda seed: "Linearizable Reads" in violated(judge_adapter(command, seed=seed)), at_least=4, of=5)
+    discover(
+        lambda seed: "Linearizable Reads" in violated(judge_adapter(command, seed=seed, fail_fast=True)), at_least=4
+    )
 
 
 @pytest.mark.thorough
