@@ -296,7 +296,8 @@ def test_for_a_slow_client_little_is_kept_and_nothing_is_lost() -> None:
             await asyncio.sleep(0)
         await asyncio.sleep(0.1)
         (stream,) = streams()
-        assert stream._queue_bytes < 2 * watch_stream.MAX_QUEUE_BYTES
+        largest_response = watch_stream.MAX_QUEUE_BYTES + 200_000  # missed events are sent together
+        assert stream._queue_bytes < watch_stream.MAX_QUEUE_BYTES + largest_response
         revisions: list[int] = []
         while len(revisions) < 400:
             revisions += [event.kv.mod_revision for event in (await next_of(call)).events]

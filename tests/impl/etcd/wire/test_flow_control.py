@@ -197,7 +197,11 @@ def test_a_client_of_http_2_that_reads_nothing_is_sent_little() -> None:
         (stream,) = connection.protocol.streams.values()
         pending = sum(len(piece) for piece in stream.pending if isinstance(piece, memoryview))
         buffered = connection._transport.get_write_buffer_size() + connection._out_bytes + pending
-        assert buffered + streams()[0]._queue_bytes < 2 * MAX_QUEUE_BYTES
+        # Depending on when the socket fills, a response of missed events is as large as the queue. One such response
+        # can be on its way out, and another can have entered a queue that was almost full.
+        largest_response = MAX_QUEUE_BYTES + 2 * EVENT_BYTES
+        assert buffered < MAX_QUEUE_BYTES + largest_response
+        assert streams()[0]._queue_bytes < MAX_QUEUE_BYTES + largest_response
         writer.close()
         await eventually(lambda: not streams())
 
