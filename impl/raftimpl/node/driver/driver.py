@@ -38,7 +38,7 @@ from raftimpl.node.driver.pending_requests import PendingReads, PendingWrites, f
 from raftimpl.node.driver.recorder import StepRecorder
 from raftimpl.node.driver.shared_entries import with_plain_entries, with_shared_entries
 from raftimpl.node.driver.snapshotter import Snapshotter, replica_from_disk, state_from_disk
-from raftimpl.node.driver.timers import Timers
+from raftimpl.node.driver.timers import LoopTimers
 from raftimpl.node.driver.work_queue import WorkQueue
 from raftimpl.node.errors import (
     DiskError,
@@ -116,7 +116,7 @@ class Driver:
         self._inbox = Inbox(limits)
         self._wakeup = asyncio.Event()  # set whenever another round may have work
         self._outputs: list[core.Output] = []  # of this round; most wait for its fsync
-        self._timers = Timers(loop, timing, raft, self.state, self.random, self.enqueue, self.tick, self.fail)
+        self._timers = LoopTimers(loop, timing, raft, self.state, self.random, self.enqueue, self.tick, self.fail)
         self.is_stopping = False  # once true, it stays so: a restart makes a new driver
         self._failure: Exception | None = None  # the first one, because later ones may only be its effects
 

@@ -20,7 +20,7 @@ LEADERLESS_ELECTION_TIMEOUTS = 3
 """Time without a leader after which a server stops trusting its membership view. An ordinary election ends sooner."""
 
 
-class Timers:
+class LoopTimers:
     """The timers of one node. They enqueue inputs for the core.
 
     `tick` is called about once a heartbeat interval, `fail` with any exception, which stops the timers.

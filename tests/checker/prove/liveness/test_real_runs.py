@@ -14,7 +14,7 @@ import pytest
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.node import RequestFailedError
-from raftimpl.node.driver.timers import Timers
+from raftimpl.node.driver.timers import LoopTimers
 from raftimpl.node.limits import Limits
 from raftimpl.store.requests import Put
 from raftproof.prove.liveness import assumptions
@@ -185,10 +185,10 @@ def test_a_candidate_is_lucky_with_its_second_timeout() -> None:
 
 
 def test_a_timer_that_expires_too_early_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
-    def reset_to_half(timers: Timers) -> None:
+    def reset_to_half(timers: LoopTimers) -> None:
         timers._election_due = timers._loop.time() + timers._random.uniform(0.4, 0.6)
 
-    monkeypatch.setattr(Timers, "reset_election", reset_to_half)
+    monkeypatch.setattr(LoopTimers, "reset_election", reset_to_half)
     assert broken(recorded.__wrapped__(followers_fail, 1), assumptions.TIMERS.facts).keys() == {"resets_delay_timeouts"}
 
 
@@ -205,7 +205,9 @@ def test_random_timeouts_give_each_server_two_undisturbed_ones(servers: int, sec
                 timeouts.append((loop.time(), server))
 
             rules = Raft(servers)
-            Timers(loop, TIMING, rules, rules.start(server), Random(server), note, lambda: None, pytest.fail).start()
+            LoopTimers(
+                loop, TIMING, rules, rules.start(server), Random(server), note, lambda: None, pytest.fail
+            ).start()
         await asyncio.sleep(seconds)
 
     run(main())
