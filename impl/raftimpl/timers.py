@@ -146,6 +146,12 @@ class Timers:
         """Whether this server leads, or has heard from a leader within the minimum election timeout (thesis 4.2.3)."""
         return leads(state) or timers.leader_silence < self.election_timeout
 
+    def after_queue(self, timers: TimerState, state: core.ServerState, input: core.Receive) -> core.Receive:
+        """Update a message that has waited in a queue: a leader that was heard meanwhile also prevents a vote."""
+        if isinstance(input.message, core.VoteRequest) and self.hears_leader(timers, state):
+            return replace(input, hears_leader=True)
+        return input
+
     def is_leaderless(self, timers: TimerState, state: core.ServerState) -> bool:
         """Whether this server has heard no leader for longer than an election takes."""
         is_long = timers.leaderless_for > LEADERLESS_ELECTION_TIMEOUTS * self.election_timeout
@@ -167,7 +173,10 @@ class Timers:
         return replace(timers, leader_silence=0) if is_from_leader else timers
 
     def on_activity(self, timers: TimerState, state: core.ServerState, sender: int, draw: float) -> TimerState:
-        """Note a sign of life that is not a message, such as a snapshot chunk. Only the leader delays an election."""
+        """Note a sign of life that the core does not see. Only the leader's activity delays an election.
+
+        Examples are a snapshot chunk, a part of a long message, and entries that were dropped because the log is full.
+        """
         if leads(state):
             return self.note_answer(timers, sender)
         return self.reset_election(timers, draw) if sender == state.leader_id else timers
@@ -178,6 +187,10 @@ class Timers:
             return timers
         wait = self.election_timeout * (MIN_TIMEOUTS_AFTER_DISCONNECT + (1 - MIN_TIMEOUTS_AFTER_DISCONNECT) * draw)
         return replace(timers, leader_silence=self.election_timeout, election_in=min(timers.election_in, wait))
+
+    def on_contradiction(self, timers: TimerState) -> Expiry:
+        """Step down after a message that contradicts this server's state, because its sender may be a second leader."""
+        return Expiry(timers, (core.CheckQuorum(),))
 
     def on_step(
         self, timers: TimerState, before: core.ServerState, input: core.Input, after: core.ServerState, draw: float

@@ -20,6 +20,7 @@ OPTIONS: dict[str, tuple[Callable[[str], object], tuple[bytes, ...]]] = {
     "rule": (evaluated, (b"n // 2 + 1", b"max(1, (2*n) % 3) if n > 3 and not n == 5 else -n + 7")),
     "memory": (options.parse_memory, (b"500M", b"1.5GiB", b"2k")),
     "candidates": (lambda text: options.parse_candidates(text, ["s0", "s1"]), (b"2:s1,3:0",)),
+    "directed cut": (lambda text: options.parse_directed_cut(text, ["s0", "s1", "s2"]), (b"s0-s1,0>2,2->1",)),
     "cut": (lambda text: options.parse_cut(text, ["s0", "s1", "s2"]), (b"s0-s1,0-2",)),
     "weights": (options.parse_weights, (b"3,1,1,1",)),
 }

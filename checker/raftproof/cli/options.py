@@ -121,14 +121,34 @@ def parse_candidates(text: str | None, names: Sequence[str]) -> dict[int, int]:
 
 
 def parse_cut(text: str | None, names: Sequence[str]) -> tuple[tuple[int, int], ...]:
-    """Return pairs of server indexes. `names` lists the cluster's servers."""
+    """Return a pair of server indexes for each two-way cut. `names` lists the cluster's servers."""
     example = ",".join(f"{names[0]}-{other}" for other in names[1:3]) or "SERVER-SERVER"
     pairs = parse_list("--cut", text, r"(\w{1,9})\s*-\s*(\w{1,9})", example) if text else []
-    links = tuple((parse_server("--cut", one, names), parse_server("--cut", other, names)) for one, other in pairs)
-    for one, other in links:
-        if one == other:
-            raise UsageError(f"invalid --cut {names[one]}-{names[other]}: expected two different servers")
-    return links
+    return tuple(parse_link(one, "-", other, names) for one, other in pairs)
+
+
+def parse_directed_cut(text: str | None, names: Sequence[str]) -> frozenset[tuple[int, int]]:
+    """Return the links that lose all messages, as indexes of (sender, receiver). `names` lists the cluster's servers.
+
+    "0-2" cuts both directions. "1>0" and "1->0" cut only the messages from server 1 to server 0.
+    """
+    if text is None:
+        return frozenset()
+    example = "'0-2,1>0', in quotes because the shell treats > as a redirection"
+    links = set()
+    for one, sign, other in parse_list("--cut", text, r"(\w{1,9})\s*(->|>|-)\s*(\w{1,9})", example):
+        sender, receiver = parse_link(one, sign, other, names)
+        links.add((sender, receiver))
+        if sign == "-":
+            links.add((receiver, sender))
+    return frozenset(links)
+
+
+def parse_link(one: str, sign: str, other: str, names: Sequence[str]) -> tuple[int, int]:
+    sender, receiver = parse_server("--cut", one, names), parse_server("--cut", other, names)
+    if sender == receiver:
+        raise UsageError(f"invalid --cut {names[sender]}{sign}{names[receiver]}: expected two different servers")
+    return sender, receiver
 
 
 def parse_server(option: str, name: str, names: Sequence[str]) -> int:

@@ -25,6 +25,7 @@ from raftimpl.server.backend import NodeBackend
 from raftimpl.server.process import Build
 from raftimpl.steps import Steps
 from raftimpl.store.machine import StoreMachine
+from raftimpl.timers import Timers, TimerState
 from raftproof.errors import unknown_name
 from raftproof.raft.mutants import MUTANTS as CORE_MUTANTS
 from raftproof.raft.rules import split_name, variant_named
@@ -296,18 +297,17 @@ class MixesClusters(TcpTransport):
 # Bugs under lasting faults and in interrupted recoveries that this server once had
 
 
-class RestartsTimersAfterPause(Driver):
+class TimersRestartedByPause(Timers):
+    """The timers of `RestartsTimersAfterPause`."""
+
+    def after_pause(self, timers: TimerState, duration: float, draw: float) -> TimerState:
+        return self.reset_election(replace(timers, silences=()), draw)
+
+
+class RestartsTimersAfterPause(Raft):
     """A server restarts its timers after each pause of its process, so throttled followers never start an election."""
 
-    def __init__(self, *arguments: Any) -> None:
-        super().__init__(*arguments)
-        timers = self._timers
-
-        def restart_timers(seconds: float) -> None:
-            timers.reset_election()
-            timers._last_heard.clear()
-
-        timers._after_pause = restart_timers  # type: ignore[method-assign]
+    timers = TimersRestartedByPause
 
 
 class ResendsDamagedSnapshot(Driver):

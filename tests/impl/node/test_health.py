@@ -77,7 +77,7 @@ async def test_a_node_logs_why_it_stops(hosts: Hosts) -> None:
 async def test_the_status_tolerates_changes_by_the_loop_at_any_line(hosts: Hosts) -> None:
     a, _, _ = await hosts.begin()
     driver = a.node.driver
-    driver._timers._last_heard.clear()
+    timers = driver._timers._latest
 
     def propose_a_batch(*_: object) -> Any:
         driver._writes.proposed.append(ProposedBatch(0, (), b"", []))
@@ -90,4 +90,4 @@ async def test_the_status_tolerates_changes_by_the_loop_at_any_line(hosts: Hosts
     finally:
         sys.settrace(tracer)
     assert status.is_ready
-    assert not driver._timers._last_heard, "a write from another thread could break the loop's own iteration"
+    assert driver._timers._latest is timers, "a write from another thread could undo an update by the loop"

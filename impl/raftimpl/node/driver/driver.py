@@ -279,18 +279,17 @@ class Driver:
         return self._timers.has_answered(peer)
 
     def heard_from(self, sender: int) -> None:
-        self._timers.heard_from(sender)
+        self._timers.on_activity(sender)
 
     def disconnected(self, sender: int) -> None:
-        self._timers.disconnected(sender)
+        self._timers.on_disconnect(sender)
 
     def receive(self, sender: int, message: core.Message, clock: int = 0, replica: Replica | None = None) -> None:
         """Receive a message; `clock` is its sender's logical clock when it was sent.
 
         The snapshot of an InstallSnapshot message is already on disk; `replica` is its content, if already loaded.
         """
-        self._timers.on_received(sender, message)
-        self.enqueue(core.Receive(sender, message, self._timers.hears_leader), clock)
+        self.enqueue(self._timers.on_message(sender, message), clock)
         if replica is not None and isinstance(message, core.InstallSnapshot):
             self.applier.loaded_replicas[message.snapshot.content] = replica
 
@@ -450,9 +449,7 @@ class Driver:
         """Return an input with the news since it was queued: a transfer may have ended, or a leader has been heard."""
         if isinstance(input, core.HeartbeatTimeout):
             return core.HeartbeatTimeout(self.transport.snapshots_in_flight())
-        if isinstance(input, core.Receive) and isinstance(input.message, core.VoteRequest):
-            return replace(input, hears_leader=input.hears_leader or self._timers.hears_leader)
-        return input
+        return self._timers.after_queue(input) if isinstance(input, core.Receive) else input
 
     def _step(self, input: core.Input, clock: int = 0) -> None:
         """Pass an input to the core. Refusing a message equals losing it, which Raft allows."""
@@ -472,7 +469,7 @@ class Driver:
             if self.stops_at_contradictions or not isinstance(input, core.Receive):
                 raise
             self.transport.refuse(input.sender, str(error))
-            self.enqueue(core.CheckQuorum())  # step down: if the sender leads, there must not be two leaders
+            self._timers.on_contradiction()
             return
         self.state = with_shared_entries(step.state)
         for output in step.outputs:

@@ -92,7 +92,7 @@ class Disk(Protocol):
 
 
 class Receiver(Protocol):
-    """The part of a driver that its transport uses. `Driver` and its `LoopTimers` document the methods."""
+    """The part of a driver that its transport uses. `Driver` and `raftimpl.timers` document the methods."""
 
     timing: Timing
     new_machine: NewMachine

@@ -7,9 +7,9 @@ from contextlib import suppress
 from functools import cache, partial
 from itertools import product
 from random import Random
-from unittest.mock import Mock
 
 import pytest
+from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
@@ -17,6 +17,7 @@ from raftimpl.node import RequestFailedError
 from raftimpl.node.driver.timers import LoopTimers
 from raftimpl.node.limits import Limits
 from raftimpl.store.requests import Put
+from raftimpl.timers import Timers, TimerState
 from raftproof.prove.liveness import assumptions
 from raftproof.prove.liveness.argument import election, invariants, leadership, requests
 from raftproof.prove.liveness.laws import LAWS
@@ -79,10 +80,11 @@ async def follower_has_a_later_term(world: Nodes, recording: RecordedRun) -> Non
     await world.crash(leader.state.id)
     await recording.wait(1.1)
     world.heal()
-    now = asyncio.get_running_loop().time()
     for driver in world.up.values():
-        driver._timers._election_due = now + (1.9 if driver is stale else 0.2)
-        driver._timers._random = Mock(random=lambda: 0.1) if driver is not stale else driver.random
+        now, timers = driver._timers._present()
+        driver._timers._latest = now, replace(timers, election_in=1.9 if driver is stale else 0.2)
+        if driver is not stale:
+            driver._timers._draw = lambda: 0.1
     await recording.stabilize()
     await recording.wait(4)
 
@@ -185,10 +187,10 @@ def test_a_candidate_is_lucky_with_its_second_timeout() -> None:
 
 
 def test_a_timer_that_expires_too_early_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
-    def reset_to_half(timers: LoopTimers) -> None:
-        timers._election_due = timers._loop.time() + timers._random.uniform(0.4, 0.6)
+    def reset_to_half(_: Timers, timers: TimerState, draw: float) -> TimerState:
+        return replace(timers, election_in=0.4 + 0.2 * draw)
 
-    monkeypatch.setattr(LoopTimers, "reset_election", reset_to_half)
+    monkeypatch.setattr(Timers, "reset_election", reset_to_half)
     assert broken(recorded.__wrapped__(followers_fail, 1), assumptions.TIMERS.facts).keys() == {"resets_delay_timeouts"}
 
 

@@ -11,6 +11,7 @@ from raftimpl.core.raft import Raft
 from raftimpl.core.types import AppendEntries, AppendEntriesResponse, RequestVoteResponse, Role
 from raftimpl.node import RequestFailedError
 from raftimpl.node.changes import MemberChanges
+from raftimpl.node.driver.driver import Driver
 from raftimpl.node.errors import DiskError
 from raftimpl.node.limits import Limits
 from raftimpl.node.membership import removal
@@ -596,15 +597,19 @@ async def test_a_deposed_leader_waits_for_an_election_timeout() -> None:
         assert asyncio.get_running_loop().time() - deposed >= leader.timing.election_timeout
 
 
+def check_timers_late(driver: Driver, seconds: float) -> None:
+    then, timers = driver._timers._latest
+    driver._timers.stop()
+    driver._timers._latest = then - seconds, timers
+    driver._timers._check()
+
+
 @in_virtual_time
 async def test_a_delayed_leader_reads_responses_before_it_steps_down() -> None:
     async with nodes() as world:
         leader = await world.leader()
         term = leader.state.current_term
-        timers = leader._timers
-        timers._next_check -= 10
-        timers._last_heard = dict.fromkeys(timers._last_heard, -10.0)
-        timers._check()
+        check_timers_late(leader, 10)
         await asyncio.sleep(0.5)
         assert (leader.state.role, leader.state.current_term) == (Role.LEADER, term)
 
@@ -614,10 +619,7 @@ async def test_a_delayed_follower_reads_heartbeats_before_it_starts_an_election(
     async with nodes() as world:
         follower = await world.follower()
         await follower.write(Put(KEY))
-        timers = follower._timers
-        timers._next_check -= 10  # as if the check had been ten seconds late
-        timers._election_due -= 10
-        timers._check()
+        check_timers_late(follower, 10)
         await asyncio.sleep(0.5)
         assert follower.state.role is Role.FOLLOWER
 
