@@ -145,7 +145,8 @@ def test_every_mutant_of_the_driver_is_caught_somewhere() -> None:
 
 
 def test_mutants_of_the_driver_override_existing_methods() -> None:
-    for broken in DRIVER_MUTANTS.values():
+    for mutant in DRIVER_MUTANTS.values():
+        broken = getattr(mutant, "timers", mutant)
         for name, value in vars(broken).items():
             assert not callable(value) or any(hasattr(base, name) for base in broken.__mro__[1:]), (broken, name)
 
