@@ -1,5 +1,6 @@
 """Fits lines into the width of a terminal."""
 
+import re
 import textwrap
 from collections.abc import Iterable
 
@@ -7,14 +8,19 @@ MAX_COLUMNS = 100
 """Fixed, not the width of the terminal: output is pasted into issues and compared with documents."""
 
 
-def wrapped(text: str, first: str = "", rest: str | None = None) -> list[str]:
-    """Return text as lines. The first begins with `first`; the others with `rest`, or with as many spaces."""
+def wrapped(text: str, first: str = "", rest: str | None = None, columns: int = MAX_COLUMNS) -> list[str]:
+    """Return text as lines. The first begins with `first`; the others with `rest`, or with as many spaces.
+
+    An indented line of the text, which may be a list item with a dash, keeps its indentation when it is wrapped.
+    """
     rest = " " * len(first) if rest is None else rest
     lines: list[str] = []
     for paragraph in text.splitlines():
         prefix = rest if lines else first
+        indentation = re.match(r" {1,16}(- )?", paragraph)
+        hanging = rest + " " * (indentation.end() if indentation else 0)
         lines += textwrap.wrap(
-            paragraph, MAX_COLUMNS, initial_indent=prefix, subsequent_indent=rest, break_on_hyphens=False
+            paragraph, columns, initial_indent=prefix, subsequent_indent=hanging, break_on_hyphens=False
         )
     return lines
 

@@ -12,7 +12,7 @@ from raftproof.cli.check.suite import exploration_line
 from raftproof.cli.main import main
 from raftproof.oracle.steps import Message
 from raftproof.raft import MUTANTS, Bounds, raft_system
-from raftproof.raft.properties.liveness import MAX_ATTEMPTS, liveness_property
+from raftproof.raft.properties.liveness import liveness_property
 from raftproof.raft.suite import SUITE
 from raftproof.report.counterexample_file import narrated, recorded
 from raftproof.report.narration.raft import RaftNarrator
@@ -103,9 +103,10 @@ def test_a_liveness_violation_shows_the_attempts() -> None:
     mutant = MUTANTS["stickiness-blocks-transfer"]
     stuck = liveness_property(mutant.bounds, mutant.variant)
     text = unwrapped(describe(check(raft_system(mutant.bounds, mutant.variant), [stuck], mode="reference")))
-    tried = text.partition("never ends Tried")[2]
+    tried = text.partition("never ends")[2]
     assert tried.count("s0 has an election timeout") == 1
-    assert tried.count("over to s1; s0 has a heartbeat timeout") == MAX_ATTEMPTS
+    assert "refuses RequestVote from s1" in tried
+    assert "Changed rule: StickinessBlocksTransfer.ignores_candidate" in tried
     assert "client" not in tried, "reads and writes were tried too, but do not lead to this transfer"
 
 

@@ -9,6 +9,7 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import cache
 from itertools import combinations
+from typing import Any
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
@@ -20,8 +21,19 @@ from raftproof.engine.semantics import Semantics, Successor, describe
 from raftproof.flexible_quorums import flexible_quorums
 from raftproof.model import DEFER, FORBID, Deferral, Deliver, Prohibition, Property, Step, System, always
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.process import HearsLeader, ModelInput, ModelNode, RaftProcess, at_rest, has_majorities, members_in
+from raftproof.raft.process import (
+    HearsLeader,
+    ModelInput,
+    ModelNode,
+    RaftProcess,
+    at_rest,
+    core_input,
+    has_majorities,
+    members_in,
+)
+from raftproof.raft.properties.stuck_runs import TakenStep, explain_stuck_run
 from raftproof.raft.properties.views import entries_committed, log_of
+from raftproof.wording import listed
 from raftspec import properties
 
 MORE_TERMS = 2
@@ -48,6 +60,9 @@ MAX_SYNCHRONOUS_ROUNDS = 6
 
 MAX_SYNCHRONOUS_STEPS = 200
 """Steps after each of them; further messages are lost."""
+
+EXAMPLE_TURNS = 12
+"""Turns of each survivor in the run that illustrates a violation."""
 
 Nodes = tuple[ModelNode, ...]
 
@@ -226,6 +241,74 @@ class SynchronousContinuations:
         return tuple(nodes), False
 
 
+class ExampleRun:
+    """One fair run of the survivors, which illustrates a violation that the search has found.
+
+    The survivors take turns. A leader sends heartbeats and gets one write; a server without a live leader times out.
+    """
+
+    def __init__(self, situation: Situation, bounds: Bounds, rules: Raft) -> None:
+        self._process = RaftProcess(rules, bounds)
+        self._nodes = {node.server.id: node for node in situation if node is not FAILED}
+        self._terms_with_write: set[int] = set()
+        self.steps: list[TakenStep] = []
+
+    def commits_write(self) -> bool:
+        """Execute the run, and return whether it commits a new write."""
+        turns = list(self._nodes) * EXAMPLE_TURNS
+        return any(self._give(pid, input) for pid in turns for input in self._inputs(self._nodes[pid].server))
+
+    def _inputs(self, server: core.ServerState) -> Iterator[core.Input]:
+        leaders = {
+            pid: node.server.current_term for pid, node in self._nodes.items() if node.server.role is Role.LEADER
+        }
+        if server.id in leaders:
+            yield core.HeartbeatTimeout()
+            if server.current_term not in self._terms_with_write and self._nodes[server.id].server.role is Role.LEADER:
+                self._terms_with_write.add(server.current_term)
+                yield core.ClientRequest(NEW_WRITE)
+        elif (server.leader_id, server.current_term) not in leaders.items():
+            yield core.ElectionTimeout()
+
+    def _give(self, pid: int, input: core.Input) -> bool:
+        queue: deque[tuple[int, core.Input | Deliver]] = deque([(pid, input)])
+        for _ in range(MAX_SYNCHRONOUS_STEPS):
+            if not queue:
+                break
+            receiver, given = queue.popleft()
+            node = self._nodes[receiver]
+            try:
+                step: Any = self._process.step(node, given)
+            except Exception:  # the explanation shows the exception when it compares this step with Raft's
+                step = Step(node)
+            self._nodes[receiver] = step.state
+            lost = frozenset(to for to, _ in step.sends if to not in self._nodes)
+            result = core.Step(step.state.server, step.outputs)
+            self.steps.append(TakenStep(node.server, core_input(node, given), result, lost))
+            if reaches_goal(step):
+                return True
+            queue += [(to, Deliver(receiver, message)) for to, message in step.sends if to not in lost]
+        return False
+
+
+def explain_unavailability(stuck: Situation, bounds: Bounds, rules: Raft) -> str:
+    """Return which survivors cannot commit a write, followed by the explanation of one of their runs."""
+    names = listed([f"s{node.server.id}" for node in stuck if node is not FAILED])
+    summary = f"if all messages are lost now, {names} alone cannot commit a write in {more_terms(bounds)} more terms"
+    run = ExampleRun(stuck, bounds, rules)
+    is_only_slow = run.commits_write()
+    if is_only_slow:
+        summary += "\nThey do commit a write in the following run, which needs more terms or repeats the write."
+    lines = explain_stuck_run(
+        run.steps,
+        rules,
+        bounds.raft(),
+        is_random=False,
+        recovers=None if is_only_slow else lambda other: ExampleRun(stuck, bounds, other).commits_write(),
+    )
+    return "\n".join([summary, *lines])
+
+
 def reaches_goal(step: Step | None) -> bool:
     """Return whether a leader applies the new write in this step."""
     if step is None:
@@ -256,20 +339,23 @@ def availability_property(bounds: Bounds, variant: type[Raft] = Raft) -> Propert
         for example in by_logs[logs]:
             yield tuple([FAILED if each is FAILED else node for each, node in zip(example, nodes, strict=True)])
 
+    def is_available(nodes: Nodes, committed: core.Entries) -> bool:
+        try:
+            return not any(map(is_stuck, with_each_quorum(nodes, committed)))
+        except UnfinishedError:
+            return False
+
     def explain(nodes: Nodes, committed: core.Entries) -> str | None:
         try:
             stuck = next(filter(is_stuck, with_each_quorum(nodes, committed)), None)
         except UnfinishedError as error:
             return f"on the way to a new write, {error}"
-        if stuck is None:
-            return None
-        names = " and ".join(f"s{node.server.id}" for node in stuck if node is not FAILED)
-        return f"if all messages are lost now, {names} alone cannot commit a write in {more_terms(bounds)} more terms"
+        return None if stuck is None else explain_unavailability(stuck, bounds, bounds.raft(variant))
 
     source = properties.AVAILABILITY.description
     return always(
         AVAILABILITY,
-        lambda *state: explain(*state) is None,
+        is_available,
         "cluster",
         source=source,
         view=at_rest,

@@ -9,8 +9,9 @@ search supplies every starting state, and a simulation decides each.
 """
 
 from collections import deque
+from collections.abc import Callable
 from functools import cache, lru_cache
-from itertools import count, groupby
+from itertools import count
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -22,7 +23,17 @@ from raftproof.engine.semantics import describe
 from raftproof.model import Deliver, Property, always
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.process import ModelNode, RaftProcess, at_rest, changed, has_fixed_members, members_in, whole
+from raftproof.raft.process import (
+    ModelNode,
+    RaftProcess,
+    at_rest,
+    changed,
+    core_input,
+    has_fixed_members,
+    members_in,
+    whole,
+)
+from raftproof.raft.properties.stuck_runs import TakenStep, explain_stuck_run
 from raftproof.raft.rounds import MAX_TIMEOUTS
 from raftspec import properties
 
@@ -68,18 +79,29 @@ class StepResult(NamedTuple):
     deliveries: list[tuple[int, Deliver]]
     """The inputs that its messages cause, each with its receiver."""
     reads: list[AnsweredRead]
+    outputs: tuple[core.Output, ...]
 
 
 def liveness_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
     """Return the property that the cluster recovers from every state, once the network is synchronous."""
-    cluster = SynchronousCluster(bounds, variant)
+    rules = bounds.raft(variant)
+    cluster = SynchronousCluster(bounds, rules)
 
     def explain(nodes: Nodes, _: None) -> str | None:
-        recording = RecordingCluster(bounds, variant)
+        recording = RecordingCluster(bounds, rules)
         reason = recording.stuck_reason(nodes)
         if reason is None:
             return None
-        return f"if all messages are lost now, and none later, {reason}\n{recording.tried_text()}"
+        lines = explain_stuck_run(
+            recording.stuck_run(),
+            rules,
+            bounds.raft(),
+            is_random=False,
+            recovers=lambda other: SynchronousCluster(bounds, other).stuck_reason(nodes) is None,
+        )
+        is_initial = all(node.server == rules.start(node.server.id) for node in nodes)
+        network = "although no message is lost" if is_initial else "if all messages are lost now, and none later"
+        return "\n".join([f"{network}, {reason}", *lines])
 
     return always(
         LIVENESS,
@@ -98,17 +120,29 @@ def leader_of(nodes: Nodes) -> core.ServerState | None:
     return max(leaders, key=lambda server: server.current_term, default=None)
 
 
+def why_not_applied(server: core.ServerState, leader: core.ServerState) -> str:
+    """Return the first stage of replication that keeps a server from applying the leader's whole log."""
+    if leader.commit_index < leader.log.last_index:
+        return f"the leader s{leader.id} never commits its last entry"
+    if (server.log.last_index, server.log.last_term) != (leader.log.last_index, leader.log.last_term):
+        return f"s{server.id} never catches up with the log of the leader s{leader.id}"
+    if server.commit_index < leader.commit_index:
+        return f"s{server.id} never learns the commit index of the leader s{leader.id}"
+    return f"the state machine of s{server.id} never reflects the committed entries"
+
+
 class SynchronousCluster:
     """Runs a cluster on a synchronous network. Its methods raise StuckError.
 
     Behaviours from different states soon meet, so results are cached.
     """
 
-    def __init__(self, bounds: Bounds, variant: type[Raft]) -> None:
+    def __init__(self, bounds: Bounds, rules: Raft) -> None:
         self._bounds = bounds
-        self._process = RaftProcess(bounds.raft(variant), bounds)
-        self._has_fixed_members = has_fixed_members(variant)
+        self._process = RaftProcess(rules, bounds)
+        self._has_fixed_members = has_fixed_members(type(rules))
         self._step = cache(self._execute)
+        self._take: Callable[[ModelNode, Any, bool], StepResult] = self._step
         self._next_round = cache(self._run_round)
         self.serve_requests = cache(self._serve_requests)
 
@@ -123,13 +157,18 @@ class SynchronousCluster:
     def settle(self, nodes: Nodes) -> Quiet:
         """Let time pass until there is a leader, every member has caught up, and no read waits."""
         answered: frozenset[AnsweredRead] = frozenset()
-        for _ in range(MAX_HEARTBEATS):
+        halfway = nodes
+        for number in range(MAX_HEARTBEATS):
             after = self._next_round(nodes)
             if after is None:
                 return Quiet(nodes, answered)
             nodes = after.nodes
             answered |= after.answered
-        raise StuckError(self._missing(nodes))
+            if number == MAX_HEARTBEATS // 2:
+                halfway = nodes
+        if max(node.server.current_term for node in nodes) > max(node.server.current_term for node in halfway):
+            raise StuckError("no leader stays: one election follows another")
+        raise StuckError(self._missing(nodes) or f"the cluster needs {MAX_HEARTBEATS} rounds of heartbeats to recover")
 
     def _run_round(self, nodes: Nodes) -> Quiet | None:
         """Send heartbeats, or elect a leader. Return None if nothing is missing."""
@@ -167,9 +206,10 @@ class SynchronousCluster:
         for pid in sorted(members.members):
             server = nodes[pid].server
             if nodes[pid].applied != log:
-                return f"s{pid} never catches up with s{leader.id}, which has {LABELS.value(log)}"
+                return why_not_applied(server, leader)
             if (server.leader_id, server.current_term) != (leader.id, leader.current_term):
-                return f"s{pid} never learns that s{leader.id} leads term {leader.current_term}"
+                who = "it" if pid == leader.id else f"s{leader.id}"
+                return f"s{pid} never learns that {who} leads term {leader.current_term}"
             if server.pending_reads or server.confirmed_reads:
                 return f"a read waits at s{pid} forever"
         if members.outgoing:
@@ -208,7 +248,8 @@ class SynchronousCluster:
         for pid, command in commands.items():
             times = [entry.command for entry in after.nodes[pid].applied].count(command)
             if times != 1:
-                raise StuckError(f"a new write at s{pid} is applied {times} times")
+                outcome = f"applied {times} times" if times else "never applied"
+                raise StuckError(f"a new write at s{pid} is {outcome}")
 
     def _transfer(self, nodes: Nodes, target: int) -> None:
         first, _ = self._leader_and_members(nodes)
@@ -231,7 +272,7 @@ class SynchronousCluster:
             later_entries = nodes[leader].applied[applied:]
             if any(entry.configuration == changed(members, change) for entry in later_entries):
                 return nodes
-        raise StuckError(f"s{asked} {LABELS.input(core.ClientRequest(None, change))} in vain")
+        raise StuckError(f"s{asked} {LABELS.input(core.ClientRequest(None, change))}, which is never committed")
 
     def _request(self, nodes: Nodes, inputs: list[tuple[int, Any]]) -> Quiet:
         asked = self._give(nodes, inputs)
@@ -239,7 +280,9 @@ class SynchronousCluster:
             settled = self.settle(asked.nodes)
         except StuckError as error:
             pid, input = inputs[-1]
-            raise StuckError(f"{error} (after s{pid} {LABELS.input(input)})") from None
+            kind = "read" if isinstance(input, core.ReadRequest) else "write"
+            request = f"s{pid} {LABELS.input(input)}" if len(inputs) == 1 else f"a new {kind} at each member"
+            raise StuckError(f"{error} (after {request})") from None
         return Quiet(settled.nodes, asked.answered | settled.answered)
 
     def _leader_and_members(self, settled: Nodes) -> tuple[int, core.Configuration]:
@@ -258,12 +301,12 @@ class SynchronousCluster:
         for _ in range(MAX_DELIVERIES):
             pid, input = queue.popleft()
             if 0 <= pid < len(now):
-                now[pid], deliveries, reads = self._step(now[pid], input, hears_leader)
+                now[pid], deliveries, reads, _ = self._take(now[pid], input, hears_leader)
                 queue += deliveries
                 answered.update(reads)
             if not queue:
                 return Quiet(tuple(now), frozenset(answered))
-        raise StuckError(f"the servers answer each other without end: s{pid} {LABELS.input(input)}")
+        raise StuckError("the servers answer each other without end")
 
     def _execute(self, node: ModelNode, input: Any, hears_leader: bool) -> StepResult:
         pid = node.server.id
@@ -275,44 +318,45 @@ class SynchronousCluster:
             raise StuckError(f"s{pid} {LABELS.input(input)}, and raises {describe(error)}") from None
         deliveries = [(to, Deliver(pid, message)) for to, message in step.sends]
         reads = [AnsweredRead(pid, output.request_id) for output in step.outputs if isinstance(output, core.ReadReady)]
-        return StepResult(step.state, deliveries, reads)
+        return StepResult(step.state, deliveries, reads, step.outputs)
 
 
 class Round(NamedTuple):
-    """Inputs in words, and the cluster before them and after all their messages; None if it got stuck on the way."""
+    """The steps that some inputs cause, and the cluster before and after them; None if it got stuck on the way."""
 
     before: Nodes
-    text: str
+    steps: list[TakenStep]
     after: Nodes | None = None
 
 
 class RecordingCluster(SynchronousCluster):
-    """Remembers its inputs, to explain a violation. It is too slow for the search."""
+    """Remembers its steps, to explain a violation. It is too slow for the search."""
 
-    def __init__(self, bounds: Bounds, variant: type[Raft]) -> None:
-        super().__init__(bounds, variant)
+    def __init__(self, bounds: Bounds, rules: Raft) -> None:
+        super().__init__(bounds, rules)
         self._next_round = lru_cache(maxsize=0)(self._run_round)  # a cached round would not be recorded
+        self._take = self._record
         self._rounds: list[Round] = []
 
     def _give(self, nodes: Nodes, inputs: list[tuple[int, Any]]) -> Quiet:
-        if len(inputs) > 1 and isinstance(inputs[0][1], core.HeartbeatTimeout):
-            text = "a round of heartbeats"
-        else:
-            text = " and ".join(f"s{pid} {LABELS.input(input)}" for pid, input in inputs)
-        self._rounds.append(Round(nodes, text))
+        self._rounds.append(Round(nodes, []))
         quiet = super()._give(nodes, inputs)
-        self._rounds[-1] = Round(nodes, text, quiet.nodes)
+        self._rounds[-1] = self._rounds[-1]._replace(after=quiet.nodes)
         return quiet
 
-    def tried_text(self) -> str:
-        """Return the rounds that lead to the last one. The others tried other requests from the same state."""
+    def _record(self, node: ModelNode, input: Any, hears_leader: bool) -> StepResult:
+        steps = self._rounds[-1].steps
+        given = core_input(replace(node, hears_leader=hears_leader), input)
+        steps.append(TakenStep(node.server, given, core.Step(node.server)))  # this remains if the step raises
+        result = self._step(node, input, hears_leader)
+        steps[-1] = TakenStep(node.server, given, core.Step(result.node.server, result.outputs))
+        return result
+
+    def stuck_run(self) -> list[TakenStep]:
+        """Return the steps that lead to the last round. The other rounds tried other requests from the same state."""
         path = self._rounds[-1:]
         for earlier in reversed(self._rounds[:-1]):
             start = path[0].before
             if earlier.after and earlier.after == start[: len(earlier.after)]:  # a new server may have joined since
                 path.insert(0, earlier)
-        texts = []
-        for text, same in groupby(each.text for each in path):
-            times = len(list(same))
-            texts.append(text if times == 1 else f"{text} ({times} times)")
-        return f"Tried, each with all messages that follow: {'; '.join(texts)}."
+        return [step for taken in path for step in taken.steps]
