@@ -72,15 +72,15 @@ def explain_stuck_run(
         return ["Nothing happens: no server has an election timeout or sends a message."]
     find_loop = recurring_episodes if is_random else periodic_episodes
     ending = endless_exchange(episodes) or find_loop(episodes) or explainer.last_episode(episodes)
-    lines = ["The run begins like this (without its messages):"] if ending.start else []
-    lines += summary_lines(episodes[: ending.start])
+    shown = [step for _, episode in ending.episodes for step in episode]
+    lines = ["The run begins like this:"] if ending.start else []
+    lines += explainer.beginning_lines(episodes[: ending.start], shown)
     lines.append(ending.title)
     for prefix, episode in ending.episodes:
         lines += explainer.episode_lines(prefix, episode)
     lines.append("When the run is stopped:")
     final = {step.before.id: step.result.state for step in steps}
     lines += [f"  s{pid} is {state_text(final[pid])}" for pid in sorted(final)]
-    shown = [step for _, episode in ending.episodes for step in episode]
     return [*lines, *explainer.rule_lines([*shown, *reversed(steps)], recovers)]
 
 
@@ -215,6 +215,15 @@ class RunExplainer:
         _, final = next(groupby(reversed(range(len(episodes))), lambda position: type(episodes[position][0].input)))
         position = max(final, key=lambda position: any(map(self._effect, episodes[position])))
         return Ending(position, "The run ends without a loop, after these steps:", [("", episodes[position])])
+
+    def beginning_lines(self, episodes: Sequence[Episode], loop: Iterable[TakenStep]) -> list[str]:
+        """Summarise the way into the loop. If no change affects the loop, show the last affected episode in full."""
+        affected = [position for position, episode in enumerate(episodes) if any(map(self._effect, episode))]
+        if not affected or any(map(self._effect, loop)):
+            return summary_lines(episodes)
+        last = affected[-1]
+        details = self.episode_lines("", episodes[last])
+        return [*summary_lines(episodes[:last]), *details, *summary_lines(episodes[last + 1 :])]
 
     def episode_lines(self, prefix: str, episode: Episode) -> Iterator[str]:
         """Yield the steps of an episode. A long episode keeps its first step, changed steps and refusals."""
