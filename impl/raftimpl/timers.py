@@ -25,6 +25,9 @@ The leader has most likely crashed. If not, it connects again at once. Timeouts 
 ones at worst cause an unnecessary election.
 """
 
+MAX_GRACE_HEARTBEATS = 3
+"""The longest grace period after a pause, in heartbeat intervals. The shortest is one interval."""
+
 LEADERLESS_ELECTION_TIMEOUTS = 3
 """Time without a leader after which a server stops trusting its membership view. An ordinary election ends sooner."""
 
@@ -39,7 +42,7 @@ class TimerState(core.Value, frozen=True):
     """
 
     election_in: float
-    """Time until the election timeout. A leader has no election timer."""
+    """Time until the election timeout. For a leader, this is only the rest of its grace period after a pause."""
     leader_silence: float
     """Time since the last message from the leader arrived."""
     check_in: float = 0
@@ -48,6 +51,8 @@ class TimerState(core.Value, frozen=True):
     """A leader's peers in the order of their ids, each with the time since its last answer."""
     has_lost_quorum: bool = False
     """Whether this leader was told to step down. The core does so in its next round, which a hanging disk delays."""
+    has_had_grace: bool = False
+    """Whether a pause has already extended the current timeout."""
     leaderless_for: float = 0
     """Time without a leader, not counting pauses. It never affects the inputs of the core."""
 
@@ -86,27 +91,32 @@ class Timers:
     def check(self, timers: TimerState, state: core.ServerState, draw: float) -> Expiry:
         """Fire the timers that have run out, and set `check_in`. A much delayed check reveals a pause."""
         if -timers.check_in > self.election_timeout / 2:
+            # Without a leader to wait for, half of the servers forgo their grace period. Otherwise, servers that pause
+            # together would also campaign together whenever their grace periods end within the next pause.
+            if state.leader_id is None and timers.election_in <= 0 and draw < 1 / 2:
+                timers = replace(timers, has_had_grace=True)
             timers = self.after_pause(timers, -timers.check_in, draw)
         timers, inputs = self.check_leader(timers, state) if leads(state) else self.check_election(timers, draw)
         leaderless_for = 0 if self.hears_leader(timers, state) else timers.leaderless_for + timers.check_in
-        return Expiry(replace(timers, leaderless_for=leaderless_for), inputs)
+        longest = (LEADERLESS_ELECTION_TIMEOUTS + 1) * self.election_timeout
+        return Expiry(replace(timers, leaderless_for=min(leaderless_for, longest)), inputs)
 
     def after_pause(self, timers: TimerState, duration: float, draw: float) -> TimerState:
-        """Postpone each deadline by the length of this process's own pause, during which it could not read messages.
+        """Grant a short grace period after this process's own pause, in which it can read the waiting messages.
 
-        Restarting the timers instead would keep a process that pauses regularly from ever reaching a timeout.
+        Each timeout is extended only once, so that it also expires in a process that pauses regularly. The length is
+        random, because servers that wake together would split the vote. docs/design/server.md compares other rules.
         """
-        return replace(
-            timers,
-            election_in=min(timers.election_in + duration, 2 * self.election_timeout),
-            silences=tuple((peer, max(silence - duration, 0)) for peer, silence in timers.silences),
-        )
+        grace = self.heartbeat_interval * (1 + (MAX_GRACE_HEARTBEATS - 1) * draw)
+        if timers.has_had_grace or timers.election_in >= grace:
+            return timers
+        return replace(timers, election_in=grace, has_had_grace=True)
 
     # Election timeouts (section 5.2)
 
     def reset_election(self, timers: TimerState, draw: float) -> TimerState:
         """Start a new election timeout of a random length, so that split votes are rare (section 5.2)."""
-        return replace(timers, election_in=self.election_timeout + self.election_timeout * draw)
+        return replace(timers, election_in=self.election_timeout + self.election_timeout * draw, has_had_grace=False)
 
     def check_election(self, timers: TimerState, draw: float) -> Expiry:
         """Fire the election timeout if it has run out (Figure 2, Followers and Candidates)."""
@@ -122,10 +132,13 @@ class Timers:
         longest = MAX_SILENCE_ELECTION_TIMEOUTS * self.election_timeout + self.heartbeat_interval
         known = dict.fromkeys(self.raft.peers(state), 0.0) | dict(timers.silences)
         silences = tuple((peer, min(known[peer], longest)) for peer in sorted(known))
-        timers = replace(timers, election_in=0, check_in=self.heartbeat_interval, silences=silences)
+        timers = replace(timers, check_in=self.heartbeat_interval, silences=silences)
         if self.has_quorum(timers, state):
+            return Expiry(replace(timers, election_in=0, has_had_grace=False), (core.HeartbeatTimeout(),))
+        if timers.has_had_grace and timers.election_in > 0:
             return Expiry(timers, (core.HeartbeatTimeout(),))
-        return Expiry(replace(timers, has_lost_quorum=True), (core.HeartbeatTimeout(), core.CheckQuorum()))
+        timers = replace(timers, election_in=0, has_lost_quorum=True)
+        return Expiry(timers, (core.HeartbeatTimeout(), core.CheckQuorum()))
 
     def has_quorum(self, timers: TimerState, state: core.ServerState) -> bool:
         """Whether a quorum has answered this leader within an election timeout (thesis 6.2)."""
