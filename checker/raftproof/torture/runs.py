@@ -5,9 +5,10 @@ faults and the clients' requests, not the result: the timing of processes is ran
 """
 
 import asyncio
+import shlex
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Awaitable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import chain, islice
@@ -30,17 +31,19 @@ from raftproof.torture.checks import (
     poll_until_gone,
     store_violations,
 )
+from raftproof.torture.lasting_cuts import cut_text, find_outage, leaves_connected_majority
 from raftproof.torture.library import rounds
 from raftproof.torture.mutants import ServerMutant
-from raftproof.torture.nemesis import Fault, schedule
+from raftproof.torture.nemesis import Fault, Link, schedule
 from raftproof.torture.processes.cluster import RealCluster
 from raftproof.torture.processes.faults import FAULT_KINDS as REAL_FAULT_KINDS
 from raftproof.torture.requests import get_all
 from raftproof.torture.simulated import virtual_time
 from raftproof.torture.simulated.cluster import VirtualCluster
+from raftproof.torture.simulated.faults import BASIC_FAULT_KINDS
 from raftproof.torture.simulated.faults import FAULT_KINDS as SIMULATED_FAULT_KINDS
 from raftproof.torture.simulated.operators import SPARES
-from raftproof.torture.simulated.server import logging_to
+from raftproof.torture.simulated.server import NAMES, logging_to
 from raftproof.torture.trace_merge import count_events, merge_traces
 from raftproof.torture.workload import HistoryRecorder, WorkloadClient
 from raftproof.verdict import Verdict
@@ -62,6 +65,9 @@ MAX_STEPS_PER_SERVER = 1_000_000
 
 REAL_SECONDS_PER_FAULT = 2.0
 
+STEADY_UNDER_CUT = "runs with steady writes under the given cut"
+"""A key of `TortureRun.counts`."""
+
 LOAD_PAUSE_S = 0.03
 """Between the writes under which members must catch up. A simulated log is then compacted about once a second."""
 
@@ -77,6 +83,8 @@ class TorturePlan:
     """The duration of a run with real processes; None for a simulated run."""
     faults: int | None = None
     """Limits a simulated run to the first faults of its schedule. It changes no other random choice."""
+    cut: frozenset[Link] = frozenset()
+    """Links that stay cut during all other faults. The members then never change, so that the topology is fixed."""
 
     @property
     def random_seed(self) -> str:
@@ -87,10 +95,11 @@ class TorturePlan:
     def schedule(self) -> tuple[Fault, ...]:
         if self.seconds is None:
             servers = self.servers + SPARES
-            whole = schedule(self.random_seed, servers, VIRTUAL_SECONDS, FAULTS_PER_SIMULATION, SIMULATED_FAULT_KINDS)
-            return whole[: self.faults]
+            kinds = BASIC_FAULT_KINDS if self.cut else SIMULATED_FAULT_KINDS
+            return schedule(self.random_seed, servers, VIRTUAL_SECONDS, FAULTS_PER_SIMULATION, kinds)[: self.faults]
         faults = max(1, int(self.seconds / REAL_SECONDS_PER_FAULT))
-        return schedule(self.random_seed, self.servers, self.seconds, faults, REAL_FAULT_KINDS)
+        real_kinds = {name: kind for name, kind in REAL_FAULT_KINDS.items() if not (self.cut and name == "replacement")}
+        return schedule(self.random_seed, self.servers, self.seconds, faults, real_kinds)
 
     @property
     def build(self) -> Build:
@@ -101,6 +110,8 @@ class TorturePlan:
         """The command that repeats the run."""
         seed = ["--seed", str(self.seed)]
         cluster = ["--servers", str(self.servers)]
+        if self.cut:
+            cluster += ["--cut", cut_text(self.cut, NAMES)]
         if self.mutant:
             cluster += variant_options(self.mutant.name)
         if self.seconds is not None:
@@ -235,16 +246,19 @@ async def run_cluster(plan: TorturePlan, directory: Path) -> TortureRun:
 
     try:
         await cluster.begin()
+        cluster.set_lasting_cut(plan.cut)
         end = loop.time() + (plan.seconds or VIRTUAL_SECONDS)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(cluster.inject_faults(faults))
             for number in range(CLIENTS):
                 tasks.create_task(client(number).run(end))
+        if plan.cut:
+            await check_and_end_cut(cluster, plan.cut, client)
         violations = [violation async for violation in recovery_violations(cluster, client(FINAL_CLIENT))]
     finally:
         replicas = await cluster.end()
     parts = [trace.splitlines(keepends=True) for trace in cluster.traces()]
-    trace = list(merge_traces(parts, cluster.names[: plan.servers], " ".join(plan.command)))
+    trace = list(merge_traces(parts, cluster.names[: plan.servers], shlex.join(plan.command)))
     cluster.counts.update(count_events(trace))
     (directory / HISTORY_FILE).write_bytes(b"".join(history.lines))
     (directory / TRACE_FILE).write_bytes(b"".join(trace))
@@ -260,6 +274,22 @@ async def run_cluster(plan: TorturePlan, directory: Path) -> TortureRun:
         faults=Counter(fault.kind for fault in faults),
         counts=cluster.counts,
     )
+
+
+async def check_and_end_cut(
+    cluster: VirtualCluster | RealCluster, cut: frozenset[Link], new_client: Callable[[int], WorkloadClient]
+) -> None:
+    """End all faults except the cut, and check that writes continue. Then heal the cut for the final checks."""
+    if isinstance(cluster, RealCluster):
+        await cluster.heal()
+    else:
+        cluster.end_faults()
+    clients = [new_client(CLIENTS + server) for server in range(cluster.servers)]
+    problem = await find_outage(lambda at: clients[at].fails_to_write(at), cluster.servers, cluster.election_timeout_s)
+    cluster.counts[STEADY_UNDER_CUT] += not problem
+    if problem and leaves_connected_majority(cut, cluster.servers):
+        cluster.report("lasting cuts", f"while the cut {cut_text(cut, NAMES)} lasts, {problem}")
+    cluster.set_lasting_cut(())
 
 
 async def heal_under_load(cluster: VirtualCluster, client: WorkloadClient) -> list[str]:

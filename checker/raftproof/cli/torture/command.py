@@ -25,6 +25,7 @@ RUNS = o.OptionGroup("Runs")
 SIMULATED = CLUSTER.flag("Use virtual time, disks and network: a cluster is one process.", "--simulated")
 RULES = CLUSTER.option("MODULE:CLASS", "Use your subclass of Raft, such as my_rules:MyRaft.")
 MUTANT = CLUSTER.option("NAME", "Use a server with a known bug; `--mutant list` lists them.")
+CUT = CLUSTER.option("LINKS", "Links that stay cut, such as '0-2,1>0'. With 1>0, the messages from s1 to s0 are lost.")
 SECONDS = RUNS.option("SECONDS", "Duration of the faults in a run. With --simulated: start no new run after this time.")
 SEED = RUNS.option("N", "Seed of the first run; later runs count up. [default: a new one]")
 RUN_COUNT = RUNS.option("N", "Number of runs. [default: 1; with --simulated, as many as fit in the time]")
@@ -37,6 +38,7 @@ def torture(
     simulated: Annotated[bool, SIMULATED] = False,
     rules: Annotated[str | None, RULES] = None,
     mutant: Annotated[str | None, MUTANT] = None,
+    cut: Annotated[str | None, CUT] = None,
     seconds: Annotated[float, SECONDS] = 60.0,
     seed: Annotated[int | None, SEED] = None,
     runs: Annotated[int | None, RUN_COUNT] = None,
@@ -72,6 +74,7 @@ def torture(
       raftproof torture --seconds 60 --seed 1
       raftproof torture --simulated --seed 1 --runs 100
       raftproof torture --simulated --seconds 600 --servers 5
+      raftproof torture --simulated --cut '0-2,1>0' --runs 5
       raftproof torture --simulated --mutant sends-before-sync --seed 1
     """
     o.require_range("--servers", servers, 1, MAX_SERVERS)
@@ -81,6 +84,7 @@ def torture(
         raise UsageError(f"invalid --seconds {seconds:g}: expected a number above 0")
     if not simulated and (ray or workers is not None):  # clusters of real processes would disturb each other's timing
         raise UsageError(f"{'--ray' if ray else '--workers'} needs --simulated")
+    links = o.parse_directed_cut(cut, [f"s{server}" for server in range(servers)])
     require_writable(json)
     require_directory(keep, "--keep")
     with o.importing_server():
@@ -94,7 +98,7 @@ def torture(
         return SUCCESS
     variant = variant_name(mutant, rules)
     broken = mutant_named(variant) if variant else None
-    plan = TorturePlan(o.seed_or_random(seed), servers, broken, None if simulated else seconds, faults)
+    plan = TorturePlan(o.seed_or_random(seed), servers, broken, None if simulated else seconds, faults, links)
     if not simulated:
         runs = runs or 1
         signal.signal(signal.SIGTERM, signal.default_int_handler)  # as Ctrl-C, so that no server outlives this process

@@ -7,8 +7,10 @@ from typing import Any
 
 from raftproof.raft.rules import variant_text
 from raftproof.torture.checks import HISTORY_FILE, TRACE_FILE
+from raftproof.torture.lasting_cuts import cut_text, leaves_connected_majority
 from raftproof.torture.mutants import MUTANTS
-from raftproof.torture.runs import TorturePlan, TortureRun, verdict_of_runs
+from raftproof.torture.runs import STEADY_UNDER_CUT, TorturePlan, TortureRun, verdict_of_runs
+from raftproof.torture.simulated.server import NAMES
 from raftproof.wording import counted
 
 CHECKS = (
@@ -17,6 +19,7 @@ CHECKS = (
     "every acknowledged write is in the store at the end, at the revision of its response; none is repeated",
     "every read, also a serializable one, returned the data of the revision in its response",
     "after the last fault: writes succeed on all servers, leases expire, all servers have equal stores",
+    "writes continue while links stay cut, if a quorum is fully connected (simulated runs, and with --cut)",
     "watches: every change of the server's store arrives once, in order (simulated runs only)",
     "listed voters and answered changes are committed; restarts do not go back (simulated runs only)",
     "any majority of the voters, left alone, writes and has all acknowledged writes (simulated runs only)",
@@ -36,6 +39,8 @@ def mutant_list() -> str:
 
 def cluster_text(plan: TorturePlan) -> str:
     kind = "simulated" if plan.seconds is None else "real processes"
+    if plan.cut:
+        kind += f", cut {cut_text(plan.cut, NAMES)}"
     return f"{counted(plan.servers, 'server')}, {kind}{variant_text(plan.mutant.name if plan.mutant else None)}"
 
 
@@ -48,10 +53,20 @@ def totals(runs: Sequence[TortureRun]) -> dict[str, Counter[str]]:
     }
 
 
+def cut_summary(plan: TorturePlan, runs: Sequence[TortureRun]) -> str:
+    steady = sum(run.counts[STEADY_UNDER_CUT] for run in runs)
+    summary = f"while the cut lasted, writes resumed and continued in {steady} of {counted(len(runs), 'run')}"
+    if leaves_connected_majority(plan.cut, plan.servers):
+        return summary
+    return f"{summary}; this was not required, because no majority is fully connected"
+
+
 def torture_text(plan: TorturePlan, runs: Sequence[TortureRun], seconds: float) -> str:
     """Return the report of a series of runs that began with this plan. The first line is the verdict."""
     count = "1 run" if len(runs) == 1 else f"{len(runs)} runs"
     lines = [f"{verdict_of_runs(runs).upper()}: {cluster_text(plan)}, {count} ({seconds:.0f} s)"]
+    if plan.cut:
+        lines.append(cut_summary(plan, runs))
     for title, counter in totals(runs).items():
         listed = ", ".join(f"{name} {number:,}" for name, number in sorted(counter.items()))
         lines.append(f"{title}: {listed or 'none'}")
@@ -85,6 +100,7 @@ def torture_document(plan: TorturePlan, runs: Sequence[TortureRun], seconds: flo
         "what": cluster_text(plan),
         "seconds": round(seconds, 1),
         **totals(runs),
+        **({"cut": cut_summary(plan, runs)} if plan.cut else {}),
         "judges": list(CHECKS),
         "runs": [run_document(run) for run in runs],
     }

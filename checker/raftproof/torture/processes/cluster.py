@@ -10,7 +10,7 @@ import signal
 import subprocess
 import sys
 from collections import Counter
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import asynccontextmanager, suppress
 from itertools import permutations
 from pathlib import Path
@@ -51,6 +51,7 @@ class SyncedLog(NamedTuple):
 class RealCluster(GatewayClient):
     """Servers 0, 1, ..., each a process or down."""
 
+    election_timeout_s = ELECTION_TIMEOUT_MS / 1000
     max_pause_s = 0.1
     request_timeout_s = 4.0
     recovery_timeout_s = 60.0
@@ -291,6 +292,10 @@ class RealCluster(GatewayClient):
         self.counts["replaced servers"] += 1
 
     # Faults
+
+    def set_lasting_cut(self, cut: Collection[Link]) -> None:
+        for link, proxy in self.proxies.items():
+            proxy.has_lasting_cut = link in cut
 
     def proxies_of(self, fault: Fault) -> list[Proxy]:
         return [self.proxies[link] for link in fault.links(self.servers) if link in self.proxies]

@@ -16,6 +16,8 @@ class Proxy:
         """The port on which it listens, once started."""
         self.is_blocked = False
         """Hold back all data, without closing connections."""
+        self.has_lasting_cut = False
+        """Like `is_blocked`, but neither `heal` nor the end of a fault resets it."""
         self.delay_s = 0.0
         """The delay of each chunk of data."""
         self.bytes_per_s = 0
@@ -82,5 +84,5 @@ class Proxy:
             await writer.drain()
 
     async def _wait_while_blocked(self) -> None:
-        while self.is_blocked:
+        while self.is_blocked or self.has_lasting_cut:
             await asyncio.sleep(POLL_INTERVAL_S)

@@ -18,7 +18,7 @@ from raftimpl.server.process import Build, StartedServer
 from raftimpl.store.errors import RequestError
 from raftimpl.store.requests import Range, Write
 from raftproof.torture.checks import poll_until_gone
-from raftproof.torture.nemesis import Fault, FaultKinds
+from raftproof.torture.nemesis import Fault, FaultKinds, Link
 from raftproof.torture.simulated.base_cluster import SimulatedCluster
 from raftproof.torture.simulated.disasters import Backup, ClusterImage, DisasterChecks, cluster_image
 from raftproof.torture.simulated.limits import LIMITS, draw_file_sizes, draw_limits
@@ -26,8 +26,10 @@ from raftproof.torture.simulated.network import VirtualNetwork
 from raftproof.torture.simulated.outcomes import AbandonedWrites, ProposalRecorder
 from raftproof.torture.simulated.server import (
     NAMES,
+    TIMING,
     VirtualHost,
     VirtualServer,
+    host_links,
     initial_member_options,
     simulated_build,
 )
@@ -63,6 +65,7 @@ class StoredChange(NamedTuple):
 class VirtualCluster(SimulatedCluster):
     """The servers of a run. Clients and faults name them by their position in `active`, which operators change."""
 
+    election_timeout_s = TIMING.election_timeout
     max_pause_s = 0.2
     request_timeout_s = 2.0
     recovery_timeout_s = 10.0
@@ -288,6 +291,9 @@ class VirtualCluster(SimulatedCluster):
         return await host.call(lambda api: read(api, request) if isinstance(request, Range) else write(api, request))
 
     # Faults
+
+    def set_lasting_cut(self, cut: Collection[Link]) -> None:
+        self.network.lasting_cut = host_links(self.active, cut)
 
     async def inject_faults(self, faults: Sequence[Fault]) -> None:
         """Start faults at their times."""

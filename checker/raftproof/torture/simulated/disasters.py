@@ -28,12 +28,16 @@ from raftimpl.store.requests import Put
 from raftimpl.store.store import Store
 from raftproof.raft.process import has_majorities
 from raftproof.torture.checks import POLL_INTERVAL_S, TortureViolation, missing_writes
+from raftproof.torture.lasting_cuts import cut_text, draw_cut, find_outage
 from raftproof.torture.simulated.file_system import Inode, MemoryFileSystem
 from raftproof.torture.simulated.network import VirtualNetwork
-from raftproof.torture.simulated.server import NAMES, VirtualServer, initial_member_options, moved
+from raftproof.torture.simulated.server import NAMES, TIMING, VirtualServer, host_links, initial_member_options, moved
 from raftproof.torture.workload import CompletedOperation, RefusedError, UnknownOutcomeError
 
 WRITE_TIMEOUT_S = 15.0
+
+LASTING_CUTS = 3
+"""Random cuts in a row. Each begins with the stale logs and the raised terms that the previous one has left."""
 
 ELECTION_WAIT_S = 3.0
 """Time for an election after the first failure of a leader. Without one, there is no second failure."""
@@ -103,7 +107,7 @@ async def save_snapshot(backend: NodeBackend) -> bytes:
 
 
 class DisasterChecks:
-    """Starts servers from images, on a network without faults. Each check returns a problem, or ""."""
+    """Starts servers from images, on a network of their own. Each check returns a problem, or ""."""
 
     def __init__(self, seed: str, build: Build, counts: Counter[str]) -> None:
         self._random = Random(f"{seed}/disasters")
@@ -124,13 +128,16 @@ class DisasterChecks:
             "lost majority": await self._survivor(images[-1]),
             "empty directories": await self._wiped_majority(images[-1]),
             "backups": await self._restore(backups),
+            "lasting cuts": await self._lasting_cuts(images[-1]),
         }
         return [TortureViolation(check, problem) for check, problem in problems.items() if problem]
 
     @asynccontextmanager
-    async def _running(self, title: str, images: Iterable[ServerImage | None]) -> AsyncIterator[list[VirtualServer]]:
+    async def _running(
+        self, title: str, images: Iterable[ServerImage | None], network: VirtualNetwork | None = None
+    ) -> AsyncIterator[list[VirtualServer]]:
         logger.warning(f"disaster: {title}")
-        network = VirtualNetwork(self._random)
+        network = network or VirtualNetwork(self._random)
         servers = []
         for image in filter(None, images):
             server = VirtualServer(image.options, self._build, network, str(self._random.random()))
@@ -186,6 +193,31 @@ class DisasterChecks:
             return ""
         self._counts[f"{counted_as} left alone"] += 1
         return await writes_and_has(servers, image.acknowledged)
+
+    async def _lasting_cuts(self, image: ClusterImage) -> str:
+        """Links of a working cluster stay cut, except those within one quorum. Writes must continue."""
+        members = {number: each for number, each in sorted((image.voters | image.learners).items()) if each}
+        numbers = list(members)
+        quorums = [list(map(numbers.index, group)) for group in smallest_quorums(image) if set(group) < members.keys()]
+        if not quorums:
+            return ""
+        network = VirtualNetwork(self._random)
+        async with self._running("lasting cuts", members.values(), network) as servers:
+            if problem := await writes_and_has(servers, ()):
+                return f"before any link is cut, {problem}"
+            for _ in range(LASTING_CUTS):
+                leaders = {at for at, server in enumerate(servers) if server.latest and server.latest.driver.is_leader}
+                # Cuts at the leader are the harder ones, so the quorums without it count three times.
+                quorum = self._random.choice(quorums + 2 * list(filter(leaders.isdisjoint, quorums)))
+                cut = draw_cut(self._random, len(servers), quorum)
+                text = cut_text(cut, [server.name for server in servers])
+                logger.warning("fault: lasting cut", links=text)
+                network.lasting_cut = host_links(servers, cut)
+                self._counts["random lasting cuts"] += 1
+                problem = await find_outage(partial(fails_to_write, servers), len(servers), TIMING.election_timeout)
+                if problem:
+                    return f"while the cut {text} lasts, {problem}"
+        return ""
 
     async def _survivor(self, image: ClusterImage) -> str:
         """A voter that had all writes gives no stale backup, and has them all after --force-new-cluster."""
@@ -287,6 +319,13 @@ def lacks_next_majority(servers: Sequence[VirtualServer], listed_index: int) -> 
         if number not in latest.learners:
             break
     return False
+
+
+async def fails_to_write(servers: Sequence[VirtualServer], position: int) -> bool:
+    with suppress(RefusedError, UnknownOutcomeError):
+        await servers[position].call(lambda backend: backend.write(Put(b"during the cut")))
+        return False
+    return True
 
 
 async def writes_and_has(servers: Sequence[VirtualServer], acknowledged: Sequence[CompletedOperation]) -> str:

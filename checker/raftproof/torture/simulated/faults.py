@@ -19,7 +19,7 @@ from raftproof.torture.simulated.disk import MAX_SYNC_S, SYNC_CALLS
 from raftproof.torture.simulated.file_system import error
 from raftproof.torture.simulated.foreign import foreign_server
 from raftproof.torture.simulated.network import JITTER_S
-from raftproof.torture.simulated.server import TIMING, VirtualHost
+from raftproof.torture.simulated.server import TIMING, VirtualHost, host_links
 
 POWER_LOSS_ABOVE = 0.3
 """A crash with a greater `amount` is a loss of power. The others only kill the process."""
@@ -79,8 +79,7 @@ async def delay(cluster: SimulatedCluster, fault: Fault) -> None:
 
 async def cut(cluster: SimulatedCluster, fault: Fault) -> None:
     """Cut links. At the end, they are restored, also those of an overlapping cut."""
-    hosts = [server.host_name for server in cluster.active]
-    links = {(hosts[sender], hosts[receiver]) for sender, receiver in fault.links(cluster.servers)}
+    links = host_links(cluster.active, fault.links(cluster.servers))
     cluster.network.cut |= links
     await asyncio.sleep(fault.seconds)
     cluster.network.cut -= links

@@ -48,6 +48,11 @@ class VirtualNetwork:
         self.conditions = NetworkConditions()
         self.cut: set[tuple[str, str]] = set()
         """Senders and receivers between which nothing arrives."""
+        self.lasting_cut: set[tuple[str, str]] = set()
+        """Senders whose connections to a receiver are blocked, as by a firewall. `heal` does not change them.
+
+        Unlike with `cut`, the receiver can still connect to the sender, so a one-way cut stays one-way after a restart.
+        """
         self.bytes_per_s: dict[str, float] = {}
         """The hosts with a narrow link, and the speed of each of their connections."""
         self.lookup_s = 0.0
@@ -86,13 +91,14 @@ class NetworkedProcess(ProcessLoop, SimulatedNetwork):
 
     async def create_connection(self, protocol_factory: Any, host: str, port: int, **_: Any) -> Any:  # type: ignore[override]
         await asyncio.sleep(2 * self.network.delay_s())
-        while self.network.cut & {(self.host_name, host), (host, self.host_name)}:
+        link = (self.host_name, host)
+        while link in self.network.lasting_cut or self.network.cut & {link, (host, self.host_name)}:
             await asyncio.sleep(RETRANSMISSION_S)
         listener = self.network.listeners.get((host, port))
         if listener is None or listener.process.is_killed or self.is_killed:
             raise ConnectionRefusedError(f"no server listens at {host}:{port}")
-        near = VirtualSocket(self)
-        far = VirtualSocket(listener.process)
+        near = VirtualSocket(self, link)
+        far = VirtualSocket(listener.process, link)
         near.peer = far
         far.peer = near
         listener.add(far)
@@ -120,10 +126,11 @@ class VirtualSocket(asyncio.Transport):
     has_power = True
     """False after its host has lost power: the data that is still in flight is dropped."""
 
-    def __init__(self, process: NetworkedProcess) -> None:
+    def __init__(self, process: NetworkedProcess, link: tuple[str, str]) -> None:
         super().__init__({"socket": self})
         self.process = process
         process.sockets[self] = None
+        self._link = link  # the host that has opened the connection, and the host that has accepted it
         self._true_loop = process.clock.true_loop
         self._network = process.network
         self._protocol: asyncio.Protocol | None = None
@@ -174,7 +181,8 @@ class VirtualSocket(asyncio.Transport):
 
     def _arrive(self) -> None:
         """Deliver the first segment. Over a cut link, retransmit it until the connection breaks."""
-        if (self.process.host_name, self.peer.process.host_name) in self._network.cut:
+        direction = (self.process.host_name, self.peer.process.host_name)
+        if direction in self._network.cut or self._link in self._network.lasting_cut:
             if self._true_loop.time() < self._sent[0].due + BROKEN_AFTER_S:
                 self._true_loop.call_later(RETRANSMISSION_S, self._arrive)
             else:

@@ -3,7 +3,7 @@
 import asyncio
 import io
 import logging
-from collections.abc import Callable, Coroutine, Iterable, Iterator
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import Context
 from pathlib import Path
@@ -25,6 +25,7 @@ from raftimpl.server.process import Build, StartedServer, started
 from raftimpl.store import errors
 from raftimpl.store.errors import RequestError
 from raftproof.torture.checks import FailedCheckError
+from raftproof.torture.nemesis import Link
 from raftproof.torture.simulated.disk import DATA_DIR, ProcessSystem, SimulatedDataDir, VirtualDisk
 from raftproof.torture.simulated.limits import LIMITS
 from raftproof.torture.simulated.network import NetworkedProcess, SimulatedTransport, VirtualListener, VirtualNetwork
@@ -134,6 +135,11 @@ class VirtualHost:
                 self.on_error(error)
             else:
                 self.on_exit()
+
+
+def host_links(hosts: Sequence[VirtualHost], links: Iterable[Link]) -> set[tuple[str, str]]:
+    """Translate links between positions in `hosts` to links between names in the network."""
+    return {(hosts[sender].host_name, hosts[receiver].host_name) for sender, receiver in links}
 
 
 async def leftovers(process: NetworkedProcess, system: ProcessSystem) -> FailedCheckError | None:
