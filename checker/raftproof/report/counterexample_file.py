@@ -21,6 +21,7 @@ from raftproof.raft.labels import RaftLabels
 from raftproof.raft.mutants import mutant_named
 from raftproof.raft.process import ModelInput, without_own_fields
 from raftproof.raft.properties import property_named
+from raftproof.raft.properties.continuations import lifted_restrictions
 from raftproof.raft.rounds import Rounds
 from raftproof.raft.rules import split_name, variant_name, variant_named
 from raftproof.raft.system import raft_system
@@ -75,6 +76,8 @@ def recorded(found: Counterexample, bounds: Bounds, mutant: str | None, version:
     for shown, event in zip(document["events"], found.events, strict=True):
         shown["input"] = msgspec.to_builtins(_recorded_input(event))
         shown["lost"] = event.lost
+    if lifted := lifted_restrictions(bounds, [found.violated]):
+        document["lifted"] = lifted
     return {
         "schema": SCHEMA,
         "kind": "counterexample",

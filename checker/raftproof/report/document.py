@@ -113,6 +113,7 @@ def counterexample_document(found: Counterexample, narration: Narration) -> dict
         "explanation": found.explanation,
         "summary": narration.explanation or None,
         "cause": msgspec.to_builtins(narration.cause),
+        **({"stuck_run": narration.stuck_run} if narration.stuck_run else {}),
         "length": found.length,
         **({} if found.loop_start is None else {"loop_start": found.loop_start}),
         **({"initial": narration.start[0].fields} if narration.has_variables else {}),

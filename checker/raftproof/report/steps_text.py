@@ -25,6 +25,8 @@ def counterexample_text(found: Counterexample, narration: Narration, details: bo
 def violation_text(violated: str, narration: Narration, details: bool = False, is_lasso: bool = False) -> str:
     """The same for any behaviour that violates a property."""
     length = len(narration.steps)
+    if narration.stuck_run:
+        return "\n".join(_stuck_lines(narration, details))
     lines = wrapped(f"{violated} is violated after {counted(length, 'step')}:")
     if narration.has_variables:
         fields = narration.start[0].fields or {}
@@ -40,6 +42,20 @@ def violation_text(violated: str, narration: Narration, details: bool = False, i
     if narration.cause:
         lines += wrapped(narration.cause.text, "Cause:".ljust(len(f"Step {length}: ")))
     return "\n".join(lines).rstrip()
+
+
+def _stuck_lines(narration: Narration, details: bool) -> Iterator[str]:
+    """Yield a liveness violation of Raft: the steps to a state, and the run that is stuck from there."""
+    yield from wrapped(narration.title + (":" if narration.steps else "."))
+    if narration.steps:
+        yield from step_lines(narration, details)
+        yield from ["", f"After step {len(narration.steps)}:", *_server_lines(narration)]
+    for line in (narration.explanation, *narration.stuck_run):
+        if not line.startswith(" "):
+            yield ""
+        yield from wrapped(line)
+    if narration.cause:
+        yield from ["", *wrapped(narration.cause.text, "Cause: ")]
 
 
 def step_lines(narration: Narration, details: bool = False) -> Iterator[str]:
@@ -115,6 +131,9 @@ def _mermaid_lines(found: Counterexample, narration: Narration) -> Iterator[str]
     if found.loop_start not in (None, found.length):
         yield "end"
     yield f"Note over {lanes[0]}: {_escaped(found.violated)} is violated"
+    if narration.stuck_run:
+        for line in (narration.explanation, *narration.stuck_run, *narration.remarks):
+            yield f"Note over {lanes[0]},{lanes[-1]}: {'<br>'.join(map(_escaped, wrapped(line.strip())))}"
 
 
 def _escaped(text: str) -> str:

@@ -6,6 +6,7 @@ from html import escape
 
 from raftproof.report.drawing import PALETTE, Diagram, Theme, definitions, term_class
 from raftproof.report.narration.records import NarratedStep, Narration, Place, ShownState
+from raftproof.report.wrapping import wrapped
 from raftproof.wording import printable
 
 # Sizes in pixels
@@ -16,6 +17,7 @@ HEADER_HEIGHT = 34
 ROW_HEIGHT = 32
 LINE_HEIGHT = 19
 ENTRY_SIZE = 26
+INDENT_WIDTH = 8
 BASELINE = 5
 """From the middle of a line of text."""
 
@@ -85,6 +87,7 @@ class Sheet:
         self._add_diagram(row_ys)
         self._add_logs()
         self._add_verdict()
+        self._add_stuck_run()
         self.width = self._text_x + TEXT_WIDTH
         self.height = self._y + BASELINE
 
@@ -123,6 +126,21 @@ class Sheet:
         if narration.explanation and not is_shown:
             self._add_paragraph(f"✗ {narration.title}", "bad", is_bold=True)
             self._add_paragraph(narration.explanation, "bad")
+
+    def _add_stuck_run(self) -> None:
+        """Add the lines on a stuck run across the whole width. SVG drops leading spaces, so they become an offset."""
+        narration = self._narration
+        columns = MAX_LINE_LENGTH * (self._text_x + TEXT_WIDTH - 2 * INDENT_WIDTH) // TEXT_WIDTH
+        for paragraph in (*narration.stuck_run, *narration.remarks) if narration.stuck_run else ():
+            starts_section = not paragraph.startswith(" ")
+            is_heading = starts_section and paragraph not in narration.remarks
+            self._y += LINE_HEIGHT // 2 if starts_section else 0
+            for line in wrapped(paragraph, columns=columns):
+                x = INDENT_WIDTH * (1 + len(line) - len(line.lstrip()))
+                self._add_text(
+                    x, self._y, line.lstrip(), "bad" if "[changed" in paragraph else "ink", is_bold=is_heading
+                )
+                self._y += LINE_HEIGHT
 
     def _add_diagram(self, row_ys: list[int]) -> None:
         for shape in Diagram(self._narration).shapes():

@@ -42,14 +42,15 @@ MARKS = {
 """The marks of properties, by their verdicts."""
 
 
-def result_text(result: Result | Simulation, bounds: str, rows: Sequence[str] = ()) -> str:
+def result_text(result: Result | Simulation, bounds: str, rows: Sequence[str] = (), condition: str = "") -> str:
     """Return a result as text, without its counterexample.
 
-    `bounds` describes them in words. For an exploration, the lines of more `rows` may follow them.
+    `bounds` describes them in words. For an exploration, the lines of more `rows` may follow them, and the verdict
+    "holds" may have a `condition`, such as "provided that the cut links heal".
     """
     if isinstance(result, Simulation):
         return "\n".join(_simulation_lines(result, bounds))
-    return "\n".join(_exploration_lines(result, bounds, rows))
+    return "\n".join(_exploration_lines(result, bounds, rows, condition))
 
 
 def row(title: str, text: str | None) -> list[str]:
@@ -65,11 +66,13 @@ def _bounds_row(bounds: str) -> list[str]:
     return wrapped_list(bounds.split(", "), ",", f"  {'bounds':10}")
 
 
-def _exploration_lines(result: Result, bounds: str, rows: Sequence[str]) -> Iterator[str]:
+def _exploration_lines(result: Result, bounds: str, rows: Sequence[str], condition: str) -> Iterator[str]:
     is_interrupted = result.limit == INTERRUPTED
     explanation = "the exploration was interrupted" if is_interrupted else EXPLANATIONS[result.verdict]
     if result.verdict == "holds" and result.has_tour:
         explanation = HOLDS_WITH_TOURS
+    if result.verdict == "holds" and condition:
+        explanation = f"all properties are true within the bounds, {condition}"
     yield f"{result.verdict.upper()}: {explanation}."
     yield from row("limit", limit_text(result))
     yield from row("warning", result.warning)

@@ -13,6 +13,7 @@ from raftproof.cli.main import main
 from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_system, safety
 from raftproof.raft.mutant_checks import explore_mutant, is_as_expected
 from raftproof.raft.properties import property_named
+from raftproof.raft.properties.continuations import CONTINUING_PROPERTIES
 from raftproof.raft.suite import SUITE
 from raftproof.report.counterexample_file import load, recorded, replay
 from tests.support.detectors import DETECTORS
@@ -167,7 +168,11 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
     file.write_bytes(msgspec.json.encode(recorded(found, mutant.bounds, mutant.name, "test")))
     assert main(["replay", str(file)]) == (5 if mutant.violates == "Refines the Specification" else 1)
     out = capsys.readouterr().out
-    assert f"{mutant.violates} is violated after {found.length} step" in out
+    if mutant.violates in CONTINUING_PROPERTIES:
+        assert f"{mutant.violates} is violated: the cluster can get stuck" in out
+        assert mutant.variant.__name__ in out
+    else:
+        assert f"{mutant.violates} is violated after {found.length} step" in out
     assert max(map(len, out.replace(str(file), "").splitlines())) <= 100
     again = replay(load(file))
     assert again.violated == mutant.violates

@@ -12,6 +12,7 @@ from raftproof.cli.check.report import ResultReport, result_report
 from raftproof.errors import UsageError
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.case_split import RaftCheck
+from raftproof.raft.properties.continuations import lifted_restrictions
 from raftproof.raft.rules import variant_options, variant_text
 from raftproof.report.text import MARKS
 from raftproof.report.wrapping import wrapped, wrapped_list
@@ -42,6 +43,9 @@ def level_line(level: LevelResult) -> str:
     outcome = {"vacuous": "no violation, but vacuous", "inconclusive": "stopped"}.get(result.verdict, result.verdict)
     if result.counterexample and result.bounds != level.bounds.to_dict():
         outcome = "deviates, violated in other bounds"  # the search leaves the bounds after a deviation
+    checked = [each.name for each in result.properties]
+    if result.verdict == "holds" and level.bounds.cut and lifted_restrictions(level.bounds, checked):
+        outcome = "holds if the cut links heal"
     states = f"{counted(result.states, 'state')}, " if result.states else ""
     return f"  {LEVEL_MARKS[result.verdict]} {level_words(level)}: {outcome} ({states}{result.seconds:.0f} s)"
 

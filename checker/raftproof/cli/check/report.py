@@ -13,6 +13,7 @@ from raftproof.raft.coverage.situations import count_situations
 from raftproof.raft.coverage.source import coverage_of
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import has_fixed_members
+from raftproof.raft.properties.continuations import lifted_restrictions, lifting_text
 from raftproof.raft.rules import split_name, variant_named, variant_options, variant_text
 from raftproof.report import itf_document, result_document, result_text
 from raftproof.report.counterexample_file import narrated, recorded
@@ -66,8 +67,14 @@ def result_report(
     # A counterexample stays within the exact bounds, which replay needs.
     by_terms = isinstance(result, Result) and result.by_rounds and not result.counterexample
     words = bounds.in_words(by_terms) if bounds else SUITE_BOUNDS
-    lines = [result_text(result, words + variant_text(variant), rows)]
+    checked = [result.counterexample.violated] if result.counterexample else [each.name for each in result.properties]
+    lifted = lifted_restrictions(bounds, checked) if bounds else None
+    rows += row("note", lifting_text(bounds, checked)) if bounds else []
+    condition = "provided that the cut links heal" if lifted and "cut" in lifted["bounds"] else ""
+    lines = [result_text(result, words + variant_text(variant), rows, condition)]
     document = result_document(replace(result, counterexample=None), RaftLabels()) | {"mutant": variant}
+    if lifted:
+        document["lifted"] = lifted
     if coverage and isinstance(result, Result):
         situations = [] if bounds else count_situations(result.covered)
         document["coverage"] = coverage_document(coverage, situations)

@@ -5,7 +5,9 @@ from collections.abc import Sequence
 from typing import Any
 
 from raftproof.engine import Result
+from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
+from raftproof.raft.properties.continuations import lifted_restrictions
 from raftproof.raft.suite import SUITE, Exploration
 from raftproof.raft.suite.results import SuiteResults, without_difference_property
 from raftproof.report.document import result_document
@@ -29,7 +31,10 @@ def suite_as_commands(suite: Sequence[Exploration]) -> str:
 
 
 def suite_title(suite: Sequence[Exploration]) -> str:
-    return f"Exploring {counted(len(suite), 'small cluster')} (* limits who is elected, or cuts links):"
+    title = f"Exploring {counted(len(suite), 'small cluster')} (* limits who is elected, or cuts links"
+    if any(lifted_restrictions(exploration.restricted().bounds, exploration.also) for exploration in suite):
+        title += ";\nfor the liveness properties, the links then heal and any server may campaign"
+    return f"{title}):"
 
 
 def exploration_line(exploration: Exploration, result: Result | None) -> str:
@@ -65,5 +70,8 @@ def exploration_documents(results: SuiteResults) -> list[dict[str, Any]]:
         document = None
         if result:
             document = result_document(without_difference_property(result), RaftLabels())
+            checked = [each.name for each in result.properties]
+            if result.bounds and (lifted := lifted_restrictions(Bounds.from_dict(result.bounds), checked)):
+                document["lifted"] = lifted
         documents.append({"name": name, "result": document})
     return documents

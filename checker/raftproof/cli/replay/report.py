@@ -4,6 +4,7 @@ from pathlib import Path
 
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.deviations import is_deviation
+from raftproof.raft.properties.continuations import lifting_text
 from raftproof.raft.rules import describe_variant
 from raftproof.report import counterexample_file
 from raftproof.report.steps_text import counterexample_text
@@ -20,6 +21,7 @@ def replay_report(file: Path, rules: str | None) -> tuple[Verdict, str]:
     variant = counterexample_file.variant_of(saved, rules)
     code = describe_variant(variant) if variant else "the implementation"
     lines = [f"Executed {file}", *wrapped_list(f"on {code}: {bounds.in_words()}.".split(", "), ",", "  ")]
+    lines += wrapped(lifting_text(bounds, [saved.property]), "  ")
     events = len(saved.events)
     if replayed.impossible is not None:
         event = saved.events[replayed.impossible - 1]

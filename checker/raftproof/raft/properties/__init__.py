@@ -4,6 +4,7 @@
 - `refinement`: every step is a sequence of actions of the specification.
 - `contract`: the outputs of every step are those that the driver needs.
 - `liveness`, `availability`: the cluster can recover from every state. They are slow, and checked only on request.
+- `stuck_runs`, `changed_rules`: the explanation of a run that does not recover.
 - `reachability`: situations that a check must reach.
 """
 
@@ -56,7 +57,10 @@ def safety(bounds: Bounds = DEFAULT, variant: type[Raft] = Raft) -> tuple[Proper
 
 
 def on_request(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:
-    """Return the properties that need a run or a search from every state. They suit only small bounds."""
+    """Return the properties that need a run or a search from every state. They suit only small bounds.
+
+    In those runs, the links of `bounds.cut` heal and any server may campaign: see `continuations`.
+    """
     return liveness_property(bounds, variant), availability_property(bounds, variant)
 
 

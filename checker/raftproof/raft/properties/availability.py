@@ -291,20 +291,20 @@ class ExampleRun:
         return False
 
 
-def explain_unavailability(stuck: Situation, bounds: Bounds, rules: Raft) -> str:
-    """Return which survivors cannot commit a write, followed by the explanation of one of their runs."""
+def explain_unavailability(stuck: Situation, failure: str, bounds: Bounds, rules: Raft) -> str:
+    """Return the survivors and their `failure`, followed by the explanation of one of their runs."""
     names = listed([f"s{node.server.id}" for node in stuck if node is not FAILED])
-    summary = f"if all messages are lost now, {names} alone cannot commit a write in {more_terms(bounds)} more terms"
+    summary = f"if all messages are lost now, {names} alone {failure}"
     run = ExampleRun(stuck, bounds, rules)
-    is_only_slow = run.commits_write()
-    if is_only_slow:
-        summary += "\nThey do commit a write in the following run, which needs more terms or repeats the write."
+    if run.commits_write():
+        term = run.steps[-1].result.state.current_term
+        return f"{summary}\nThey are not stuck forever: in a run without a limit, they commit a write in term {term}."
     lines = explain_stuck_run(
         run.steps,
         rules,
         bounds.raft(),
         is_random=False,
-        recovers=None if is_only_slow else lambda other: ExampleRun(stuck, bounds, other).commits_write(),
+        recovers=lambda other: ExampleRun(stuck, bounds, other).commits_write(),
     )
     return "\n".join([summary, *lines])
 
@@ -327,8 +327,13 @@ def availability_property(bounds: Bounds, variant: type[Raft] = Raft) -> Propert
     elects = flexible.elects if flexible else has_majorities
 
     @cache
-    def is_stuck(situation: Situation) -> bool:
-        return not synchronous.finds_write(situation) and continuations.search(situation) is None
+    def failure_in(situation: Situation) -> str | None:
+        try:
+            if synchronous.finds_write(situation) or continuations.search(situation) is not None:
+                return None
+        except UnfinishedError as error:
+            return f"can fail: on the way to a new write, {error}"
+        return f"cannot commit a write in {more_terms(bounds)} more terms"
 
     by_logs: dict[tuple[core.Entries, ...], list[Situation]] = {}
 
@@ -339,23 +344,16 @@ def availability_property(bounds: Bounds, variant: type[Raft] = Raft) -> Propert
         for example in by_logs[logs]:
             yield tuple([FAILED if each is FAILED else node for each, node in zip(example, nodes, strict=True)])
 
-    def is_available(nodes: Nodes, committed: core.Entries) -> bool:
-        try:
-            return not any(map(is_stuck, with_each_quorum(nodes, committed)))
-        except UnfinishedError:
-            return False
-
     def explain(nodes: Nodes, committed: core.Entries) -> str | None:
-        try:
-            stuck = next(filter(is_stuck, with_each_quorum(nodes, committed)), None)
-        except UnfinishedError as error:
-            return f"on the way to a new write, {error}"
-        return None if stuck is None else explain_unavailability(stuck, bounds, bounds.raft(variant))
+        for situation in with_each_quorum(nodes, committed):
+            if failure := failure_in(situation):
+                return explain_unavailability(situation, failure, bounds, bounds.raft(variant))
+        return None
 
     source = properties.AVAILABILITY.description
     return always(
         AVAILABILITY,
-        is_available,
+        lambda *state: not any(map(failure_in, with_each_quorum(*state))),
         "cluster",
         source=source,
         view=at_rest,

@@ -16,7 +16,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.engine.semantics import describe
 from raftproof.raft.labels import BOOKKEEPING, RaftLabels
-from raftproof.raft.process import without_own_fields
+from raftproof.raft.process import sends_of, without_own_fields
 from raftproof.wording import listed
 
 LABELS = RaftLabels()
@@ -24,7 +24,7 @@ LABELS = RaftLabels()
 OUTPUT_TEXTS: dict[type, tuple[str, str]] = {
     core.ResetElectionTimer: ("resets its election timer", "does not reset its election timer"),
     core.Apply: ("applies entry {0.index}", "does not apply entry {0.index}"),
-    core.Restore: ("restores a snapshot", "does not restore that snapshot"),
+    core.Restore: ("restores the snapshot", "does not restore the snapshot"),
     core.ReadReady: ("answers read {0.request_id}", "does not answer read {0.request_id}"),
     core.RefuseNoLeader: ("refuses because it knows no leader", "does not refuse"),
 }
@@ -72,11 +72,20 @@ class ChangedRules:
         if actual == expected:
             return None
         responsible = self.names
-        for name in self.names:
+        for name in self.names * 2:  # an override may work only after another one, which adds a field, is back
             others = [other for other in responsible if other != name]
             if outcome_of(take_step, self.without(others)) == expected:
                 responsible = others
         return RuleEffect(tuple(responsible), contrast(actual, expected), contrast(expected, actual))
+
+    def describe_effect(self, effect: RuleEffect, occasion: str) -> list[str]:
+        """Return lines that name the responsible rules and compare the two steps. `occasion` introduces the step."""
+        return [
+            f"Changed rule: {listed([self.locate(name) for name in effect.names])}",
+            f"  {occasion}:",
+            f"  - with this rule, it {effect.actual}",
+            f"  - in Raft, it {effect.expected}",
+        ]
 
     def locate(self, name: str) -> str:
         """Return a changed rule with its source, such as "MyRaft.may_campaign (my_rules.py:12)"."""
@@ -117,7 +126,9 @@ def contrast(step: StepOrError, other: StepOrError) -> str:
         return f"raises {step}"
     if isinstance(other, str):
         return "raises no exception"
-    implied = core.Apply if step.state.commit_index != other.state.commit_index else ()
+    implied: tuple[type, ...] = (core.Apply,) if step.state.commit_index != other.state.commit_index else ()
+    if step.state != other.state and sends_of(step.outputs) != sends_of(other.outputs):
+        implied += (core.ResetElectionTimer,)
     extra = [output for output in step.outputs if output not in other.outputs and not isinstance(output, implied)]
     missing = [output for output in other.outputs if output not in step.outputs and not isinstance(output, implied)]
     parts = [*output_texts(extra), *omission_texts(missing, step.outputs)]

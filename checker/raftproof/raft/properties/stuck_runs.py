@@ -73,7 +73,7 @@ def explain_stuck_run(
     find_loop = recurring_episodes if is_random else periodic_episodes
     ending = endless_exchange(episodes) or find_loop(episodes) or explainer.last_episode(episodes)
     shown = [step for _, episode in ending.episodes for step in episode]
-    lines = ["The run begins like this:"] if ending.start else []
+    lines = ["The stuck run begins like this:"] if ending.start else []
     lines += explainer.beginning_lines(episodes[: ending.start], shown)
     lines.append(ending.title)
     for prefix, episode in ending.episodes:
@@ -141,8 +141,8 @@ def periodic_episodes(episodes: Sequence[Episode]) -> Ending | None:
     loop = episodes[start + period : start + 2 * period]
     growth = highest_term(loop) - highest_term(episodes[start : start + period])
     terms = f", and the term grows by {growth} each time" if growth > 0 else ""
-    title = f"This loop repeats ({(len(shapes) - start) // period} times in this run){terms}:"
     skipped = 0 if loop == episodes[start : start + period] else period
+    title = f"This loop repeats ({counted((len(shapes) - start - skipped) // period, 'time')} in this run){terms}:"
     return Ending(start + skipped, title, [("", episode) for episode in loop])
 
 
@@ -237,7 +237,11 @@ class RunExplainer:
         for position in shown:
             effect = self._effect(episode[position])
             mark = f" [changed: {', '.join(effect.names)}]" if effect else ""
-            yield f"{'    - ' if position else '  - ' + prefix}{step_text(episode[position])}{mark}"
+            step = episode[position]
+            text = step_text(step)
+            if effect and effect.actual.startswith("raises"):
+                text = f"s{step.before.id} {input_text(step.input)}: it {effect.actual}"
+            yield f"{'    - ' if position else '  - ' + prefix}{text}{mark}"
         if len(episode) > len(shown):
             yield f"    - (not shown: {counted(len(episode) - len(shown), 'other step')})"
 
@@ -252,10 +256,8 @@ class RunExplainer:
         harmful = [names for names in examples if recovers and recovers(self._changed.without(names))]
         for names in harmful or examples:
             step, effect = examples[names]
-            yield f"Changed rule: {listed([self._changed.locate(name) for name in names])}"
-            yield f"  When s{step.before.id}, {role_text(step.before)}, {input_text(step.input)}:"
-            yield f"  - with this rule, it {effect.actual}"
-            yield f"  - in Raft, it {effect.expected}"
+            occasion = f"When s{step.before.id}, {role_text(step.before)}, {input_text(step.input)}"
+            yield from self._changed.describe_effect(effect, occasion)
             if harmful:
                 yield f"  With Raft's {listed(names)}, the cluster recovers from the same state."
 
@@ -273,13 +275,11 @@ def summary_lines(episodes: Sequence[Episode]) -> list[str]:
 
 def summary_text(episode: Episode) -> str:
     """Return the input of an episode, and its effect on the servers that lead or campaign."""
-    before = {step.before.id: step.before for step in reversed(episode)}
-    after = {step.before.id: step.result.state for step in episode}
-    effects = [
-        f"s{pid} {listed(changes)}"
-        for pid, state in after.items()
-        if {before[pid].role, state.role} != {core.Role.FOLLOWER} and (changes := change_texts(before[pid], state))
-    ]
+    changes: dict[int, list[str]] = defaultdict(list)
+    for before, _, (after, _), _ in episode:
+        if {before.role, after.role} != {core.Role.FOLLOWER}:
+            changes[before.id] += change_texts(before, after)
+    effects = [f"s{pid} {listed(texts)}" for pid, texts in changes.items() if texts]
     cause = f"s{episode[0].before.id} {input_text(episode[0].input)}"
     return f"{cause}: {'; '.join(effects)}" if effects and len(episode) < ENDLESS_STEPS else cause
 
@@ -290,7 +290,8 @@ def step_text(step: TakenStep) -> str:
     visible = [output for output in outputs if not isinstance(output, core.ResetElectionTimer | core.Apply)]
     effects = [*change_texts(before, after), *output_texts(visible, lost)]
     if not isinstance(input, core.Receive):
-        return f"s{before.id} {input_text(input)}: it {listed(effects) or 'sends nothing'}"
+        effect = listed(effects) or f"stays {after.role.value} and sends nothing"
+        return f"s{before.id} {input_text(input)}: it {effect}"
     message = f"{type(input.message).__name__} from s{input.sender}"
     if is_refused(step):
         reason = refusal_reason(before, input)

@@ -5,26 +5,32 @@ allow, so the narrator judges every step against the specification, whichever pr
 """
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Any, cast
 
 import msgspec
+from msgspec.structs import replace
 
 from raftimpl import trace
 from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
 from raftproof.engine import Counterexample, GlobalState
+from raftproof.engine.monitor import ARGUMENTS
 from raftproof.errors import ModelError
 from raftproof.flexible_quorums import flexible_quorums
 from raftproof.model import Property, Step, always_step
 from raftproof.oracle.actions import GuardViolation
 from raftproof.oracle.steps import Message, TraceStep
 from raftproof.raft import Bounds, RaftLabels, raft_properties
-from raftproof.raft.process import Crash, ExtraRequest, ModelNode, NondeterministicChoice, core_input
+from raftproof.raft.process import Crash, ExtraRequest, ModelNode, NondeterministicChoice, RaftProcess, core_input
+from raftproof.raft.properties.changed_rules import ChangedRules
+from raftproof.raft.properties.continuations import CONTINUING_PROPERTIES, lifting_text
 from raftproof.raft.properties.refinement import NAME, refinement
 from raftproof.raft.rules import variant_named, variant_text
 from raftproof.raft.system import HistoryVariables
-from raftproof.report.narration.behaviour import ExecutedEvent, SentEnvelope
+from raftproof.report.narration.behaviour import Behaviour, ExecutedEvent, SentEnvelope
 from raftproof.report.narration.evidence import EVIDENCE, FaultContext
-from raftproof.report.narration.narrator import Narrator
+from raftproof.report.narration.narrator import Narrator, note_if_false
 from raftproof.report.narration.records import (
     Cause,
     NarratedStep,
@@ -52,6 +58,8 @@ class RaftNarrator(Narrator):
     ) -> None:
         rules = variant_named(variant)
         super().__init__(raft_properties(bounds, rules) if properties is None else properties, LABELS, ghost=ghost)
+        self._bounds = bounds
+        self._rules = rules
         self._names = [LABELS.process(pid) for pid in range(bounds.all_servers)]
         self._refinement = refinement(bounds.servers, bounds.spares, flexible_quorums(rules))
         change = (rules.__doc__ or "").partition("\n")[0] if variant else ""
@@ -61,10 +69,54 @@ class RaftNarrator(Narrator):
         self, found: Counterexample, source: str = "", first_steps: Sequence[tuple[int, Step]] = ()
     ) -> Narration:
         try:
-            return super().counterexample(found, source, first_steps)
+            narration = super().counterexample(found, source, first_steps)
         except (ModelError, msgspec.ValidationError):
             # Own rules can reach states that the other properties cannot judge. That must not hide the violation.
-            return Narrator(labels=LABELS).counterexample(found, source, first_steps)
+            narration = Narrator(labels=LABELS).counterexample(found, source, first_steps)
+        if found.violated in CONTINUING_PROPERTIES and found.explanation:
+            self._add_stuck_run(narration, found.violated, found.explanation, Behaviour.of(found).transitions)
+        return narration
+
+    def behaviour(self, behaviour: Behaviour, title: str = "") -> Narration:
+        narration = super().behaviour(behaviour, title)
+        for invariant in self.invariants:
+            if invariant.name in CONTINUING_PROPERTIES:
+                narration.remarks = [remark.partition("\n")[0] for remark in narration.remarks]
+                if note := note_if_false(invariant, list(ARGUMENTS[invariant.over](behaviour.state))):
+                    narration.remarks = [remark for remark in narration.remarks if invariant.name not in remark]
+                    self._add_stuck_run(narration, invariant.name, note.text, behaviour.transitions)
+        return narration
+
+    def _add_stuck_run(
+        self, narration: Narration, name: str, explanation: str, transitions: Sequence[ExecutedEvent]
+    ) -> None:
+        """Present a liveness violation. Its steps only lead to the state from which the stuck run starts."""
+        summary, *narration.stuck_run = explanation.splitlines()
+        start = f"after step {len(transitions)}" if transitions else "from its initial state"
+        narration.title = f"{name} is violated: the cluster can get stuck {start}"
+        narration.explanation = f"{'Then' if transitions else 'From the start'}, {summary.rstrip('.:')}."
+        narration.stuck_run += self._earlier_changes(transitions, explanation)
+        if lifting := lifting_text(self._bounds, [name]):
+            narration.remarks.append(lifting)
+
+    def _earlier_changes(self, transitions: Sequence[ExecutedEvent], explanation: str) -> list[str]:
+        """Describe the changed rules that act before the stuck run. The property sees only the state they leave."""
+
+        def take_step(transition: ExecutedEvent, rules: Raft) -> core.Step:
+            node = cast(ModelNode, transition.before.processes[transition.event.pid])
+            step: Any = RaftProcess(rules, self._bounds).step(
+                replace(node, crash_after=None), cast(Any, transition.event.input)
+            )
+            return core.Step(step.state.server, step.outputs)
+
+        changed = ChangedRules(self._bounds.raft(self._rules), self._bounds.raft())
+        by_rule = {}
+        for number, transition in enumerate(transitions, 1):
+            effect = transition.step and changed.effect_on(partial(take_step, transition))
+            if effect and not all(changed.locate(name) in explanation for name in effect.names):
+                occasion = f"Earlier, in step {number}, s{transition.event.pid} {LABELS.input(transition.event.input)}"
+                by_rule[effect.names] = changed.describe_effect(effect, occasion)
+        return [line for lines in by_rule.values() for line in lines]
 
     def values(self, state: ModelNode) -> dict[str, Any]:
         return values_of(self.state(state))
@@ -123,6 +175,9 @@ class RaftNarrator(Narrator):
         if note.property == NAME:
             note.title = "Raft forbids this"
             note.text += "."
+        elif note.property in CONTINUING_PROPERTIES:
+            note.title = "From here, the cluster can get stuck"
+            note.text = note.text.partition("\n")[0]
         elif note.property in EVIDENCE:
             context = FaultContext(
                 cast(Sequence[ModelNode], state.processes), cast(HistoryVariables, state.ghost), earlier

@@ -124,6 +124,7 @@ class Narration(Struct):
         start: Their states before the first step.
         messages: All messages in the order of sending, also those that never arrive.
         explanation: Why the title is true, such as the entry that is lost.
+        stuck_run: For a liveness violation of Raft, indented lines on the run that follows the last step.
         remarks: Further paragraphs.
         footer: The origin of the behaviour: its bounds and rules, or its file.
         skipped: The number of earlier steps that are left out.
@@ -143,6 +144,7 @@ class Narration(Struct):
     skipped: int = 0
     properties: dict[str, str] = field(default_factory=dict)
     violated: str = ""
+    stuck_run: list[str] = field(default_factory=list)
 
     @property
     def has_variables(self) -> bool:

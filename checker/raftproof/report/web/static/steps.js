@@ -21,6 +21,11 @@ export function showSteps(page, linkTo) {
   fill("steps", steps.map((step, index) => el("li", { class: step.repeats && "repeats" },
     takenRow(page, step, index + 1, linkTo(index + 1)))));
   byId("diagram").classList.toggle("violated", Boolean(page.violated));
+  fill("stuck-run", page.stuck_run.map((line) => {
+    const text = line.trimStart();
+    const classes = [text === line && "section", text.startsWith("- ") && "item", text.includes("[changed") && "differs"];
+    return el("p", { class: classes, style: `margin-left: ${line.length - text.length}ch` }, linked(text.replace(/^- /, "")));
+  }));
   fill("legend", page.legend.map(([meaning, markup]) => {
     const symbol = el("span", { "aria-hidden": true });
     symbol.innerHTML = `<svg>${markup}</svg>`;

@@ -46,6 +46,7 @@ interface Page {
   messages: ShownMessage[];
   explanation: string;
   cause: { step: number; text: string } | null;
+  stuck_run: string[];
   remarks: string[];
   footer: string;
   skipped: number;
