@@ -137,13 +137,13 @@ def periodic_episodes(episodes: Sequence[Episode]) -> Ending | None:
     if not loops:
         return None
     start, period = min(loops)
-    # The first pass can still differ from the later ones in details that shapes ignore.
-    loop = episodes[start + period : start + 2 * period]
-    growth = highest_term(loop) - highest_term(episodes[start : start + period])
+    first, second = episodes[start : start + period], episodes[start + period : start + 2 * period]
+    growth = highest_term(second) - highest_term(first)
+    if first != second and len(shapes) - start >= 3 * period:
+        start += period  # the first pass can still differ from the later ones in details that shapes ignore
     terms = f", and the term grows by {growth} each time" if growth > 0 else ""
-    skipped = 0 if loop == episodes[start : start + period] else period
-    title = f"This loop repeats ({counted((len(shapes) - start - skipped) // period, 'time')} in this run){terms}:"
-    return Ending(start + skipped, title, [("", episode) for episode in loop])
+    title = f"This loop repeats ({(len(shapes) - start) // period} times in this run){terms}:"
+    return Ending(start, title, [("", episode) for episode in episodes[start : start + period]])
 
 
 def recurring_episodes(episodes: Sequence[Episode]) -> Ending | None:
