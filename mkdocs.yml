@@ -60,7 +60,7 @@ nav:
       - Model your protocol: guides/protocols.md
       - Simulate a large cluster: guides/simulate.md
       - Check larger bounds: guides/large.md
-      - Count failures: guides/fault-tolerance.md
+      - Broken links and failures: guides/fault-tolerance.md
       - Change Raft, and prove it: guides/change-raft.md
       - How many servers, and where?: guides/placement.md
       - Prove a quorum rule: guides/quorums.md

@@ -36,7 +36,7 @@ USES = {
         Command("replay", "replay.command.replay", "Execute a saved counterexample again"),
         Command("mutants", "mutants.command.mutants", "Check that the checker finds known bugs"),
         Command(
-            "fault-tolerance", "fault_tolerance.command.fault_tolerance", "Count the failures that a cluster survives"
+            "fault-tolerance", "fault_tolerance.command.fault_tolerance", "Ask if writes survive cut links or failures"
         ),
     ),
     "Prove Raft for clusters of every size": (

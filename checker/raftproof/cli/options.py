@@ -127,7 +127,7 @@ def parse_cut(text: str | None, names: Sequence[str]) -> tuple[tuple[int, int], 
     return tuple(parse_link(one, "-", other, names) for one, other in pairs)
 
 
-def parse_directed_cut(text: str | None, names: Sequence[str]) -> frozenset[tuple[int, int]]:
+def parse_directed_cut(text: str | None, names: Sequence[str], option: str = "--cut") -> frozenset[tuple[int, int]]:
     """Return the links that lose all messages, as indexes of (sender, receiver). `names` lists the cluster's servers.
 
     "0-2" cuts both directions. "1>0" and "1->0" cut only the messages from server 1 to server 0.
@@ -136,18 +136,18 @@ def parse_directed_cut(text: str | None, names: Sequence[str]) -> frozenset[tupl
         return frozenset()
     example = "'0-2,1>0', in quotes because the shell treats > as a redirection"
     links = set()
-    for one, sign, other in parse_list("--cut", text, r"(\w{1,9})\s*(->|>|-)\s*(\w{1,9})", example):
-        sender, receiver = parse_link(one, sign, other, names)
+    for one, sign, other in parse_list(option, text, r"(\w{1,9})\s*(->|>|-)\s*(\w{1,9})", example):
+        sender, receiver = parse_link(one, sign, other, names, option)
         links.add((sender, receiver))
         if sign == "-":
             links.add((receiver, sender))
     return frozenset(links)
 
 
-def parse_link(one: str, sign: str, other: str, names: Sequence[str]) -> tuple[int, int]:
-    sender, receiver = parse_server("--cut", one, names), parse_server("--cut", other, names)
+def parse_link(one: str, sign: str, other: str, names: Sequence[str], option: str = "--cut") -> tuple[int, int]:
+    sender, receiver = parse_server(option, one, names), parse_server(option, other, names)
     if sender == receiver:
-        raise UsageError(f"invalid --cut {names[sender]}{sign}{names[receiver]}: expected two different servers")
+        raise UsageError(f"invalid {option} {names[sender]}{sign}{names[receiver]}: expected two different servers")
     return sender, receiver
 
 

@@ -1,64 +1,139 @@
-"""`raftproof fault-tolerance`: how many servers of a cluster may fail permanently?"""
+"""`raftproof fault-tolerance`: do writes resume under a lasting fault, and how many servers may fail?"""
 
+from pathlib import Path
 from typing import Annotated
 
 from raftimpl.core.raft import Raft
+from raftproof.budget import Budget, SearchLimits
 from raftproof.cli import options as o
 from raftproof.cli.exits import EXIT_CODES
+from raftproof.cli.fault_tolerance.answer import answer_document, answer_picture, answer_text, find_answer
 from raftproof.cli.fault_tolerance.report import document_of, fault_tolerance_text, row_summary, verdict_of
+from raftproof.cli.fault_tolerance.scenario import parse_scenario
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import exploration_progress, status_on_stderr
 from raftproof.errors import UsageError
-from raftproof.files import require_writable
-from raftproof.raft.fault_tolerance import RUNS, explore_failures, runs_with_changes
+from raftproof.files import require_writable, write_file
+from raftproof.raft.fault_tolerance import RUNS, explore_failures, require_time, runs_with_changes
+from raftproof.raft.recovery.forecast import FaultScenario
 from raftproof.raft.rules import variant_name, variant_named
 from raftproof.tasks import tasks_on
 
-MAX_SERVERS = o.CLUSTER.option("N", "Largest cluster size. [default: 5; with --changes, 3]")
+CLUSTER = o.OptionGroup("The cluster")
+FAULT = o.OptionGroup("A lasting fault")
+TABLE = o.OptionGroup("The table of failures")
+
+SERVERS = CLUSTER.option("N", "The cluster size. [default: 3 for a fault; each size for the table]")
+PRE_VOTE = CLUSTER.flag("Servers start an election only if they would win it. [default: both for a fault; else off]")
+CUT = FAULT.option("LINKS", "Links that stay cut: 0-2 in both directions, '1>0' only from s1 to s0.")
+LINKS = FAULT.option("LINKS", "The only links that work, written as for --cut.")
+PAUSE = FAULT.option("PAUSES", "Regular pauses: 1,2:0.7/2 stops s1 and s2 for 0.7 of every 2 election timeouts.")
+MAX_SERVERS = TABLE.option("N", "Largest cluster size. [default: 5; with --changes, 3]")
+
+FAULT_OPTIONS = "--cut, --links, --down or --pause"
 
 
 def fault_tolerance(
-    servers: Annotated[int | None, o.CLUSTER.option("N", "Only this cluster size.")] = None,
+    servers: Annotated[int | None, SERVERS] = None,
+    pre_vote: Annotated[bool | None, PRE_VOTE] = None,
+    cut: Annotated[list[str] | None, CUT] = None,
+    links: Annotated[list[str] | None, LINKS] = None,
+    down: Annotated[list[str] | None, FAULT.option("SERVERS", "Servers that fail silently, such as 0,3.")] = None,
+    pause: Annotated[str | None, PAUSE] = None,
+    leader: Annotated[str | None, FAULT.option("SERVER", "The leader when the fault begins. [default: s0]")] = None,
+    stale: Annotated[list[str] | None, FAULT.option("SERVERS", "Servers that have missed the latest write.")] = None,
+    runs: Annotated[int | None, FAULT.option("N", "Random runs. [default: 20 to 200, by their length]")] = None,
     max_servers: Annotated[int | None, MAX_SERVERS] = None,
-    changes: Annotated[int, o.EVENTS.option("N", "Membership changes before the failures.")] = 0,
-    pre_vote: Annotated[bool, o.FEATURES.flag("Servers start an election only if they would win it.")] = False,
+    changes: Annotated[int, TABLE.option("N", "Membership changes before the failures.")] = 0,
     rules: o.RulesOption = None,
     mutant: o.MutantOption = None,
     max_seconds: o.MaxSecondsOption = None,
     workers: o.WorkersOption = None,
+    picture: Annotated[Path | None, o.OUTPUT.option("FILE", "Draw the servers and links of a fault, as SVG.")] = None,
     json: o.JsonOption = None,
 ) -> int:
-    """Count the permanent failures that clusters of each size survive.
+    """Find out whether and how soon writes resume under a lasting fault.
 
-    A cluster survives if the other servers can still elect a leader and commit a new write. Each cell of the table is
-    the result of executing the implementation: from every vector of local states that a bounded run reaches, for
-    every choice of failed servers, with all messages in flight lost. The table is compared with the specification's
-    function. Each row is also printed on stderr as soon as it is ready.
+    With --cut, --links, --down or --pause, the real core runs with the real timers while the fault lasts. The answer
+    is exact for up to three live servers, and sampled for more.
 
-    For your own deployment, with its zones, failed servers and changes, `raftproof prove quorum` answers at once.
+    Without a fault, a table shows how many permanent failures each cluster size survives, from every state of a
+    bounded run. For a deployment with zones, use `raftproof prove quorum`.
 
     Exit codes:
-      0  the table is as specified
-      1  a cell differs: the report has an example
+      0  writes continue or resume; or the table is as specified
+      1  writes may not resume, or keep stopping; or a cell of the table differs
       2  invalid options
       3  inconclusive: a limit was reached, or Ctrl-C
 
     Examples:
+      raftproof fault-tolerance --servers 5 --cut '0-2,1>0'
+      raftproof fault-tolerance --servers 5 --links 1-2,1-3,1-4 --stale 1
+      raftproof fault-tolerance --down 0 --pause 1:0.7/2 --picture fault.svg
       raftproof fault-tolerance --max-servers 5
-      raftproof fault-tolerance --servers 4 --workers 2
       raftproof fault-tolerance --max-servers 2 --mutant half-rounded-up
-      raftproof fault-tolerance --max-servers 3 --pre-vote
       raftproof fault-tolerance --changes 1
     """
+    variant = variant_name(mutant, rules)
+    variant_named(variant)  # rejects an unknown mutant before any progress is printed
+    require_writable(json, picture)
+    if not (cut or links or down) and pause is None:
+        reject_options(f"needs a fault: add {FAULT_OPTIONS}", leader=leader, stale=stale, runs=runs, picture=picture)
+        return print_table(servers, max_servers, changes, bool(pre_vote), variant, max_seconds, workers, json)
+    reject_options(f"cannot be combined with {FAULT_OPTIONS}", max_servers=max_servers, changes=changes or None)
+    o.require_range("--runs", runs, 1)
+    scenario = parse_scenario(servers, join(cut), join(links), join(down), pause, leader, join(stale))
+    return print_answer(scenario, pre_vote, variant, runs, max_seconds, picture, json)
+
+
+def join(values: list[str] | None) -> str | None:
+    """Return the values of a repeated option as one list."""
+    return ",".join(values) if values else None
+
+
+def reject_options(reason: str, **options: object) -> None:
+    for name, value in options.items():
+        if value is not None:
+            raise UsageError(f"--{name.replace('_', '-')} {reason}")
+
+
+def print_answer(
+    scenario: FaultScenario,
+    pre_vote: bool | None,
+    variant: str | None,
+    runs: int | None,
+    max_seconds: float | None,
+    picture: Path | None,
+    json: str | None,
+) -> int:
+    pre_votes = (True, False) if pre_vote is None else (pre_vote,)
+    with status_on_stderr("fault-tolerance") as status:
+        limits = SearchLimits(max_seconds=max_seconds)
+        budget = Budget(limits, lambda progress: status.show(f"running the cluster ({progress.seconds:.0f} s)"))
+        answer = find_answer(scenario, variant, pre_votes, runs, lambda: require_time(budget))
+    if picture:
+        write_file(picture, answer_picture(answer))
+    write_document("recovery", answer_document(answer), json)
+    print_text(answer_text(answer), json)
+    return EXIT_CODES[answer.verdict]
+
+
+def print_table(
+    servers: int | None,
+    max_servers: int | None,
+    changes: int,
+    pre_vote: bool,
+    variant: str | None,
+    max_seconds: float | None,
+    workers: int | None,
+    json: str | None,
+) -> int:
     runs = runs_with_changes(changes) if changes else RUNS
     o.require_range("--max-servers", max_servers, 1, max(runs))
     o.require_range("--servers", servers, 1, max(runs))
     if servers and max_servers:
         raise UsageError("--servers cannot be combined with --max-servers: give one cluster size, or the largest")
     sizes = [servers] if servers else range(1, (max_servers or max(runs)) + 1)
-    variant = variant_name(mutant, rules)
-    variant_named(variant)  # rejects an unknown mutant before any progress is printed
-    require_writable(json)
     with status_on_stderr("fault-tolerance") as status, tasks_on(workers) as tasks:
         table = explore_failures(
             sizes,

@@ -1,0 +1,325 @@
+"""Answer whether writes resume under a lasting fault: as text, as JSON and as a picture."""
+
+import traceback
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from raftimpl.node.limits import Timing
+from raftproof.cli.fault_tolerance.topology import topology_picture, topology_text
+from raftproof.engine.semantics import describe
+from raftproof.errors import RaftproofError
+from raftproof.raft.properties.availability import UnfinishedError
+from raftproof.raft.recovery.chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
+from raftproof.raft.recovery.cluster import TICKS_PER_TIMEOUT
+from raftproof.raft.recovery.faults import server_names
+from raftproof.raft.recovery.forecast import (
+    HORIZON_TIMEOUTS,
+    PERCENTILE,
+    RUNS_PER_ALTERNATIVE,
+    FaultScenario,
+    Forecast,
+    Forecaster,
+    OutageCause,
+    WriteOutcome,
+)
+from raftproof.raft.rules import describe_variant, variant_named
+from raftproof.report.tables import plain_table, table_text
+from raftproof.report.wrapping import wrapped
+from raftproof.wording import counted, listed, sentence
+
+TIMEOUT_S = Timing().election_timeout
+
+SETTING_NAMES = {True: "with PreVote", False: "without PreVote"}
+
+OUTCOMES: dict[WriteOutcome, str] = {
+    "uninterrupted": "writes are not interrupted",
+    "resumes": "writes resume after an election",
+    "recurring outages": "writes stop again and again",
+    "may not resume": "writes may not resume",
+    "does not resume": "writes do not resume",
+}
+
+CAUSES: dict[OutageCause, str] = {
+    "changed rules": "The changed rules cause the outage: the unchanged Raft recovers from the same fault.",
+    "no quorum": "No server has two-way links to a quorum, so no leader can be elected or commit a write. "
+    "A link or a server must be repaired.",
+    "stale logs": "This is a limit of Raft itself, known as a constrained election. Only {leaders} can reach a "
+    "quorum, but too many of those voters have a newer log, so they refuse their votes (section 5.4.1). Only a "
+    "leader could bring the stale log up to date.",
+    "pauses": "The pauses cause the outage: the same cluster recovers without them. Choose an election timeout that "
+    "is well above the longest pause.",
+    "disruption": "Although {leaders} can reach a quorum, servers that cannot win keep disrupting the elections or "
+    "the leader. This is a limit of Raft itself, which needs a fully connected quorum to guarantee progress.",
+    "unexpected": "A fully connected quorum should recover, so this points to a bug in the rules or the timers.",
+}
+
+
+class SettingAnswer(NamedTuple):
+    """The answer for one setting of PreVote."""
+
+    pre_vote: bool
+    forecast: Forecast
+    cause: OutageCause | None
+    alternatives: Sequence[Forecast]
+
+    @property
+    def differing(self) -> list[Forecast]:
+        """The other starts with another outcome. If luck decides the outcome, a few runs cannot tell them apart."""
+        outcome = self.forecast.outcome
+        if outcome == "may not resume":
+            return [other for other in self.alternatives if other.outcome == "uninterrupted"]
+        return [other for other in self.alternatives if other.outcome != outcome]
+
+    @property
+    def summary(self) -> str:
+        """The answer as a clause."""
+        forecast = self.forecast
+        if self.cause == "no quorum":
+            return "writes never resume"
+        if forecast.outcome == "resumes":
+            return f"writes resume after {forecast.mean:.1f} election timeouts on average"
+        if forecast.outcome == "does not resume":
+            return f"writes do not resume within {HORIZON_TIMEOUTS} election timeouts"
+        if forecast.outcome == "uninterrupted" and forecast.scenario.fault.pausing:
+            return "writes continue, but may wait for a pause to end"
+        return OUTCOMES[forecast.outcome]
+
+
+@dataclass
+class FaultAnswer:
+    """The answer for a scenario. After a `limit` or an `error` of the rules, some settings are missing."""
+
+    scenario: FaultScenario
+    variant: str | None
+    settings: list[SettingAnswer] = field(default_factory=list)
+    connected_quorum: Sequence[int] | None = None
+    possible_leaders: Sequence[int] | None = None
+    limit: str | None = None
+    error: str | None = None
+
+    @property
+    def verdict(self) -> str:
+        forecasts = [setting.forecast for setting in self.settings]
+        if self.error or not all(forecast.recovers for forecast in forecasts):
+            return "violated"
+        if self.limit:
+            return "inconclusive"
+        return "holds" if all(forecast.exact_mean for forecast in forecasts) else "not violated"
+
+
+def find_answer(
+    scenario: FaultScenario, variant: str | None, pre_votes: Iterable[bool], runs: int | None, poll: Callable[[], None]
+) -> FaultAnswer:
+    """Predict a scenario for each setting of PreVote. `poll` raises UnfinishedError when the time is up."""
+    rules = variant_named(variant)
+    answer = FaultAnswer(scenario, variant)
+    try:
+        for pre_vote in pre_votes:
+            forecaster = Forecaster(rules, scenario.servers, pre_vote, poll)
+            answer.connected_quorum = forecaster.connected_quorum(scenario)
+            answer.possible_leaders = forecaster.possible_leaders(scenario)
+            forecast = forecaster.predict(scenario, runs)
+            cause = None if forecast.recovers else forecaster.find_cause(forecast)
+            answer.settings.append(SettingAnswer(pre_vote, forecast, cause, forecaster.try_alternatives(forecast)))
+    except UnfinishedError as limit:
+        answer.limit = str(limit)
+    except KeyboardInterrupt:
+        answer.limit = "interrupted"
+    except Exception as error:
+        if variant is None or isinstance(error, RaftproofError | MemoryError):
+            raise
+        place = traceback.extract_tb(error.__traceback__)[-1]
+        answer.error = f"{describe(error)} ({place.filename}:{place.lineno})"
+    return answer
+
+
+# Text
+
+
+def answer_text(answer: FaultAnswer) -> str:
+    parts = [first_line(answer), topology_text(answer.scenario)]
+    if answer.settings:
+        parts.append(forecast_table(answer.settings))
+        paragraphs = (cause_lines(answer), alternative_lines(answer), method_lines(answer))
+        parts += ["\n".join(wrapped("\n".join(lines))) for lines in paragraphs]
+    return "\n\n".join(filter(None, parts))
+
+
+def first_line(answer: FaultAnswer) -> str:
+    subject = f" ({describe_variant(answer.variant)})" if answer.variant else ""
+    if answer.error:
+        return f"VIOLATED{subject}: the rules raised {answer.error}"
+    if answer.verdict == "inconclusive":
+        return f"INCONCLUSIVE{subject}: the answer is not complete ({answer.limit})."
+    first, *others = answer.settings
+    clauses = [f"{SETTING_NAMES[setting.pre_vote]}, {setting.summary}" for setting in answer.settings]
+    if others and first.summary == others[0].summary:
+        clauses = [f"{first.summary}, with or without PreVote"]
+    elif others and first.forecast.outcome == others[0].forecast.outcome == "resumes":
+        clauses = [f"{first.summary} with PreVote, and {others[0].forecast.mean:.1f} without"]
+    return f"{'UNAVAILABLE' if answer.verdict == 'violated' else 'AVAILABLE'}{subject}: {'; '.join(clauses)}."
+
+
+def any_of(servers: Iterable[int]) -> str:
+    return listed([f"s{server}" for server in servers], "or")
+
+
+def group_text(group: frozenset[int], servers: int) -> str:
+    others = set(range(servers)) - group
+    if not others:
+        return "all servers"
+    return f"all but {server_names(others)}" if len(group) > len(others) + 1 else server_names(group)
+
+
+def forecast_table(settings: Sequence[SettingAnswer]) -> str:
+    columns = [forecast_cells(setting.forecast) for setting in settings]
+    table = plain_table("", *(SETTING_NAMES[setting.pre_vote] for setting in settings))
+    for title in columns[0]:
+        if any(column[title] for column in columns):
+            table.add_row(title, *(column[title] or "-" for column in columns))
+    return table_text(table)
+
+
+def forecast_cells(forecast: Forecast) -> dict[str, str]:
+    def duration(timeouts: float | None, margin: float | None = None) -> str:
+        if timeouts is None or forecast.outcome != "resumes":
+            return ""
+        spread = f" ± {max(margin, 0.1):.1f}" if margin else ""
+        return f"{timeouts:.1f}{spread} timeouts ({timeouts * TIMEOUT_S:.1f} s)"
+
+    leaders_by_group = defaultdict(list)
+    for leader, group in forecast.serving.items():
+        leaders_by_group[group_text(group, forecast.scenario.servers)].append(leader)
+    conditional = [f"under {any_of(leaders)}: {group}" for group, leaders in leaders_by_group.items()]
+    relapses = sum(run.outages > 0 for run in forecast.runs)
+    return {
+        "mean outage": duration(forecast.mean, forecast.margin),
+        f"{PERCENTILE}th percentile": duration(forecast.percentile),
+        "final leader": any_of(forecast.serving),
+        "clients served by": "\n".join(conditional if len(conditional) > 1 else leaders_by_group),
+        "later outages": f"in {counted(relapses, 'run')}" if relapses else "none" if forecast.times else "",
+        "runs that recover": f"{len(forecast.times):,} of {len(forecast.runs):,}",
+        "method": "sampled" if forecast.exact_mean is None else "exact",
+    }
+
+
+def cause_lines(answer: FaultAnswer) -> Iterator[str]:
+    leaders = server_names(answer.possible_leaders) if answer.possible_leaders else "no server"
+    causes = dict.fromkeys(setting.cause for setting in answer.settings if setting.cause)
+    if answer.connected_quorum:
+        yield f"There is a fully connected quorum: {server_names(answer.connected_quorum)}."
+    else:
+        timely = " that answers in time" if answer.scenario.fault.pausing else ""
+        yield f"There is no fully connected quorum{timely}" + (
+            "." if causes else f", but {leaders} can reach a quorum."
+        )
+    yield from (CAUSES[cause].format(leaders=leaders) for cause in causes)
+    if "stale logs" in causes and not answer.scenario.stale:
+        yield f"The logs differ because a write at s{answer.scenario.leader} reaches only some servers after the cut."
+
+
+def alternative_lines(answer: FaultAnswer) -> Iterator[str]:
+    """Yield how the outcome depends on the first leader and on stale logs."""
+    settings_by_clause = defaultdict(list)
+    for setting in answer.settings:
+        for outcome, words in OUTCOMES.items():
+            starts = [other.scenario for other in setting.differing if other.outcome == outcome]
+            for condition in conditions_of(starts, answer.scenario):
+                settings_by_clause[f"If {condition}, {words}"].append(SETTING_NAMES[setting.pre_vote])
+    effort = f"{RUNS_PER_ALTERNATIVE} runs each"
+    if settings_by_clause:
+        yield f"The outcome depends on the state in which the fault begins ({effort}):"
+    elif all(setting.alternatives and setting.forecast.outcome != "may not resume" for setting in answer.settings):
+        yield f"The outcome is the same with another first leader, or with one more stale log ({effort})."
+    for clause, names in settings_by_clause.items():
+        yield f"  - {clause}." if len(names) == len(answer.settings) else f"  - {clause} {names[0]}."
+
+
+def conditions_of(starts: Sequence[FaultScenario], given: FaultScenario) -> Iterator[str]:
+    if leaders := [start.leader for start in starts if start.leader != given.leader]:
+        yield f"{any_of(leaders)} leads at first"
+    if stale := [server for start in starts if start.fault == given.fault for server in start.stale - given.stale]:
+        yield f"{any_of(stale)} has {'also ' if given.stale else ''}missed a write"
+    for stale_logs in dict.fromkeys(start.stale for start in starts if start.fault != given.fault):
+        yield f"s{given.leader} fails before its latest write reaches {server_names(stale_logs)}"
+    if any(start.stale < given.stale for start in starts):
+        yield "no log is stale"
+
+
+def method_lines(answer: FaultAnswer) -> Iterator[str]:
+    scenario = answer.scenario
+    are_exact = [setting.forecast.exact_mean is not None for setting in answer.settings]
+    if any(are_exact):
+        yield (
+            f"Exact: the verdict and the mean cover all random timeouts, at {TICKS_PER_TIMEOUT} ticks per election "
+            f"timeout and with gaps between terms shortened to {MAX_TERM_GAP}. The other rows come from random runs."
+        )
+    if not all(are_exact):
+        is_large = len(scenario.live) > MAX_EXACT_SERVERS
+        reason = f"more than {MAX_EXACT_SERVERS} servers are up" if is_large else "there are too many states"
+        yield f"Sampled, because {reason}. A run is given up after {HORIZON_TIMEOUTS} election timeouts."
+    write = f"s{scenario.leader} gets a write just after the fault begins. " if scenario.leader in scenario.live else ""
+    yield f"{write}The default election timeout is {TIMEOUT_S:g} s."
+    if scenario.fault.pausing:
+        yield "A write also waits while the leader or its quorum is paused, which is not counted as an outage."
+    if answer.limit and answer.verdict == "violated":
+        yield f"The answer without PreVote is missing ({answer.limit})."
+
+
+# Picture and JSON
+
+
+def answer_picture(answer: FaultAnswer) -> str:
+    captions = [
+        (
+            setting.forecast.recovers,
+            "With PreVote" if setting.pre_vote else "Without PreVote",
+            sentence(setting.summary),
+        )
+        for setting in answer.settings
+    ]
+    return topology_picture(answer.scenario, captions)
+
+
+def answer_document(answer: FaultAnswer) -> dict[str, Any]:
+    scenario, fault = answer.scenario, answer.scenario.fault
+    return {
+        "verdict": answer.verdict,
+        "limit": answer.limit,
+        "error": answer.error,
+        "mutant": answer.variant,
+        "servers": scenario.servers,
+        **start_document(scenario),
+        "cut": sorted(map(list, fault.cut)),
+        "pause": {"servers": sorted(fault.pausing), **fault.pause._asdict()} if fault.pausing else None,
+        "connected_quorum": answer.connected_quorum,
+        "possible_leaders": answer.possible_leaders,
+        "election_timeout_seconds": TIMEOUT_S,
+        "horizon_timeouts": HORIZON_TIMEOUTS,
+        "forecasts": [setting_document(setting) for setting in answer.settings],
+    }
+
+
+def start_document(scenario: FaultScenario) -> dict[str, Any]:
+    return {"leader": scenario.leader, "stale": sorted(scenario.stale), "down": sorted(scenario.fault.down)}
+
+
+def setting_document(setting: SettingAnswer) -> dict[str, Any]:
+    forecast = setting.forecast
+    times = {"mean": forecast.mean, "margin": forecast.margin, f"p{PERCENTILE}": forecast.percentile}
+    return {
+        "pre_vote": setting.pre_vote,
+        "outcome": forecast.outcome,
+        "cause": setting.cause,
+        "exact": forecast.exact_mean is not None,
+        **{f"{name}_timeouts": time and round(time, 3) for name, time in times.items()},
+        "runs": len(forecast.runs),
+        "recovered_runs": len(forecast.times),
+        "runs_with_later_outages": sum(run.outages > 0 for run in forecast.runs),
+        "endings": [{"leader": leader, "serving": sorted(group)} for leader, group in forecast.serving.items()],
+        "alternatives": [
+            {**start_document(other.scenario), "outcome": other.outcome} for other in setting.alternatives
+        ],
+    }
