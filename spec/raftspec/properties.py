@@ -159,9 +159,11 @@ ONLY_CURRENT_ANSWERS_CONFIRM_READS = RaftProperty(
     "Only a follower's answer in the leader's term counts for the reads of a heartbeat round.",
     "thesis 6.4",
 )
+MAX_MESSAGE_NUMBER = 2**50  # a driver accepts every number up to this one, even if its clock is wrong
 MESSAGES_KEEP_THEIR_LIMITS = RaftProperty(
     "Messages Keep Their Limits",
-    "An AppendEntries has no more entries and bytes than allowed, except for a single large entry.",
+    "An AppendEntries has no more entries and bytes than allowed, except for a single large entry. No message "
+    "has a number above 2^50, or a read round that has not started, because a driver may refuse it.",
 )
 FLOW_IS_CONTROLLED = RaftProperty(
     "Flow Is Controlled",

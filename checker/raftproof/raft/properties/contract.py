@@ -10,7 +10,7 @@ from typing import Any
 from msgspec import Struct
 
 from raftimpl.core import types as core
-from raftimpl.core.checks import leads
+from raftimpl.core.checks import leads, number_faults
 from raftimpl.core.flow import WINDOW
 from raftproof.model import Deliver, Property, always_step
 from raftproof.raft.bounds import Bounds
@@ -186,6 +186,17 @@ def messages_within_limits(call: CoreCall) -> Iterator[str]:
         if exceeds_limits(request.entries, call.bounds):
             entries = counted(len(request.entries), "entry", "entries")
             yield f"it sends {entries} with {counted(size_of(request.entries), 'byte')} in one message"
+    for message in call.sent(core.Message):
+        for fault in number_faults(message, properties.MAX_MESSAGE_NUMBER):
+            yield f"a driver may refuse its {type(message).__name__}: {fault}"
+        if isinstance(message, core.LogMessage) and message.read_round > latest_round(call, message.term):
+            yield f"it sends read round {message.read_round}, but does not know that this round has started"
+
+
+def latest_round(call: CoreCall, term: int) -> int:
+    """Return the last read round of a term that the server has started, or has just heard of from the leader."""
+    is_heard = isinstance(call.input, core.AppendEntries | core.InstallSnapshot) and call.input.term == term
+    return max(call.before.server.read_round, call.after.server.read_round, call.input.read_round if is_heard else 0)
 
 
 def exceeds_limits(entries: core.Entries, bounds: Bounds, messages: int = 1) -> bool:
