@@ -213,6 +213,9 @@ def test_a_proof_of_the_code_prints_its_assumptions(
     _, out, _ = run([subject], capsys)
     assert "- disks: no server loses its disk" in out
     assert ("- partial synchrony: " in out) == (subject == "liveness")
+    verdict = " ".join(out.partition("PROVED")[2].partition("Assumed")[0].split())
+    for limit in ("fully connected", "2H+20D", "learner", "Recovery"):
+        assert (limit in verdict) == (subject == "liveness")
     assert len(document([subject], capsys)[1]["assumptions"]) == out.count("\n- ")
 
 

@@ -9,6 +9,7 @@ from raftproof import check
 from raftproof.raft import Bounds, raft_system
 from raftproof.raft.mutants.contract import without
 from raftproof.raft.properties import property_named
+from tests.checker.prove.liveness.stuck_rules import AnswersTheNextRound, SaysNoConflict
 from tests.support.marks import thorough
 
 
@@ -122,6 +123,8 @@ TIMER = "Election Timer Follows the Leader"
         (FollowerSendsHeartbeats, "Refines the Specification", Bounds(servers=2, terms=1, writes=0, heartbeats=1)),
         (CandidateAppends, "Refines the Specification", Bounds(servers=2, terms=1)),
         (DropsCommand, "Does as Requested", Bounds(servers=2, terms=1)),
+        (SaysNoConflict, "Messages Keep Their Limits", TWO),
+        (AnswersTheNextRound, "Messages Keep Their Limits", TWO),
         (NeverUpdatesMembers, "Liveness Under Synchrony", TWO),
         thorough(
             IgnoresOldSnapshot, "Liveness Under Synchrony", Bounds(writes=0, compactions=1, candidates=ONE_THEN_OTHER)

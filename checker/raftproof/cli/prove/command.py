@@ -116,9 +116,10 @@ def prove(
     of the specification's actions, raises nothing, writes to disk first, and applies the committed entries in order.
     A counterexample is a small step that was replayed on CPython. It takes about three minutes of CPU time.
 
-    `prove liveness` proves of the same source that a cluster with a live quorum elects a leader, applies every write
-    and answers every read: from every reachable state, under partial synchrony and randomized timeouts. So 2k+1 servers
-    survive k failures. It proves laws about one step, and composes them. The verdict lists all assumptions.
+    `prove liveness` proves of the same source that a cluster with a live, fully connected quorum elects a leader,
+    applies every write and answers every read, under partial synchrony and randomized timeouts. So 2k+1 servers survive
+    k failures. It proves laws about one step, and composes them. The verdict lists all assumptions, and says what is
+    only checked. Rules with their own timers are inconclusive.
 
     `prove raft` proves the specification safe for any number of servers, terms and entries: an invariant is true
     initially, every action preserves it, and it implies the safety properties. Stored proofs make this fast, but Z3

@@ -18,6 +18,7 @@ from raftproof.prove.code.assumptions import ASSUMPTIONS as SAFETY_ASSUMPTIONS
 from raftproof.prove.code.assumptions import OPTIONS
 from raftproof.prove.code.replay import Refutation
 from raftproof.prove.liveness.assumptions import ASSUMPTIONS as LIVENESS_ASSUMPTIONS
+from raftproof.prove.liveness.assumptions import SCOPE as LIVENESS_SCOPE
 from raftproof.raft.rules import variant_options
 from raftproof.report.tables import number_column, plain_table, table_text
 from raftproof.report.wrapping import wrapped
@@ -134,6 +135,7 @@ def code_report(
     paths = sum(result.paths for result in first)
     examples = sum(result.examples for result in first)
     if verdict == "proved":
+        lines += wrapped(LIVENESS_SCOPE) if "liveness" in proofs else []
         lines.append(f"The code of {rules or 'the core'}{quorums} has {counted(paths, 'path')}.")
         if examples:
             lines.append(f"CPython agrees on an example of {examples:,} of them; the others are proved impossible.")

@@ -31,7 +31,7 @@ from raftproof.prove.code.explanation import StepExplanation, answer_read, confi
 from raftproof.prove.code.lemmas import EXTENDED, OF_TERMS
 from raftproof.prove.code.outputs import each_item, of_class, sent
 from raftproof.prove.code.own_classes import MESSAGES, own_classes
-from raftproof.prove.code.own_fields import OwnFields, has_negative_number
+from raftproof.prove.code.own_fields import OwnFields, has_negative_number, number_limits
 from raftproof.prove.code.own_options import OwnOption
 from raftproof.prove.code.relation import (
     APPENDS,
@@ -197,7 +197,8 @@ def require_natural_numbers(seen: SymbolicStep) -> None:
     it. An own `step` may see it, so then no such message may ever be sent.
     """
     given = [*seen.own_fields.values.values(), *(option.value for option in seen.own_options.values())]
-    for name, is_natural, has_64_bits in seen.own_fields.sent_numbers:
+    for name, is_sent, value in seen.own_fields.sent_numbers:
+        is_natural, has_64_bits = (implies(is_sent, limit) for limit in number_limits(value))
         if seen.variant.step is not Raft.step:
             subject = f"an own `step`, if a sent {name} may be negative or have more than 63 bits"
             path.require(subject, all_of(is_natural, has_64_bits), "support")

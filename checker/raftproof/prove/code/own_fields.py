@@ -35,13 +35,13 @@ class OwnFields:
     Attributes:
         values: Their values before the step, by names such as "PatientState.has_waited".
         choices: The class of the state, and that of the message, if another one was possible, too.
-        sent_numbers: For each of them in a sent message: whether it is not negative, and whether it has 64 bits.
+        sent_numbers: For each of them in a message: its name, whether the message is sent, and its value.
     """
 
     def __init__(self, classes: OwnClasses) -> None:
         self.values: dict[str, Value] = {}
         self.choices: list[type] = []
-        self.sent_numbers: list[tuple[str, Term, Term]] = []
+        self.sent_numbers: list[tuple[str, Term, Value]] = []
         self._classes = classes
         self._symbols: dict[str, range] = {}
         self._first_fact = 0
@@ -103,8 +103,7 @@ class OwnFields:
                 is_typed = implies(condition, has_type(value, hint))
                 path.require(f"the field {name}.{field} may get a value of another type", is_typed, "support")
                 if issubclass(record.cls, core.Message):
-                    low, high = (implies(condition, limit) for limit in number_limits(value))
-                    self.sent_numbers.append((f"{name}.{field}", low, high))
+                    self.sent_numbers.append((f"{name}.{field}", condition, value))
         return core_part(result)
 
     def _unusual_records(self, value: Value) -> Iterator[tuple[Term, RecordValue]]:
@@ -150,11 +149,11 @@ def core_part(value: Value) -> Value:
     return value
 
 
-def number_limits(field: Value) -> tuple[Term, Term]:
-    """Return the lower and the upper limit that `check_input` requires of a field of a message."""
+def number_limits(field: Value, greatest: int = MAX_INT64) -> tuple[Term, Term]:
+    """Return the lower and the upper limit of a field of a message; by default, as `check_input` requires them."""
     numbers = [case for case in cases(field) if kind(case.value) is int]
     low = all_of(*(implies(condition, number >= 0) for condition, number in numbers))
-    return low, all_of(*(implies(condition, number <= MAX_INT64) for condition, number in numbers))
+    return low, all_of(*(implies(condition, number <= greatest) for condition, number in numbers))
 
 
 def has_negative_number(value: Value) -> Term:

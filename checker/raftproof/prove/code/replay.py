@@ -16,7 +16,7 @@ from raftimpl.core.checks import require_invariants
 from raftimpl.core.raft import Raft, persisted
 from raftproof.prove.code import lemmas
 from raftproof.prove.code.assumptions import OPTIONS, RECEIVED, SENDER, made_with
-from raftproof.prove.code.conditions import SymbolicStep
+from raftproof.prove.code.conditions import QUESTIONS, SymbolicStep
 from raftproof.prove.code.explanation import NEW_CONFIGURATION
 from raftproof.prove.code.own_classes import core_class
 from raftproof.prove.code.own_fields import core_part
@@ -352,6 +352,10 @@ def blamed_place(replay: StepReplay) -> SourceLine:
     """Return where the first changed rule has returned something else than Raft's; else the innermost handler."""
     own = tuple(f"{cls.__name__}." for cls in Raft.__mro__)
     changed = [call for call in replay.calls if not call.place.function.startswith(own)]
+    for name in () if changed else QUESTIONS:  # a law may be about a rule that only the driver calls
+        code = getattr(getattr(replay.rules, name, None), "__code__", None)
+        if code and not code.co_qualname.startswith(own):
+            return SourceLine(code.co_filename, code.co_firstlineno, code.co_qualname)
     handlers = [call for call in replay.calls if ".handle" in call.place.function]
     return next(
         chain(filter(partial(differs, replay.rules), changed), changed[::-1], handlers, replay.calls[::-1])

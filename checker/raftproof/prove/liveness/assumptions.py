@@ -1,4 +1,4 @@
-"""The assumptions of the proof of liveness. They say nothing of the time before the stabilization.
+"""The assumptions of the proof of liveness. Those about faults and timing apply only after the stabilization.
 
 Before it, servers may crash, and messages may be lost or delayed for any time. After it, a step takes no time: count
 its duration as part of the delay of its messages.
@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from raftimpl.core import types as core
-from raftproof.prove.interpreter.terms import BOOL, Term, all_of, any_of, if_else, implies, negation
-from raftproof.prove.liveness import laws, statements
+from raftproof.prove.interpreter.terms import BOOL, Term, all_of, any_of, implies, negation
+from raftproof.prove.liveness import laws
 from raftproof.prove.liveness.behaviour import (
     RunMessage,
     Server,
@@ -43,6 +43,9 @@ class Assumption:
         return self.facts[-1]
 
 
+TIMING_MARGIN = "2H+20D"
+"""The election timeout with which random timers can meet RANDOMIZED_TIMEOUTS. docs/design/liveness.md derives it."""
+
 LIVE_QUORUM = Assumption(
     "a live quorum",
     "from some time on, the live servers do not crash, and are a quorum of the last committed configuration and of "
@@ -50,9 +53,9 @@ LIVE_QUORUM = Assumption(
 )
 PARTIAL_SYNCHRONY = Assumption(
     "partial synchrony",
-    "from then on, each message between them, also a snapshot, is handled within a delay D, in any order and any "
-    "number of times. No other server reaches them. That the size and the number of the messages allow this is not "
-    "proved",
+    "from then on, the live servers are fully connected: each message between any two of them, also a snapshot, is "
+    "handled within a delay D, in any order and any number of times. No other server reaches them. That the size and "
+    "the number of the messages allow this is not proved",
 )
 TIMERS = Assumption(
     "timers",
@@ -62,18 +65,42 @@ TIMERS = Assumption(
 RANDOMIZED_TIMEOUTS = Assumption(
     "randomized timeouts",
     "unless a leader lasts, the server with a suitable log gets an undisturbed election again and again: no server "
-    "leads or hears a leader, only clients' requests are in flight, and its timer expires twice before any other",
+    "leads or hears a leader, only clients' requests are in flight, and its timer expires twice before any other. "
+    f"Random timers need a margin for this: an election timeout of about {TIMING_MARGIN}. That they then deliver it is "
+    "estimated and tested, not proved",
 )
 FINITELY_MANY_CHANGES = Assumption(
     "finitely many changes",
     "only finitely many transfers are requested, and only finitely many membership changes are requested or committed",
 )
 LEARNERS = Assumption(
-    "learners",
-    "in some of these elections, no learner has a newer term than all voters, and a learner that must campaign gets "
-    "its turn. This link is not proved; for small clusters, raftproof check finds that some election succeeds",
+    "no unfinished change of a learner",
+    "if a leader has ever appended the promotion or the removal of a live learner, then such a change has been "
+    "committed. Any number of other learners may exist",
 )
-ASSUMPTIONS = (LIVE_QUORUM, PARTIAL_SYNCHRONY, TIMERS, RANDOMIZED_TIMEOUTS, FINITELY_MANY_CHANGES, LEARNERS)
+DRIVER_LIMITS = Assumption(
+    "the driver's limits",
+    "terms, indexes, read rounds and logical clocks stay below 2^50 - 1000. No log is full, and a leader has fewer "
+    "than 100 pending reads of each server. A forwarded write is well-formed, and is dropped only if it is a "
+    "repetition. The transport can carry each message; ours knows no subclasses of messages",
+)
+ASSUMPTIONS = (
+    LIVE_QUORUM,
+    PARTIAL_SYNCHRONY,
+    TIMERS,
+    RANDOMIZED_TIMEOUTS,
+    FINITELY_MANY_CHANGES,
+    LEARNERS,
+    DRIVER_LIMITS,
+)
+
+SCOPE = (
+    "Liveness is proved only if the live servers are fully connected, the election timeout is at least about "
+    f"{TIMING_MARGIN} (heartbeat interval H, message delay D), and no promotion or removal of a learner is left "
+    "unfinished. Such a change, broken links and the code of the timers are only checked in small clusters, by the "
+    "property Recovery of raftproof check."
+)
+"""The limits that a verdict names first."""
 
 STABILIZATION = unknown("stabilization")
 """The step from which the assumptions are true: the global stabilization time of Dwork, Lynch and Stockmeyer."""
@@ -354,27 +381,24 @@ def candidates_are_lucky(k: State) -> Term:
 # Learners
 
 
-@Witness
-def voter_with_term(k: State, c: Server, term: Number, p: Server) -> Term:
-    return all_of(any_of(p == c, server(k, c).is_voter(p)), server(k, p).term >= term)
+def has_left_learners(k: State, p: Server, q: Server) -> Term:
+    """Return whether server q has server p as a voter, or server p knows of its own removal."""
+    return any_of(server(k, q).is_voter(p), server(k, p).is_removed(p))
 
 
 @LEARNERS
-def learners_are_not_newer(k: State, p: Server) -> Term:
-    """Otherwise the learner would depose the new leader, which would then need a third timeout."""
-    start = lucky_start(k)
-    c = cluster(start).candidate
-    is_learner = all_of(is_live(p), server(start, c).is_learner(p))
-    return implies(all_of(needs_luck(k), is_learner), voter_with_term.exists(start, c, server(start, p).term))
+def learners_were_never_changed(j: State, k: State, p: Server, q: Server) -> Term:
+    """The candidate has all committed entries, so no promotion or removal of its learners has been committed.
+
+    Only the election needs this assumption: it says nothing about a run in which a leader lasts.
+    """
+    is_learner = all_of(is_live(p), server(k, cluster(k).candidate).is_learner(p))
+    return implies(all_of(needs_luck(k), is_learner, j >= 0, j <= k), negation(has_left_learners(j, p, q)))
 
 
-@LEARNERS
-def learners_get_their_turn(k: State, p: Server) -> Term:
-    """Its input is the request of the asker, or its own timeout if it campaigns already. No member has a newer term."""
-    start = lucky_start(k)
-    c = cluster(start).candidate
-    candidate = server(start, c)
-    has_input = if_else(candidate.is_follower, step(start).asks_learner, gets(start, core.ElectionTimeout))
-    is_newest = implies(all_of(is_live(p), candidate.is_member(p)), server(start, p).term <= step(start).latest_term)
-    has_turn = all_of(is_undisturbed(start), actor(start) == c, has_input, is_newest)
-    return implies(all_of(needs_luck(k), statements.is_asked_learner(cluster(start))), has_turn)
+# The driver's limits. `message_filter` has those that are not about the core's state.
+
+
+@DRIVER_LIMITS
+def counters_stay_small(k: State, p: Server) -> Term:
+    return implies(k >= 0, server(k, p).has_small_counters)

@@ -18,6 +18,7 @@ from raftproof.prove.liveness.specification import (
     ACKNOWLEDGED_ENTRIES_STAY,
     ASKER,
     BEST,
+    CHOSEN,
     COMMITTED,
     DEFINITIONS,
     FIRST,
@@ -50,7 +51,7 @@ from raftproof.prove.safety.portfolio import load_certificate
 from raftproof.prove.safety.symbolic import Symbolic, SymbolicScope
 from raftspec.invariant import change_before, configuration_after, is_own_change
 from raftspec.logic import *
-from raftspec.proof import RAFT, end_of_leader, step, steps_if, steps_to_a_common_server
+from raftspec.proof import RAFT, end_of_leader, one_step_apart, share_a_server, step, steps_if, steps_to_a_common_server
 from raftspec.raft import *
 
 # The candidate
@@ -203,11 +204,15 @@ def one_change_is_pending() -> Derivation:
 IS_REFUSED = is_behind(ASKER, BEST)
 IS_BEFORE_CHANGE = all_of(IS_REFUSED, ~has_pending_change(BEST))
 
-TO_THE_CANDIDATE: tuple[Lemma, ...] = (
+TO_A_COMPLETE_ASKER: tuple[Lemma, ...] = (
     *TO_THE_LAST_COMMIT,
     BETTER_LOGS_ARE_COMPLETE,
     one_change_is_pending(),
     *steps_if(QUORUM_IS_LIVE, steps_to_a_complete_voter()),
+)
+
+TO_THE_CANDIDATE: tuple[Lemma, ...] = (
+    *TO_A_COMPLETE_ASKER,
     *steps_if(
         QUORUM_IS_LIVE,
         (
@@ -246,6 +251,50 @@ TO_THE_CANDIDATE: tuple[Lemma, ...] = (
         ),
     ),
 )
+
+
+def steps_to_an_informed_voter() -> tuple[Proposition, ...]:
+    """Return steps to: a live voter of the candidate has voted for the leader of a term after the last commit.
+
+    That leader had all committed entries, so it was elected in the committed configuration or in the pending one.
+    """
+    end = end_of_leader(now)
+    latest = change_before(LAST_TERM, leader_last[LAST_TERM])
+    is_pending = end.change > LAST_INDEX
+    members = configuration(CHOSEN)
+    has_last_commit = all_of(end.last >= LAST_INDEX, end.entry(LAST_INDEX) == leader_log[LAST_TERM, LAST_INDEX])
+    is_latest = all_of(end.change == latest, end.configuration == configuration_of[leader_log[LAST_TERM, latest]])
+    of_later_leader = (
+        step("its quorum", then=all_of(end.counted == end.last, is_quorum[end.quorum, end.configuration])),
+        step("it has the last commit", LAST_INDEX >= 1, then=has_last_commit),
+        step("it has no pending change", ~is_pending, then=end.configuration == COMMITTED),
+        *steps_if(
+            is_pending,
+            (
+                step("its change", then=is_own_change(end.change_term, end.change)),
+                step("its members", then=end.configuration == configuration_after(end.change_term, end.change)),
+                step("its settled index", then=all_of(committed[end.change_term, end.settled], end.settled >= 1)),
+                step("the term of its change", then=all_of(end.change_term == LAST_TERM, end.settled <= LAST_INDEX)),
+                step("no change between", then=change_before(LAST_TERM, LAST_INDEX) <= end.settled),
+                step("the members before", then=configuration_after(LAST_TERM, end.settled) == COMMITTED),
+                step("one step", then=may_follow[COMMITTED, end.configuration]),
+                step("the latest change", then=all_of(end.change <= latest, is_own_change(LAST_TERM, latest))),
+                step("is the same", then=is_latest),
+            ),
+        ),
+        step("the members are close", then=one_step_apart(members, end.configuration)),
+        step("the quorums overlap", then=share_a_server(live_voters[members], end.quorum)),
+        step("the newest voter is live", then=member[newest_voter[members], live_voters[members]]),
+        step("it has reached the term", then=current_term[newest_voter[members]] >= now),
+    )
+    return (
+        step("the candidate is complete", then=is_complete(CHOSEN)),
+        step("the candidate is live", then=live[CHOSEN]),
+        step("the candidate's quorum", then=has_live_quorum(members)),
+        step("the candidate's term", then=current_term[CHOSEN] >= LAST_TERM),
+        *steps_if(all_of(elected[now], now > LAST_TERM), of_later_leader),
+    )
+
 
 # Other statements
 
@@ -313,6 +362,8 @@ def invariant_queries() -> Iterator[tuple[str, EncodedObligation]]:
 
 STEPS_TO: dict[Callable[..., Term], Sequence[Lemma]] = {
     statements.candidate_exists: TO_THE_CANDIDATE,
+    statements.voters_know_all_leaders: (*TO_A_COMPLETE_ASKER, *steps_if(QUORUM_IS_LIVE, steps_to_an_informed_voter())),
+    statements.leaders_were_elected: (),
     statements.voters_are_not_removed: (),
     statements.one_leader_a_term: (),
     statements.no_later_leader: (NO_LATER_LEADER,),

@@ -238,8 +238,8 @@ def inputs_are_known(k: Step) -> Term:
 
 @RunFact
 def servers_start(p: Server, q: Server) -> Term:
-    """At first, each server is as after a restart."""
-    return laws.is_fresh(server(0, p), q)
+    """At first, each server is as after a restart, in term 0."""
+    return all_of(laws.is_fresh(server(0, p), q), server(0, p).term == 0)
 
 
 RUN = (others_stay, time_goes_on, messages_were_sent, inputs_are_known, servers_start)

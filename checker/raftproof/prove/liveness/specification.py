@@ -276,6 +276,7 @@ class SpecClusterView(ClusterView):
         self.asker = value(ASKER)
         self.candidate = value(CHOSEN)
         self.newest_voter = lambda server: value(newest_voter[configuration(n)], n=server)
+        self.has_had_leader = lambda term: value(elected[t], t=term)
         self.has_fixed_members = value(HAS_FIXED_MEMBERS)
         self.majority_is_live = value(has_live_quorum(FIRST))
         self.commit_term = lambda server: value(commit_term[n], n=server)

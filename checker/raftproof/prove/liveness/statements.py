@@ -38,6 +38,24 @@ def candidate_exists(cluster: ClusterView, server: Number, _: Number) -> Term:
     return implies(cluster.quorum_is_live, is_suitable)
 
 
+def is_term_of_a_voter(cluster: ClusterView, term: Number) -> Term:
+    """Return whether the candidate, or one of its live voters, has reached a term."""
+    candidate, voter = cluster.server(cluster.candidate), cluster.newest_voter(cluster.candidate)
+    return any_of(candidate.term >= term, all_of(candidate.is_live_voter(voter), cluster.server(voter).term >= term))
+
+
+def voters_know_all_leaders(cluster: ClusterView, server: Number, _: Number) -> Term:
+    """If the term of a server has had a leader, then the candidate or one of its live voters has reached that term."""
+    term = cluster.server(server).term
+    return implies(all_of(cluster.quorum_is_live, cluster.has_had_leader(term)), is_term_of_a_voter(cluster, term))
+
+
+def leaders_were_elected(cluster: ClusterView, server: Number, _: Number) -> Term:
+    """The term of a leader has had a leader."""
+    state = cluster.server(server)
+    return implies(state.leads, cluster.has_had_leader(state.term))
+
+
 def voters_are_not_removed(cluster: ClusterView, server: Number, other: Number) -> Term:
     """No configuration has a server both as a voter and as removed."""
     state = cluster.server(server)

@@ -28,6 +28,7 @@ from raftproof.prove.code.conditions import (
 from raftproof.prove.code.explanation import first_of
 from raftproof.prove.code.outputs import each_item, has_output, of_class, sent
 from raftproof.prove.code.own_classes import MESSAGES
+from raftproof.prove.code.own_fields import number_limits
 from raftproof.prove.code.relation import APPENDS, by_server, last_index
 from raftproof.prove.code.spec_state import GREATEST_ID, SERVER, SpecState, as_set, configuration, is_majority
 from raftproof.prove.interpreter.conversion import arbitrary
@@ -47,9 +48,19 @@ from raftproof.prove.interpreter.terms import (
     is_same,
     negation,
 )
-from raftproof.prove.interpreter.values import ItemRange, Items, RecordValue, Value, as_range, cases, set_named, set_of
+from raftproof.prove.interpreter.values import (
+    ItemRange,
+    Items,
+    RecordValue,
+    Set,
+    Value,
+    as_range,
+    cases,
+    set_named,
+    set_of,
+)
 from raftproof.prove.liveness import specification
-from raftproof.prove.liveness.laws import LAWS, Law, rounds_grow
+from raftproof.prove.liveness.laws import LAWS, Law, rounds_grow, sends_plausible_numbers
 from raftproof.prove.liveness.views import (
     KINDS,
     MessageView,
@@ -61,6 +72,7 @@ from raftproof.prove.liveness.views import (
     live_servers,
 )
 from raftspec import raft
+from raftspec.properties import MAX_MESSAGE_NUMBER
 
 
 def some_server(test: Callable[[Term], Term]) -> Term:
@@ -156,10 +168,12 @@ class CodeServer(ServerView):
 
     @cached_property
     def has_live_quorum(self) -> Term:
-        live = set_named(live_servers())
+        return self.is_quorum(set_named(live_servers()))
+
+    def is_quorum(self, servers: Set) -> Term:
         outgoing = [(when, each) for when, each in cases(self.members.outgoing) if each is not None]
         return all_of(
-            *(implies(when, is_majority(live, each)) for when, each in [(True, self.members.voters), *outgoing])
+            *(implies(when, is_majority(servers, each)) for when, each in [(True, self.members.voters), *outgoing])
         )
 
     def _live_voter(self, test: Callable[[Term], Term]) -> Term:
@@ -214,7 +228,7 @@ def view_after(state: RecordValue, before: CodeServer, members: Callable[[], Rec
 
 NO_MESSAGE: dict[str, Term] = {
     **dict.fromkeys(MessageView.__annotations__, 0),
-    **dict.fromkeys(("exists", "is_granted", "is_transfer", "has_change"), False),
+    **dict.fromkeys(("exists", "is_granted", "is_transfer", "has_change", "is_plausible"), False),
     "kind": -1,
 }
 
@@ -229,10 +243,18 @@ class CodeMessage(MessageView):
         )
 
 
+def is_plausible(message: RecordValue) -> Term:
+    """Return `MessageView.is_plausible` for a message, which may have own fields."""
+    values = [value for name, value in message.fields.items() if name != "request_id"]
+    if issubclass(message.cls, core.InstallSnapshot):
+        values.append(message.snapshot.last_included_index)
+    return all_of(*(limit for value in values for limit in number_limits(value, MAX_MESSAGE_NUMBER)))
+
+
 def fields_of(message: RecordValue) -> dict[str, Term]:
     given = message.fields
     fields = NO_MESSAGE | {name: value for name, value in given.items() if name in NO_MESSAGE}
-    fields |= {"exists": True, "kind": KINDS.index(message.cls)}
+    fields |= {"exists": True, "kind": KINDS.index(message.cls), "is_plausible": is_plausible(message)}
     fields["is_granted"] = given.get("vote_granted", given.get("success", False))
     if message.cls is core.AppendEntries:
         fields["end"] = message.prev_log_index + length(message.entries)
@@ -284,6 +306,8 @@ class CodeStep(StepView):
             self._request = given.message if cls in MESSAGES else given
             self.hears_leader = given.fields.get("hears_leader", False)
         self.input = CodeMessage(fields_of(self._request), self._request.fields.get("snapshots_under_way"))
+        if seen.given and cls in MESSAGES:
+            self.input.is_plausible = is_plausible(seen.given.message)
         after = leading_or_not(after)
         self.after = view_after(
             after, self.before, lambda: self._interpreter.call(Raft.configuration, self._rules, after)
@@ -363,6 +387,10 @@ class CodeStep(StepView):
         return any_of(*(all_of(when, is_possible(change)) for when, change in cases(self._request.change)))
 
     @cached_property
+    def has_quorum_with_sender(self) -> Term:
+        return self.before.is_quorum(set_of(lambda x: any_of(self.before.has_vote_of(x), x == SENDER, x == SERVER)))
+
+    @cached_property
     def finds_quorum(self) -> Term:
         """The question that the driver asks: see `Timers`."""
         state = self._whole_state
@@ -396,8 +424,6 @@ def laws_for(leads: bool) -> list[Law]:
 def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
     """Require the laws of a step of a leader or of another server, with an input of a class."""
     view = CodeStep(seen, leads, cls)
-    for name, *limits in seen.own_fields.sent_numbers:  # the receiver would refuse the message, each time
-        path.require(f"the field {name} may be negative, or have more than 63 bits", all_of(*limits), "support")
     for law in laws_for(leads):
         if law.is_about_state or not (cls in classes_of(law.inputs) if law.inputs else cls is not Restart):
             continue
@@ -408,6 +434,9 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
             continue
         for output in each_item([part for each in classes_of(law.messages) for part in sent(view.outputs, each)]):
             require_law(law, view, CodeMessage(fields_of(output.message)), output.to)
+    for _, is_sent, value in seen.own_fields.sent_numbers:  # the outputs of the view have only the core's fields
+        own_field = CodeMessage({"is_plausible": implies(is_sent, all_of(*number_limits(value, MAX_MESSAGE_NUMBER)))})
+        require_law(sends_plausible_numbers, view, own_field, None)
 
 
 def states(leads: bool) -> None:

@@ -5,8 +5,10 @@ from functools import partial
 from itertools import chain
 
 from raftimpl.core.raft import Raft
+from raftimpl.timers import Timers, timers_of
 from raftproof.prove.code.argument import ProofPart
 from raftproof.prove.code.conditions import SymbolicStep
+from raftproof.prove.code.own_classes import MESSAGES
 from raftproof.prove.code.spec_state import MAJORITIES, QUORUMS
 from raftproof.prove.code.theorems import (
     INPUTS,
@@ -19,9 +21,19 @@ from raftproof.prove.code.theorems import (
     prove_in_turn,
 )
 from raftproof.prove.interpreter.path import UnsupportedError, path
-from raftproof.prove.liveness import derivations, statements, steps
-from raftproof.prove.liveness.argument import commits, election, invariants, requests, stability, tolerance, votes
-from raftproof.prove.liveness.assumptions import ASSUMPTIONS
+from raftproof.prove.liveness import derivations, message_filter, statements, steps
+from raftproof.prove.liveness.argument import (
+    commits,
+    election,
+    invariants,
+    learners,
+    numbers,
+    requests,
+    stability,
+    tolerance,
+    votes,
+)
+from raftproof.prove.liveness.assumptions import ASSUMPTIONS, TIMERS
 from raftproof.prove.liveness.laws import LAWS
 from raftproof.prove.liveness.logic import Instance, Lemma, RunFact, needed_for
 from raftproof.prove.liveness.views import Restart
@@ -42,6 +54,11 @@ def about_input(cls: type) -> CodeTheorem:
 
 CONCLUSIONS: dict[str, tuple[str, tuple[Lemma, ...]]] = {
     "Restrictions": ("The core keeps the restrictions that these invariants need.", (invariants.core_is_restricted,)),
+    "Numbers": ("No message has a number that the filter refuses.", (numbers.messages_are_plausible,)),
+    "Learners": (
+        "A learner that was never promoted or removed has no newer term than all voters.",
+        (learners.learners_are_not_newer,),
+    ),
     "Election": (
         "An undisturbed candidate learns the terms of its voters, and then leads within four delays.",
         (election.candidate_learns_terms, election.informed_candidates_win),
@@ -79,14 +96,23 @@ def new_facts(name: str) -> list[RunFact]:
     return [fact for fact in needed_for(*CONCLUSIONS[name][1]) if fact not in earlier]
 
 
+OTHER_PROOFS = {
+    tolerance.failures_are_counted.function: tolerance.count_majorities,
+    learners.elections_stay_won.function: learners.prove_elections_stay_won,
+}
+"""The facts that are neither laws nor statements about one state, with their proofs."""
+
+
 def require_source(fact: RunFact) -> None:
     """Require that a fact which is no lemma is proved by another theorem, or printed as an assumption."""
-    proved = [*(law.formula for law in LAWS), *derivations.STEPS_TO, tolerance.failures_are_counted.function]
+    proved = [*(law.formula for law in LAWS), *derivations.STEPS_TO, *OTHER_PROOFS]
     assumed = [each.function for assumption in ASSUMPTIONS for each in assumption.facts]
     path.require(f"{fact.name} is proved or assumed", fact.function in (*proved, *assumed))
 
 
-def argument_parts(name: str, _: SymbolicStep) -> Iterator[ProofPart]:
+def argument_parts(name: str, seen: SymbolicStep) -> Iterator[ProofPart]:
+    if timers_of(seen.variant) is not Timers and set(TIMERS.facts) & set(needed_for(*CONCLUSIONS[name][1])):
+        raise UnsupportedError("the rules have their own timers, which only raftproof check covers (Recovery)")
     for fact in new_facts(name):
         if not isinstance(fact, Instance):
             yield fact.prove if isinstance(fact, Lemma) else partial(require_source, fact)
@@ -94,13 +120,18 @@ def argument_parts(name: str, _: SymbolicStep) -> Iterator[ProofPart]:
 
 def statement_parts(_: SymbolicStep) -> Iterator[ProofPart]:
     others = (each for each in derivations.STEPS_TO if each is not statements.candidate_exists)
-    return chain([tolerance.count_majorities], *map(derivations.proof_parts, others))
+    return chain(OTHER_PROOFS.values(), *map(derivations.proof_parts, others))
+
+
+def filter_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
+    return (partial(message_filter.require_admission, seen, leads, cls) for cls in MESSAGES for leads in (False, True))
 
 
 THEOREMS = {
     theorem.name: theorem
     for theorem in (
         *map(about_input, (Restart, *in_order_of_cost(INPUTS))),
+        CodeTheorem("Message filter", "The driver admits each message of rules that satisfy the laws.", filter_parts),
         CodeTheorem(
             "Invariants",
             "A server keeps the entries that it has acknowledged in its term, and no stranger is ahead.",

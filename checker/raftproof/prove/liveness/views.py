@@ -15,6 +15,7 @@ import z3
 from raftimpl.core import types as core
 from raftproof.prove.code.theorems import INPUTS
 from raftproof.prove.interpreter.terms import FINITE_SET, HAS, Term, all_of, any_of, as_z3, if_else, negation
+from raftspec.properties import MAX_MESSAGE_NUMBER
 
 Number = Annotated[Any, "number"]
 Truth = Annotated[Any, "truth"]
@@ -33,6 +34,9 @@ Forwarded = core.ForwardedRequest | core.ReadIndexRequest
 
 FOLLOWER, PRE_CANDIDATE, CANDIDATE, LEADER = range(len(core.Role))
 PROBE, PROBE_SENT, REPLICATE, SNAPSHOT = range(len(core.Flow))
+
+MAX_COUNTER = MAX_MESSAGE_NUMBER - 1_000
+"""Terms, indexes and read rounds are assumed to stay below this limit. One step may add a little to them."""
 
 
 def live_servers() -> Term:
@@ -139,6 +143,10 @@ class ServerView:
         return all_of(server != self.id, self.is_voter(server), is_live(server))
 
     @property
+    def has_small_counters(self) -> Term:
+        return all_of(*(counter < MAX_COUNTER for counter in (self.term, self.last_index, self.read_round)))
+
+    @property
     def has_pending_change(self) -> Term:
         return self.last_change > self.commit_index
 
@@ -178,6 +186,7 @@ class MessageView:
     command: Number  # different commands have different numbers
     has_change: Truth
     target: Number
+    is_plausible: Truth  # whether all its numbers, except request_id, are from 0 to MAX_MESSAGE_NUMBER
     is_sending_snapshot: Callable[[Number], Truth]
 
     def is_a(self, kinds: Any) -> Term:
@@ -193,6 +202,7 @@ class StepView:
     input: MessageView
     sender: Number
     hears_leader: Truth
+    has_quorum_with_sender: Truth  # whether the server, the sender and the earlier votes are a quorum
     is_possible_change: Truth  # whether the input has a change that fits the configuration
 
     # Outputs
@@ -235,6 +245,11 @@ class StepView:
         return all_of(is_heard, self.input.term >= self.before.term)
 
     @property
+    def grants_vote(self) -> Term:
+        response = self.sent(core.VoteResponse, self.sender)
+        return all_of(self.input.is_a(core.RequestVote), response.exists, response.is_granted)
+
+    @property
     def asks_learner(self) -> Term:
         """Whether a learner is asked to vote for a less up-to-date log."""
         is_learner = all_of(self.before.is_follower, self.before.is_learner(self.before.id))
@@ -270,6 +285,7 @@ class ClusterView:
     asker: Number  # of the live voters in the last committed configuration, the one with the best log
     candidate: Number  # of that server and its live voters, the one with the best log
     newest_voter: Callable[[Number], Number]  # of a server's live voters, the one with the greatest term
+    has_had_leader: Callable[[Number], Truth]  # whether any server has won the election of a term
 
     has_fixed_members: Truth  # whether no leader has appended a change
     majority_is_live: Truth  # of the first voters

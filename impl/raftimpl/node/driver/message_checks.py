@@ -1,4 +1,7 @@
-"""Checks of messages. The core refuses malformed ones; these refuse messages that no correct server sends now."""
+"""Checks of messages. The core refuses malformed ones; these refuse messages that no correct server sends now.
+
+`raftproof prove liveness` interprets `MessageFilter.admit`, and proves that it admits the messages of correct servers.
+"""
 
 import time
 
@@ -14,27 +17,27 @@ MAX_PENDING_READS = 100
 
 
 MAX_NUMBER_IN_1970 = 2**50
-MAX_NUMBER_PER_SECOND = 1_000_000
+NANOSECONDS_PER_NUMBER = 1_000
 
 MAX_NUMBER_AHEAD = 1_000
 """A number may exceed this server's own by this much, even if the clock is wrong."""
 
 
-def max_number(state: core.ServerState, seconds_since_1970: float) -> int:
+def max_number(state: core.ServerState, nanoseconds_since_1970: int) -> int:
     """Return the greatest term or index that a correct server can have reached by now.
 
     Each election uses one term, each entry one index, so the limit grows faster than any cluster needs. A faulty server
     can neither exhaust the 64 bits, nor raise the numbers so far that servers which were offline refuse them. A limit
     relative to this server's term would allow both. Clocks matter only after a server has sent a false number.
     """
-    by_now = MAX_NUMBER_IN_1970 + int(max(0.0, seconds_since_1970) * MAX_NUMBER_PER_SECOND)
+    by_now = MAX_NUMBER_IN_1970 + max(0, nanoseconds_since_1970) // NANOSECONDS_PER_NUMBER
     return max(by_now, state.current_term + MAX_NUMBER_AHEAD, state.log.last_index + MAX_NUMBER_AHEAD)
 
 
 def require_plausible(state: core.ServerState, input: core.Receive, clock: int) -> None:
     """Raise MalformedInputError if no correct server can have sent the message; `clock` is its sender's."""
     message = input.message
-    greatest = max_number(state, time.time())
+    greatest = max_number(state, time.time_ns())
     for fault in number_faults(message, greatest):
         raise core.MalformedInputError(f"{type(message).__name__}: {fault}")
     if not 0 <= clock <= greatest:

@@ -12,11 +12,13 @@ from typing import Any
 import z3
 
 from raftimpl.core import types as core
+from raftimpl.core.checks import number_faults
 from raftimpl.core.raft import Raft
 from raftproof.prove.interpreter.terms import as_z3
 from raftproof.prove.liveness import assumptions
 from raftproof.prove.liveness.logic import WITNESSES, RunFact, Witness
 from raftproof.prove.liveness.views import KINDS, Restart
+from raftspec.properties import MAX_MESSAGE_NUMBER
 from tests.impl.node.driver.cluster import TIMING, Nodes
 
 BYSTANDER = 99
@@ -110,6 +112,7 @@ class RealMessage:
     exists = property(lambda self: self.content is not None)
     kind = property(lambda self: KINDS.index(type(self.content)) if self.exists else -1)
     is_granted = property(lambda self: self.vote_granted or self.success)
+    is_plausible = property(lambda self: not any(number_faults(self.content, MAX_MESSAGE_NUMBER)))
     has_change = property(lambda self: bool(self.change))
     command = property(lambda self: hash(getattr(self.content, "command", None)))
     leader_commit = property(lambda self: self.end if self.snapshot else getattr(self.content, "leader_commit", 0))
@@ -129,6 +132,7 @@ class RealStep:
     after: RealServer
     outputs: tuple[core.Output, ...] = ()
     answering: frozenset[int] = frozenset()
+    earlier_votes: frozenset[int] = frozenset()
     is_possible_change = False
 
     actor = property(lambda self: self.after.state.id)
@@ -141,6 +145,10 @@ class RealStep:
     )
     silent_voter = property(lambda self: self.after._live_voter(lambda voter: voter not in self.answering))
     answering_failure = property(lambda self: min({self.actor, *self.answering} - self.after.run.live, default=0))
+
+    @property
+    def has_quorum_with_sender(self) -> bool:
+        return self.after.run.rules.is_quorum(self.after.state, {self.actor, self.given.sender, *self.earlier_votes})
 
     def has_answered(self, server: int) -> bool:
         return server in self.answering
@@ -170,6 +178,10 @@ class RealCluster:
 
     def _best(self, key: Callable[[RealServer], Any]) -> int:
         return max(sorted(self.run.live), key=lambda server: key(self.run.server(self.k, server)))
+
+    def has_had_leader(self, term: int) -> bool:
+        states = (step.after.state for step in self.run.steps[: self.k])
+        return any(state.role is core.Role.LEADER and state.current_term == term for state in states)
 
     def newest_voter(self, server: int) -> int:
         return self._best(lambda each: each.term)
@@ -211,7 +223,9 @@ class RecordedRun:
         peers = self.rules.peers(result.state) if is_checked else ()
         answering = frozenset(peer for peer in peers if self._world.up[id]._timers.has_answered(peer))
         now = round(asyncio.get_running_loop().time() * 1_000 * MS)
-        self.steps.append(RealStep(now, given, after, result.outputs, answering))
+        self.steps.append(
+            RealStep(now, given, after, result.outputs, answering, self._states[-1][id].state.votes_granted)
+        )
         self._states.append(self._states[-1] | {id: after})
 
     def restart(self, server: int) -> None:

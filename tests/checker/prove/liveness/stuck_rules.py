@@ -91,7 +91,7 @@ class VotersDuel(Raft):
         return state.role is Role.FOLLOWER and not self.is_log_up_to_date(request, state.log)
 
 
-@stuck("ReadRequest", laws.clients_keep_the_timer)
+@stuck("ReadRequest", laws.keeps_the_timer)
 class ClientsResetTheTimer(Raft):
     def to_leader(self, state, request):
         return Step(state, (*super().to_leader(state, request).outputs, core.ResetElectionTimer()))
@@ -116,6 +116,55 @@ class AnswersWithALaterTerm(Raft):
 class LearnerCampaignsOnlyOnce(Raft):
     def may_campaign(self, state):
         return state.id not in self.configuration(state).learners and super().may_campaign(state)
+
+
+@stuck("RequestPreVote", laws.keeps_the_timer)
+class RefusalsResetTheTimer(Raft):
+    """The server with the best log never gets two timeouts in a row."""
+
+    def handle_request_pre_vote(self, state, sender, request):
+        after, outputs = super().handle_request_pre_vote(state, sender, request)
+        return Step(after, outputs or (core.ResetElectionTimer(),))
+
+
+# Rules that raise the term without a chance to win, and so end the campaign of the learner that could
+
+
+@stuck("PreVoteResponse", laws.waits_for_a_quorum)
+class AsksOneFirst(Raft):
+    def campaign(self, state):
+        return self.start_election(state) if self.is_quorum(state, {state.id}) else self.request_pre_votes(state)
+
+    def count_vote(self, state, voter):
+        if not self.pre_vote and state.role is Role.PRE_CANDIDATE and voter != state.id:
+            return self.start_election(state)
+        return super().count_vote(state, voter)
+
+
+@stuck("PreVoteResponse", laws.waits_for_a_quorum)
+class HalfOfThePreVotesSuffice(Raft):
+    def count_vote(self, state, voter):
+        voters = self.configuration(state).voters
+        has_half = 2 * len(voters & (state.votes_granted | {voter})) >= len(voters)
+        if state.role is Role.PRE_CANDIDATE and voter != state.id and has_half:
+            return self.start_election(state)
+        return super().count_vote(state, voter)
+
+
+@stuck("PreVoteResponse", laws.counts_only_granted_pre_votes)
+class CountsOnServerZero(Raft):
+    def count_vote(self, state, voter):
+        after, outputs = super().count_vote(state, voter)
+        votes = after.votes_granted | {0}
+        if after.role is Role.PRE_CANDIDATE and not self.is_quorum(after, votes):
+            return Step(replace(after, votes_granted=votes), outputs)
+        return Step(after, outputs)
+
+
+@stuck("RequestPreVote", laws.refuses_hopeless_pre_votes)
+class GrantsEveryPreVote(Raft):
+    def handle_request_pre_vote(self, state, sender, request):
+        return Step(state, (Send(sender, core.PreVoteResponse(state.current_term, vote_granted=True)),))
 
 
 # The questions of the driver
@@ -235,8 +284,70 @@ class LeaksPendingReads(Raft):
         return Step(replace(after, pending_reads=(*after.pending_reads, leak)), outputs)
 
 
-@stuck("AppendEntries", laws.responses_answer_entries)
+@stuck("AppendEntries", laws.sends_plausible_numbers)
 class RejectsWithAnImplausibleTerm(Raft):
     def conflict_hint(self, log, prev_log_index):
         index, term = super().conflict_hint(log, prev_log_index)
         return index, term or 2**62
+
+
+class ChangesItsResponses(Raft):
+    """The base of rules that define `changed_response`."""
+
+    def handle_append_entries(self, state, leader, request):
+        after, outputs = super().handle_append_entries(state, leader, request)
+        return Step(after, (Send(leader, self.changed_response(outputs[0].message, request)), *outputs[1:]))
+
+
+@stuck("AppendEntries", laws.sends_plausible_numbers)
+class SaysNoConflict(ChangesItsResponses):
+    def changed_response(self, response, request):
+        return replace(response, conflict_index=2**63 - 1) if response.success else response
+
+
+@stuck("AppendEntries", laws.sends_plausible_numbers)
+class SaysNoConflictByMinusOne(ChangesItsResponses):
+    def changed_response(self, response, request):
+        return replace(response, conflict_term=-1) if response.success else response
+
+
+@stuck("AppendEntries", laws.sends_no_future_round)
+class AnswersTheNextRound(ChangesItsResponses):
+    def changed_response(self, response, request):
+        return replace(response, read_round=request.read_round + 1)
+
+
+@stuck("TransferLeadership", laws.sends_no_future_round)
+class AnnouncesTheNextRound(Raft):
+    def send_append_or_snapshot(self, leader, follower):
+        return super().send_append_or_snapshot(replace(leader, read_round=leader.read_round + 1), follower)
+
+
+@stuck("ReadRequest", laws.sends_plausible_numbers)
+class SkipsManyRounds(Raft):
+    """No single step exceeds the limit from a small state, but a few hundred reads do."""
+
+    def start_read(self, state, origin, request_id):
+        return super().start_read(replace(state, read_round=state.read_round + 2**42), origin, request_id)
+
+
+@stuck("ReadIndexRequest", laws.sends_no_future_read_index)
+class SendsAProvisionalReadIndex(Raft):
+    """The follower's driver drops the real response, so the read waits for further writes."""
+
+    def start_read(self, state, origin, request_id):
+        after, outputs = super().start_read(state, origin, request_id)
+        response = core.ReadIndexResponse(state.current_term, request_id, state.log.last_index + 1)
+        return Step(after, outputs if origin == state.id else (Send(origin, response), *outputs))
+
+
+class TimeoutWithDeadline(core.TimeoutNow, frozen=True):
+    deadline: int | None = None
+
+
+@stuck("TransferLeadership", laws.sends_plausible_numbers)
+class TransfersWithoutDeadline(Raft):
+    def handle_transfer_leadership(self, state, request):
+        if state.role is Role.LEADER and request.target != state.id and self.may_take_over(state, request.target):
+            return Step(state, (Send(request.target, TimeoutWithDeadline(state.current_term, 2**62)),))
+        return super().handle_transfer_leadership(state, request)

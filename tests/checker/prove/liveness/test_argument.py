@@ -13,7 +13,7 @@ from raftproof.prove.interpreter.terms import as_z3
 from raftproof.prove.liveness import assumptions, theorems
 from raftproof.prove.liveness.argument import tolerance, votes
 from raftproof.prove.liveness.behaviour import Server, State, server
-from raftproof.prove.liveness.laws import LAWS
+from raftproof.prove.liveness.laws import LAWS, SAFEGUARDS
 from raftproof.prove.liveness.logic import Claim, Lemma, RunFact, fact_of, needed_for
 from raftproof.prove.liveness.theorems import CONCLUSIONS, prove_theorem
 from tests.support.marks import thorough_except
@@ -38,13 +38,13 @@ def is_proved(lemma: Lemma) -> bool:
     return not [goal for _ in path.explore(lemma.prove) for goal in path.goals]
 
 
-@pytest.mark.parametrize("name", ["Restrictions", "Fault tolerance"])
+@pytest.mark.parametrize("name", ["Restrictions", "Numbers", "Learners", "Fault tolerance"])
 def test_a_part_of_the_argument(name: str) -> None:
     outcome = prove_theorem(Raft, CodeOptions(), name).outcome
     assert (outcome.verdict, outcome.detail) == ("proved", "")
 
 
-NAMES = [*(law.formula.__name__ for law in LAWS), *(fact.name for fact in ASSUMED)]
+NAMES = [*(law.formula.__name__ for law in LAWS if law not in SAFEGUARDS), *(fact.name for fact in ASSUMED)]
 
 
 @pytest.mark.parametrize("name", thorough_except(NAMES, "adopts_newer_term"))

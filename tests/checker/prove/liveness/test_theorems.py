@@ -5,12 +5,17 @@ import pytest
 from raftimpl.core import flow, raft
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Entries
+from raftimpl.node.driver import message_checks
+from raftimpl.timers import Expiry, Timers, TimerState
 from raftproof.prove import CodeOptions, prove_liveness
 from raftproof.prove.code.theorems import CodeOutcome
+from raftproof.prove.code.theorems import prove_theorem as prove_safety_theorem
 from raftproof.prove.liveness import steps
+from raftproof.prove.liveness.laws import SAFEGUARDS
 from raftproof.prove.liveness.theorems import prove_theorem
 from raftproof.raft.mutants import MUTANTS
 from raftspec import properties
+from tests.checker.prove.liveness import stuck_rules
 from tests.checker.prove.liveness.stuck_rules import STUCK
 from tests.support.detectors import DETECTORS
 from tests.support.marks import thorough_except
@@ -85,10 +90,44 @@ def test_a_harmless_mutant_is_proved(name: str) -> None:
 
 @pytest.mark.parametrize(
     "rules",
-    thorough_except(STUCK, "RestartsWithALeader", key=lambda each: each.__name__),
+    thorough_except(STUCK, "RestartsWithALeader", "AsksOneFirst", "SaysNoConflict", key=lambda each: each.__name__),
     ids=lambda each: each.__name__,
 )
 def test_rules_that_can_get_stuck_are_refuted(rules: type[Raft]) -> None:
     input, law = STUCK[rules]
-    outcome = laws_of(input, rules).outcome
-    assert (outcome.verdict, outcome.detail) == ("refuted", law.text)
+    result = laws_of(input, rules)
+    assert (result.outcome.verdict, result.outcome.detail) == ("refuted", law.text)
+    assert result.refutation
+    assert result.refutation.place.file == stuck_rules.__file__
+
+
+def test_each_safeguard_refutes_some_rules() -> None:
+    assert set(SAFEGUARDS) <= {law for _, law in STUCK.values()}
+
+
+def test_the_driver_admits_the_messages_of_proved_rules() -> None:
+    outcome = prove_theorem(Raft, CodeOptions(), "Message filter").outcome
+    assert (outcome.verdict, outcome.detail) == ("proved", "")
+
+
+@pytest.mark.parametrize(("limit", "value"), [("MAX_NUMBER_IN_1970", 2**50 - 1), ("MAX_PENDING_READS", 99)])
+def test_a_stricter_filter_is_not_proved(limit: str, value: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(message_checks, limit, value)
+    outcome = prove_theorem(Raft, CodeOptions(), "Message filter").outcome
+    assert (outcome.verdict, outcome.detail.startswith("no proof")) == ("inconclusive", True)
+
+
+class EndlessTimers(Timers):
+    def check_election(self, timers: TimerState, draw: float) -> Expiry:
+        return Expiry(timers)
+
+
+class NeverTimesOut(Raft):
+    timers = EndlessTimers
+
+
+def test_rules_with_their_own_timers_are_not_proved_live() -> None:
+    assert laws_of("CheckQuorum", NeverTimesOut).outcome.verdict == "proved"
+    assert prove_safety_theorem(NeverTimesOut, CodeOptions(), "CheckQuorum").outcome.verdict == "proved"
+    outcome = prove_theorem(NeverTimesOut, CodeOptions(), "Stable leader").outcome
+    assert (outcome.verdict, "own timers" in outcome.detail) == ("inconclusive", True)

@@ -172,6 +172,8 @@ def in_each_state(statement: Callable[..., Term]) -> RunFact:
 
 
 candidate_exists = in_each_state(statements.candidate_exists)
+voters_know_all_leaders = in_each_state(statements.voters_know_all_leaders)
+leaders_were_elected = in_each_state(statements.leaders_were_elected)
 voters_are_not_removed = in_each_state(statements.voters_are_not_removed)
 one_leader_a_term = in_each_state(statements.one_leader_a_term)
 no_later_leader = in_each_state(statements.no_later_leader)

@@ -2,7 +2,7 @@
 
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, if_else, negation
 from raftproof.prove.liveness import assumptions, laws
-from raftproof.prove.liveness.argument import election, invariants, leadership
+from raftproof.prove.liveness.argument import election, invariants, leadership, learners
 from raftproof.prove.liveness.argument.election import candidate, is_election, is_informed
 from raftproof.prove.liveness.argument.leadership import member_beyond, resignation
 from raftproof.prove.liveness.assumptions import (
@@ -17,7 +17,6 @@ from raftproof.prove.liveness.assumptions import (
     needs_luck,
     next_leader_message,
     next_timeout,
-    voter_with_term,
 )
 from raftproof.prove.liveness.behaviour import Server, Start, State, Step, actor, cluster, server, step, time
 from raftproof.prove.liveness.logic import Claim, Lemma, Witness
@@ -62,13 +61,13 @@ def lucky_starts_are_elections(k: State) -> Claim:
         numbers=[0],
         by=[
             assumptions.candidates_are_lucky,
-            assumptions.learners_get_their_turn,
+            assumptions.learners_were_never_changed(start, start, c, cluster(start).asker),
             assumptions.nobody_leads,
             assumptions.quorum_is_live,
             assumptions.times_are_positive,
             invariants.candidate_exists,
             invariants.voters_are_not_removed,
-            laws.clients_keep_the_timer,
+            laws.keeps_the_timer,
             laws.log_is_well_formed,
         ],
     )
@@ -78,15 +77,14 @@ def lucky_starts_are_elections(k: State) -> Claim:
 def lucky_candidates_catch_up(k: State) -> Claim:
     """At its end, no member has a newer term than the candidate."""
     start = lucky_start(k)
-    c, p = actor(start), member_beyond(start)
     return Claim(
         [has_no_lasting_leader(k)],
         negation(member_beyond.exists(start)),
         starts=[start],
-        servers=[voter_with_term(start, c, server(start, p).term)],
+        servers=[cluster(start).newest_voter(actor(start))],
         by=[
             lucky_starts_are_elections,
-            assumptions.learners_are_not_newer,
+            learners.learners_are_not_newer,
             assumptions.times_are_positive,
             election.candidate_learns_terms,
             election.elections_end,
@@ -154,7 +152,7 @@ def lucky_candidates_retire(k: State) -> Claim:
             resignations_commit,
             second_elections_are_informed,
             assumptions.candidates_are_lucky,
-            assumptions.learners_get_their_turn,
+            assumptions.learners_were_never_changed(start, start, c, cluster(start).asker),
             assumptions.quorum_is_live,
             assumptions.times_are_positive,
             invariants.candidate_exists(start, c, c),

@@ -9,7 +9,7 @@ from raftproof.prove.interpreter.terms import Term, all_of, any_of, implies, neg
 from raftproof.prove.interpreter.values import set_named, set_of
 from raftproof.prove.liveness import assumptions
 from raftproof.prove.liveness.argument import invariants
-from raftproof.prove.liveness.assumptions import LAST_CHANGE, lucky_start
+from raftproof.prove.liveness.assumptions import LAST_CHANGE
 from raftproof.prove.liveness.behaviour import Server, State, Step, actor, cluster, server, unknown
 from raftproof.prove.liveness.logic import Claim, Lemma, RunFact, Witness
 from raftproof.prove.liveness.views import Number, is_live, live_servers
@@ -54,21 +54,22 @@ def is_too_many(k: Number) -> Term:
     return any_of(all_of(2 * k + 1 == SERVERS, k + 1 <= FAILURES), all_of(2 * k == SERVERS, k <= FAILURES))
 
 
-IMPLIED = (assumptions.no_later_changes, assumptions.learners_are_not_newer, assumptions.learners_get_their_turn)
+IMPLIED = (assumptions.no_later_changes, assumptions.learners_were_never_changed)
 
 
 @Lemma
-def failures_are_tolerated(j: Step, p: Server, k: Number) -> Claim:
+def failures_are_tolerated(i: State, j: Step, p: Server, q: Server, k: Number) -> Claim:
     """With fixed members, any k of 2k+1 servers may fail, or any k-1 of 2k: three assumptions then follow."""
-    start = lucky_start(j)
     return Claim(
         [negation(first_change.exists()), LAST_CHANGE >= 0, is_tolerated(k)],
-        all_of(assumptions.quorum_is_live.claim(j), *(fact.claim(j, p) for fact in IMPLIED)),
-        steps=[start],
-        servers=[cluster(start).candidate],
+        all_of(
+            assumptions.quorum_is_live.claim(j),
+            assumptions.no_later_changes.claim(j, p),
+            assumptions.learners_were_never_changed.claim(i, j, p, q),
+        ),
+        servers=[cluster(j).candidate],
         by=[
             failures_are_counted,
-            assumptions.candidates_are_lucky,
             assumptions.times_are_positive,
             invariants.fixed_members_need_a_majority,
         ],

@@ -8,5 +8,6 @@ Its docstring is its text in reports.
 
 from raftproof.prove.liveness.laws.base import *  # noqa: F403
 from raftproof.prove.liveness.laws.elections import *  # noqa: F403
+from raftproof.prove.liveness.laws.numbers import *  # noqa: F403
 from raftproof.prove.liveness.laws.replication import *  # noqa: F403
 from raftproof.prove.liveness.laws.requests import *  # noqa: F403

@@ -7,7 +7,7 @@ from typing import Any
 
 from raftimpl.core import types as core
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.prove.liveness.views import MessageView, Number, Read, Restart, ServerView, StepView, Write
+from raftproof.prove.liveness.views import MessageView, Number, Restart, ServerView, StepView, Write
 
 Id = Number
 
@@ -39,6 +39,15 @@ class Law:
 
 
 LAWS: list[Law] = []
+
+
+SAFEGUARDS: list[Law] = []
+"""The laws that no lemma uses. They refute rules that get stuck in a situation which the assumptions exclude."""
+
+
+def safeguard(law: Law) -> Law:
+    SAFEGUARDS.append(law)
+    return law
 
 
 def law(inputs: Any = None, leads: bool | None = None, messages: Any = None) -> Callable[[Callable[..., Term]], Law]:
@@ -76,6 +85,10 @@ def leader_is_well_formed(state: ServerView, peer: Id) -> Term:
     is_in_log = all_of(match >= 0, match < state.next_index(peer), state.next_index(peer) <= state.last_index + 1)
     is_own = all_of(state.last_index >= 1, state.term >= 1, state.last_term == state.term)
     return all_of(is_own, implies(state.is_peer(peer), is_in_log))
+
+
+def has_only_current_reads(state: ServerView) -> Term:
+    return negation(all_of(state.leads, state.has_future_read))
 
 
 # Terms and roles
@@ -123,15 +136,16 @@ def tells_its_term(step: StepView, message: MessageView, to: Id) -> Term:
 
 
 @law(leads=False)
-def clients_keep_the_timer(step: StepView) -> Term:
-    """Only elections and leaders reset the election timer. Otherwise busy clients could prevent every timeout."""
+def keeps_the_timer(step: StepView) -> Term:
+    """Only a leader, a campaign, a granted vote or a new term resets the election timer. Otherwise busy clients or
+    refused candidates could prevent every timeout."""
     return negation(is_needless_reset(step))
 
 
 def is_needless_reset(step: StepView) -> Term:
-    kinds = Write | Read | core.ReadIndexResponse | core.Compact | core.HeartbeatTimeout | core.TransferLeadership
     is_unchanged = all_of(negation(step.before.leads), step.after.term == step.before.term)
-    return all_of(step.input.is_a(kinds), is_unchanged, step.resets_timer)
+    has_reason = any_of(step.input.is_a(Restart), step.is_from_leader, step.may_advance, step.grants_vote)
+    return all_of(is_unchanged, negation(has_reason), step.resets_timer)
 
 
 # The log and the members

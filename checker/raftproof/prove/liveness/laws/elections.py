@@ -2,7 +2,7 @@
 
 from raftimpl.core import types as core
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.prove.liveness.laws.base import Id, law
+from raftproof.prove.liveness.laws.base import Id, law, safeguard
 from raftproof.prove.liveness.views import Append, MessageView, ServerView, StepView, is_live
 
 # Candidates
@@ -32,6 +32,18 @@ def campaigns_when_it_must(step: StepView, peer: Id) -> Term:
     return implies(step.must_campaign, begins_round(step, peer))
 
 
+def stays_out_of_elections(step: StepView) -> Term:
+    before = step.before
+    has_reason = any_of(before.is_voter(before.id), before.is_removed(before.id), step.asks_learner)
+    return all_of(before.is_follower, negation(has_reason), negation(step.input.is_a(core.TimeoutNow)))
+
+
+@law(leads=False)
+def learners_wait_until_asked(step: StepView) -> Term:
+    """A learner starts no campaign of its own accord: only when it refuses a log."""
+    return implies(stays_out_of_elections(step), all_of(step.after.is_follower, step.after.term == step.latest_term))
+
+
 @law(messages=core.VoteRequest)
 def requests_describe_the_log(step: StepView, message: MessageView, to: Id) -> Term:
     """A server asks only voters, only when a round begins, and with the index and the term of its last entry."""
@@ -39,6 +51,7 @@ def requests_describe_the_log(step: StepView, message: MessageView, to: Id) -> T
     follows_pre_vote = all_of(given.is_a(core.PreVoteResponse), negation(after.is_pre_candidate))
     return all_of(
         step.may_advance,
+        negation(stays_out_of_elections(step)),
         implies(given.is_a(core.VoteResponse), follows_pre_vote),
         before.is_voter(to),
         message.last_log_index == before.last_index,
@@ -77,7 +90,33 @@ def counts_votes(step: StepView, peer: Id) -> Term:
     return implies(all_of(before.campaigns, negation(ends_campaign(step))), any_of(goes_on, wins))
 
 
+@safeguard
+@law(core.VoteResponse, leads=False)
+def waits_for_a_quorum(step: StepView) -> Term:
+    """A pre-candidate raises its term only with the pre-votes of a quorum. Otherwise its new term could end, each time,
+    the campaign of a learner that has just refused it."""
+    raises_term = all_of(step.before.is_pre_candidate, step.after.term > step.latest_term)
+    return implies(raises_term, all_of(is_grant_for(step.before, step.input), step.has_quorum_with_sender))
+
+
+@safeguard
+@law(leads=False)
+def counts_only_granted_pre_votes(step: StepView, peer: Id) -> Term:
+    """A pre-candidate counts only itself, and the servers that have granted it a pre-vote."""
+    before, after = step.before, step.after
+    has_granted = any_of(before.has_vote_of(peer), all_of(step.sender == peer, is_grant_for(before, step.input)))
+    is_counted = all_of(after.is_pre_candidate, after.has_vote_of(peer), peer != after.id)
+    return implies(is_counted, all_of(before.is_pre_candidate, has_granted))
+
+
 # Voters
+
+
+@safeguard
+@law(core.RequestPreVote, messages=core.PreVoteResponse)
+def refuses_hopeless_pre_votes(step: StepView, message: MessageView, to: Id) -> Term:
+    """A server grants no pre-vote to a log for which it would not vote."""
+    return implies(message.is_granted, negation(step.refuses_log))
 
 
 @law(core.VoteRequest)
@@ -98,9 +137,7 @@ def votes_only_on_request(step: StepView) -> Term:
     """A server uses its vote only for itself, or for a candidate that it tells so."""
     before, after = step.before, step.after
     has_voted_before = all_of(before.has_voted, after.term == before.term)
-    response = step.sent(core.VoteResponse, step.sender)
-    grants = all_of(step.input.is_a(core.RequestVote), response.exists, response.is_granted)
-    return implies(after.has_voted, any_of(has_voted_before, step.may_advance, grants))
+    return implies(after.has_voted, any_of(has_voted_before, step.may_advance, step.grants_vote))
 
 
 @law(core.VoteRequest)

@@ -2,7 +2,7 @@
 
 from raftimpl.core import types as core
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.prove.liveness.laws.base import Id, law
+from raftproof.prove.liveness.laws.base import Id, has_only_current_reads, law
 from raftproof.prove.liveness.laws.elections import begins_round
 from raftproof.prove.liveness.laws.replication import is_response_of, stays_with
 from raftproof.prove.liveness.views import Forwarded, MessageView, Number, Read, ServerView, StepView, Write
@@ -102,10 +102,6 @@ def starts_reads(step: StepView) -> Term:
     return any_of(step.latest_term > step.before.term, confirms(step, origin, request_id), is_pending)
 
 
-def has_only_current_reads(state: ServerView) -> Term:
-    return negation(all_of(state.leads, state.has_future_read))
-
-
 @law()
 def keeps_only_current_reads(step: StepView) -> Term:
     """A leader keeps no read that it cannot confirm. A driver limits the number of pending ones."""
@@ -148,7 +144,7 @@ def answers_reads(step: StepView, request_id: Number, index: Number) -> Term:
 @law(messages=core.TimeoutNow)
 def transfers_on_request(step: StepView, message: MessageView, to: Id) -> Term:
     """A server sends TimeoutNow only if its driver requests a transfer, and only to the target."""
-    return all_of(step.input.is_a(core.TransferLeadership), to == step.input.target)
+    return all_of(step.input.is_a(core.TransferLeadership), to == step.input.target, step.before.is_voter(to))
 
 
 @law(leads=True)
