@@ -9,7 +9,7 @@ import math
 from collections import Counter, defaultdict
 from collections.abc import Collection
 from functools import cache
-from itertools import pairwise
+from itertools import pairwise, product
 
 import networkx as nx
 from msgspec.structs import replace
@@ -70,11 +70,13 @@ class RecoveryChains:
         self, server: core.ServerState, possible: PossibleTimers, event: TimedEvent
     ) -> list[tuple[float, Reaction, PossibleTimers]]:
         """Group the outcomes by their effect on the core. So the chain branches when a timer expires, not at a draw."""
+        expired: Counter[tuple[TimerState, tuple[core.Input, ...]]] = Counter()
+        for (timers, weight), draw in product(possible, self._draws):
+            expired[self._driver.run_timers(server, timers, event, draw)] += weight
         groups: dict[Reaction, Counter[TimerState]] = defaultdict(Counter)
-        for timers, weight in possible:
-            for draw in self._draws:
-                reaction, after = self._driver.react(server, timers, event, draw)
-                groups[reaction][after] += weight
+        for ((timers, inputs), weight), draw in product(expired.items(), self._draws):
+            reaction, after = self._driver.run_core(server, timers, inputs, draw)
+            groups[reaction][after] += weight
         total = sum(group.total() for group in groups.values())
         return [(group.total() / total, reaction, weighted(group)) for reaction, group in groups.items()]
 
@@ -100,8 +102,8 @@ class RecoveryChains:
         graph: nx.DiGraph[int] = nx.DiGraph()
         graph.add_edges_from((source, target) for source, row in rows.items() for target in row)
         for component in nx.strongly_connected_components(graph):  # each comes after all those that it leads to
-            if len(component) > MAX_EQUATIONS:
-                return False
+            if len(component) > MAX_EQUATIONS and any(rows[number].keys() - component for number in component):
+                return False  # a closed set may be larger, because it needs no equations
             if component <= rows.keys():
                 is_available = all(cluster.is_available(states[number].servers) for number in component)
                 ticks |= solve_component({number: rows[number] for number in component}, ticks, is_available)
@@ -136,7 +138,7 @@ def solve_component(rows: dict[int, dict[int, float]], later: dict[int, float], 
 
 
 def weighted(counts: Counter[TimerState]) -> PossibleTimers:
-    """Return a distribution in its lowest terms, without the one duration that grows forever."""
+    """Return a distribution in its lowest terms, without the one duration that never affects the core."""
     merged: Counter[TimerState] = Counter()
     for timers, count in counts.items():
         merged[replace(timers, leaderless_for=0)] += count

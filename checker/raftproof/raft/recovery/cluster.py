@@ -108,10 +108,10 @@ class ModelDriver:
             return timers
         return self.rules.on_message(timers, state, state.leader_id, core.AppendEntries(state.current_term, 0, 0))
 
-    def react(
+    def run_timers(
         self, state: core.ServerState, timers: TimerState, event: TimedEvent, draw: float, writes: int = 1
-    ) -> tuple[Reaction, TimerState]:
-        """Handle an event. A leader gets a write in each tick, until it has appended `writes` in its term."""
+    ) -> tuple[TimerState, tuple[core.Input, ...]]:
+        """Turn an event into inputs. A leader gets a write in each tick, until it has appended `writes` in its term."""
         rules = self.rules
         inputs: tuple[core.Input, ...] = ()
         if isinstance(event, core.Receive):
@@ -128,6 +128,13 @@ class ModelDriver:
             timers = rules.on_disconnect(timers, state, event.sender, draw)
         else:
             timers = rules.on_activity(timers, state, MAX_SERVER_ID, draw)
+        return timers, inputs
+
+    def run_core(
+        self, state: core.ServerState, timers: TimerState, inputs: tuple[core.Input, ...], draw: float
+    ) -> tuple[Reaction, TimerState]:
+        """Pass inputs to the core, and report its steps to the timers. As in a real server, this takes a new draw."""
+        rules = self.rules
         messages: tuple[tuple[int, core.Receive], ...] = ()
         for input in inputs:
             after, _, sent, resets_election = self.step(state, input)

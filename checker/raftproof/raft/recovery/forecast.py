@@ -166,15 +166,21 @@ class ForecastDriver(ModelDriver):
         self.events = 0
         self.poll = poll
 
-    def react(
+    def run_timers(
         self, state: core.ServerState, timers: TimerState, event: TimedEvent, draw: float, writes: int = 1
-    ) -> tuple[Reaction, TimerState]:
+    ) -> tuple[TimerState, tuple[core.Input, ...]]:
         if self.events % 1000 == 0:
             self.poll()
         self.events += 1
-        reaction, timers = super().react(state, timers, event, draw, writes)
+        timers, inputs = super().run_timers(state, timers, event, draw, writes)
         if event is Ticked.PAUSED and timers.check_in == 0:
             timers = replace(timers, check_in=-1 / 2)  # on average, a pause begins halfway between two checks
+        return timers, inputs
+
+    def run_core(
+        self, state: core.ServerState, timers: TimerState, inputs: tuple[core.Input, ...], draw: float
+    ) -> tuple[Reaction, TimerState]:
+        reaction, timers = super().run_core(state, timers, inputs, draw)
         if leads(reaction.state) and not leads(state):  # a waiting write does not wait for the next tick as well
             written = self.step(reaction.state, core.ClientRequest(WRITE))
             reaction = Reaction(written.state, reaction.inputs + written.inputs, reaction.messages + written.messages)
@@ -231,7 +237,8 @@ class Forecaster:
             repaired = scenario.neighbourhood(scenario.leader).intersection(self.possible_leaders(failed))
             others += [failed._replace(stale=scenario.stale | {server}) for server in sorted(repaired)]
         watched = RUNS_PER_ALTERNATIVE if any(run.outages for run in forecast.runs) else 0
-        return [self.sample(other, RUNS_PER_ALTERNATIVE, watched) for other in others]
+        forecasts = [self.sample(other, RUNS_PER_ALTERNATIVE, watched) for other in others]
+        return [other for other in forecasts if other.scenario.fault == scenario.fault or not other.recovers]
 
     def possible_leaders(self, scenario: FaultScenario) -> list[int]:
         """Return the servers that have two-way links to a quorum, which Omni-Paxos calls quorum-connected."""

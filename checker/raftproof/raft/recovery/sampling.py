@@ -52,7 +52,8 @@ def sample_run(
     def react(
         server: core.ServerState, timers: TimerState, event: TimedEvent
     ) -> list[tuple[float, Reaction, TimerState]]:
-        reaction, timers = driver.react(server, timers, event, random.random(), writes)
+        timers, inputs = driver.run_timers(server, timers, event, random.random(), writes)
+        reaction, timers = driver.run_core(server, timers, inputs, random.random())
         if observe:
             observe(server, reaction)
         return [(1.0, reaction, timers)]
