@@ -96,6 +96,7 @@ nav:
       - The runtime for Go: design/go-runtime.md
       - The proof: design/proof.md
       - The proof of liveness: design/liveness.md
+      - How the timers are checked: design/timers.md
       - The scheduler of judge adapter: design/scheduler.md
       - Claims: design/claims.md
       - Dependencies: design/dependencies.md

@@ -40,7 +40,7 @@ from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.process import RaftProcess
 from raftproof.raft.rules import code_of
 from raftproof.raft.suite import SUITE, Exploration
-from raftspec.properties import AVAILABILITY, LIVENESS, MESSAGES_KEEP_THEIR_LIMITS
+from raftspec.properties import AVAILABILITY, LIVENESS, MESSAGES_KEEP_THEIR_LIMITS, RECOVERY
 
 SURVIVORS = Path(__file__).with_name("mutation_survivors.toml")
 
@@ -204,7 +204,7 @@ class Finding(NamedTuple):
 def not_proved(mutation: Mutation) -> list[str]:
     """Return the properties of which the proof says nothing: progress, and the limit of bytes in a message."""
     limits = [MESSAGES_KEEP_THEIR_LIMITS] if mutation.function == "count_within" else []
-    return [each.name for each in (LIVENESS, AVAILABILITY, *limits)]
+    return [each.name for each in (LIVENESS, AVAILABILITY, RECOVERY, *limits)]
 
 
 def finding_of(mutation: Mutation, seconds: float, without: Collection[str] = ()) -> Finding:

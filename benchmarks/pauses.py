@@ -23,7 +23,7 @@ from raftimpl.server.process import Build
 from raftimpl.store.requests import Put
 from raftimpl.timers import Timers, TimerState
 from raftproof.cli.options import parse_directed_cut
-from raftproof.torture.mutants import TimersRestartedByPause
+from raftproof.raft.mutants.timing import TimersForgettingSilences, TimersRestartedByPause
 from raftproof.torture.simulated import server as simulated
 from raftproof.torture.simulated.disk import SimulatedDataDir
 from raftproof.torture.simulated.faults import pause_for
@@ -41,6 +41,10 @@ class IgnoresPauses(Timers):
 
     def after_pause(self, timers: TimerState, duration: float, draw: float) -> TimerState:
         return timers
+
+
+class RestartsAfterPause(TimersForgettingSilences, TimersRestartedByPause):
+    """The election timeout and CheckQuorum start again after a pause."""
 
 
 class PostponesByPause(Timers):
@@ -63,7 +67,7 @@ class PostponesStickiness(Timers):
 
 PAUSE_RULES = {
     "None": IgnoresPauses,
-    "Restart": TimersRestartedByPause,
+    "Restart": RestartsAfterPause,
     "Postpone": PostponesByPause,
     "Grace": Timers,
     "Grace, sticky": PostponesStickiness,

@@ -182,6 +182,12 @@ AVAILABILITY = RaftProperty(
     "Live servers that are a quorum of the last committed configuration, and of each pending one, can commit a new "
     "write, even if all messages in flight are lost.",
 )
+RECOVERY = RaftProperty(
+    "Recovery",
+    "While servers stay down, links stay cut or processes keep pausing, a fully connected quorum with the real timers "
+    "commits writes again within a bounded expected time, and keeps committing.",
+    "section 5.6",
+)
 LEADER_STABILITY = RaftProperty(
     "Leader Stability",
     "Without faults, a leader of the newest term that is connected to a quorum stays in office and keeps each live "

@@ -120,6 +120,10 @@ DETECTORS = {
     "snapshot-at-every-heartbeat": Detectors("lost snapshots", TERMS | ABSTRACTION),
     "lost-snapshot-is-never-repeated": Detectors("snapshots", ADAPTER_JUDGE, liveness="HeartbeatTimeout"),
     "heartbeat-ends-no-probe": Detectors("liveness", ADAPTER_JUDGE, liveness="AppendEntriesResponse"),
+    "chunks-delay-elections": Detectors("timers", frozenset()),
+    "pause-restarts-election-timer": Detectors("timers", frozenset()),
+    "pause-restarts-quorum-timer": Detectors("timers", frozenset()),
+    "asks-one-first": Detectors("a promotion is undone", frozenset(), liveness="PreVoteResponse"),
 }
 
 

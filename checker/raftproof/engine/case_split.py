@@ -8,6 +8,7 @@ See "Case splits" in docs/design/exploration.md.
 import hashlib
 import math
 import os
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
@@ -319,6 +320,7 @@ def combined(cases: Sequence[Result | None], stop: Limit, seconds: float, noun: 
         cases=len(cases),
         by_rounds=all(result.by_rounds for result in results),
         clock_failure=next((result.clock_failure for result in results if result.clock_failure), None),
+        counts=dict(sum((Counter(result.counts) for result in results), Counter[str]())),
         all_states=None,
         stuck=None,
         unused=None,

@@ -205,6 +205,9 @@ class Result:
     clock_failure: str | None = None
     """Why the search with the clock gave up, so that another search had to decide."""
 
+    counts: dict[str, int] = field(default_factory=dict)
+    """Statistics of a property that makes searches of its own. They are summed over cases."""
+
     @property
     def arcs(self) -> frozenset[Arc]:
         """The code of the model that a complete exploration has executed, if that was measured."""

@@ -4,11 +4,12 @@ No case names a server, so symmetry is kept. An event that never happens fits ev
 """
 
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from functools import partial
 from itertools import product
 from typing import Any, NamedTuple
 
+from raftimpl.timers import Timers, timers_of
 from raftproof.budget import INTERRUPTED, Budget, Limit, LimitError, LimitKind, SearchLimits
 from raftproof.engine import Mode, PropertyResult, Result
 from raftproof.engine.case_split import Case
@@ -23,6 +24,7 @@ from raftproof.raft.deviations import consequence_of, is_deviation, tightened
 from raftproof.raft.process import ModelNode, has_fixed_members
 from raftproof.raft.properties import on_request, raft_properties
 from raftproof.raft.properties.reachability import reachability_of_changes
+from raftproof.raft.properties.recovery import RECOVERY, RecoveryMonitor
 from raftproof.raft.properties.refinement import NAME
 from raftproof.raft.rules import code_of, needs_full_audit, variant_named
 from raftproof.raft.system import LIMITED_BY, ActionLabel, BoundsConstraint, HistoryVariables, raft_system
@@ -182,10 +184,13 @@ class RaftCheck:
         if self.code != code_of(self.variant):
             raise UsageError(f"the code of {self.variant} has changed, or is different on a worker")
         variant = variant_named(self.variant)
+        recovery = RecoveryMonitor(self.bounds, variant)
+        checks_recovery = RECOVERY in self.properties
         known = (
             *raft_properties(self.bounds, variant),
-            *on_request(self.bounds, variant),
-            differs_from_raft(self.bounds),
+            *(checked for checked in on_request(self.bounds, variant) if checked.name != RECOVERY),
+            recovery.as_property(),
+            differs_from_raft(self.bounds, runs_own_timers=checks_recovery and timers_of(variant) is not Timers),
         )
         chosen = [checked for checked in known if checked.name in self.properties]
         if has_fixed_members(variant):
@@ -203,6 +208,8 @@ class RaftCheck:
             relaxed = by_terms(system, self.bounds, case) if self.goes_by_terms else None
             return run_check(system, chosen, symmetry=symmetry, relaxed=relaxed, **options)
 
+        if checks_recovery:
+            return replace(search(symmetry=False), counts=asdict(recovery.survey.counts))
         with suppress(AsymmetryError):  # own rules may treat the servers differently
             return search(self.symmetry)
         options["fingerprints"] = False  # those with and without symmetry cannot be compared

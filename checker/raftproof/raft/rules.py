@@ -11,6 +11,7 @@ from pathlib import Path
 from types import ModuleType
 
 from raftimpl.core.raft import Raft
+from raftimpl.timers import Timers, timers_of
 from raftproof.engine.semantics import describe
 from raftproof.errors import UsageError
 from raftproof.raft.mutants import mutant_named
@@ -39,7 +40,8 @@ def variant_name(mutant: str | None, rules: str | None) -> str | None:
     """Return the name for the options --mutant and --rules. Raises UsageError for invalid rules."""
     if rules is not None:
         own = import_rules(rules)
-        if all(getattr(own, rule) is method for rule, method in vars(Raft).items() if callable(method)):
+        has_same_methods = all(getattr(own, rule) is method for rule, method in vars(Raft).items() if callable(method))
+        if has_same_methods and timers_of(own) is Timers:
             print(f"raftproof: warning: {rules} overrides no method of Raft", file=sys.stderr)
     return "+".join(filter(None, (mutant, rules))) or None
 
@@ -117,7 +119,11 @@ def import_rules(name: str) -> type[Raft]:
         loaded, _ = import_with_digest(module)
         found = getattr(loaded, attribute, None)
         if isinstance(found, type) and issubclass(found, Raft):
-            found(3, 1, 1, spares=0, pre_vote=False)  # all commands call the constructor like this
+            raft = found(3, 1, 1, spares=0, pre_vote=False)  # all commands call the constructor like this
+            timers = timers_of(found)
+            if not (isinstance(timers, type) and issubclass(timers, Timers)):
+                raise TypeError(f"its attribute `timers` is {timers!r}: expected a subclass of raftimpl.timers.Timers")
+            timers(raft, 1, 10)
             return found
     except (Exception, SystemExit) as error:
         raise UsageError(f"cannot load --rules {name}: {describe(error)}") from error

@@ -20,8 +20,7 @@ from raftproof.model import FORBID, Clock, LabelledConstraint, Network, Prohibit
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import ModelNode, command
 from raftproof.raft.properties import safety
-from raftproof.raft.properties.availability import AVAILABILITY
-from raftproof.raft.properties.liveness import LIVENESS
+from raftproof.raft.properties.continuations import CONTINUING_PROPERTIES
 from raftproof.raft.properties.views import is_leader, log_of
 from raftproof.raft.symmetry import permute_entries, permute_entry
 from raftproof.raft.system import BoundsConstraint, Committed, Election, permute_raft
@@ -48,7 +47,8 @@ def suits_terms(bounds: Bounds, property_names: Collection[str] = ()) -> bool:
     Linearizable Reads depends on real time, and forwarded requests cross terms. Fixed candidates and cut links already
     make the ordinary search small.
     """
-    of_cluster = {checked.name for checked in safety(bounds) if checked.over == "cluster"} | {LIVENESS, AVAILABILITY}
+    of_cluster = {checked.name for checked in safety(bounds) if checked.over == "cluster"}
+    of_cluster.update(CONTINUING_PROPERTIES)
     if not bounds.reads:
         of_cluster.remove(properties.LINEARIZABLE_READS.name)  # it is not checked then
     if of_cluster.intersection(property_names) - UNDERSTAND_TERM_HISTORY:

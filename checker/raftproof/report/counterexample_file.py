@@ -12,6 +12,7 @@ import msgspec
 from raftimpl.core.types import Receive
 from raftproof.engine import Counterexample, Event
 from raftproof.engine.counterexamples import counterexample, execute, explained, first_violation
+from raftproof.engine.monitor import Monitor
 from raftproof.engine.semantics import Semantics
 from raftproof.errors import FormatError, UsageError
 from raftproof.model import Deliver
@@ -22,6 +23,7 @@ from raftproof.raft.mutants import mutant_named
 from raftproof.raft.process import ModelInput, without_own_fields
 from raftproof.raft.properties import property_named
 from raftproof.raft.properties.continuations import lifted_restrictions
+from raftproof.raft.properties.recovery import RECOVERY
 from raftproof.raft.rounds import Rounds
 from raftproof.raft.rules import split_name, variant_name, variant_named
 from raftproof.raft.system import raft_system
@@ -146,6 +148,10 @@ def replay(read: Recorded, rules: str | None = None) -> Replayed:
         return Replayed(found, violated=None, impossible=possible + 1)
     length, violated = first_violation(semantics, properties, executed) or (len(executed), None)
     found = counterexample(semantics, violated or read.property, events[:length])
+    if not violated and read.property == RECOVERY:
+        # The property skips a state if it has tried another state of the same kind, so a new instance tries the last.
+        properties = [property_named(RECOVERY, bounds, variant)]
+        violated = Monitor(properties).broken_by_state(found.states[-1], length)
     return Replayed(explained(found, properties), violated, impossible=None)
 
 

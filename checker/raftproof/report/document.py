@@ -64,6 +64,8 @@ def _exploration_fields(result: Result) -> dict[str, Any]:
         "warning": result.warning,
         "cases": result.cases,
     }
+    if result.counts:
+        fields["counts"] = result.counts
     if result.unused is not None:
         fields["unused"] = [asdict(each) for each in result.unused]
     return fields

@@ -25,7 +25,6 @@ from raftimpl.server.backend import NodeBackend
 from raftimpl.server.process import Build
 from raftimpl.steps import Steps
 from raftimpl.store.machine import StoreMachine
-from raftimpl.timers import Timers, TimerState
 from raftproof.errors import unknown_name
 from raftproof.raft.mutants import MUTANTS as CORE_MUTANTS
 from raftproof.raft.rules import split_name, variant_named
@@ -297,19 +296,6 @@ class MixesClusters(TcpTransport):
 # Bugs under lasting faults and in interrupted recoveries that this server once had
 
 
-class TimersRestartedByPause(Timers):
-    """The timers of `RestartsTimersAfterPause`."""
-
-    def after_pause(self, timers: TimerState, duration: float, draw: float) -> TimerState:
-        return self.reset_election(replace(timers, silences=()), draw)
-
-
-class RestartsTimersAfterPause(Raft):
-    """A server restarts its timers after each pause of its process, so throttled followers never start an election."""
-
-    timers = TimersRestartedByPause
-
-
 class ResendsDamagedSnapshot(Driver):
     """A leader whose snapshot file is damaged keeps trying to send that file."""
 
@@ -355,7 +341,6 @@ DRIVER_MUTANTS: Mapping[str, type[Any]] = {
     "resends-abandoned-writes": ResendsAbandonedWrites,
     "reads-before-outcome": ReadsBeforeOutcome,
     "mixes-clusters": MixesClusters,
-    "restarts-timers-after-pause": RestartsTimersAfterPause,
     "resends-damaged-snapshot": ResendsDamagedSnapshot,
     "forgets-interrupted-force": ForgetsInterruptedForce,
 }

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft, persist_change
 from raftimpl.core.types import Apply, Output, Persist, ServerState
+from raftimpl.timers import Timers
 from raftproof import check
 from raftproof.cli.main import main
 from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_system, safety
@@ -116,11 +117,16 @@ SHORTEST = {
     "snapshot-at-every-heartbeat": 8,
     "lost-snapshot-is-never-repeated": 7,
     "heartbeat-ends-no-probe": 3,
+    "chunks-delay-elections": 8,
+    "pause-restarts-election-timer": 0,
+    "pause-restarts-quorum-timer": 5,
+    "asks-one-first": 16,
 }
 """BFS mode's counterexamples, which are shortest. Subsumption mode's may be longer by a fifth at most.
 
 Those of change-before-own-commit, snapshot-keeps-old-members, snapshot-drops-suffix, late-heartbeat-confirms,
-ranking-goes-stale and write-hides-pending-change are subsumption mode's: bfs mode was not tried.
+ranking-goes-stale and write-hides-pending-change are subsumption mode's: bfs mode was not tried. So are those of
+Recovery, which tries only the first state of each kind, and so depends on the order of the search.
 """
 
 LONG = {
@@ -132,6 +138,7 @@ LONG = {
 """Where bfs mode visits more than a hundred thousand states."""
 
 SLOW = {
+    "chunks-delay-elections", "pause-restarts-quorum-timer", "asks-one-first",
     "change-before-own-commit", "count-learners", "members-from-file", "snapshot-has-uncommitted-members",
     "snapshot-keeps-old-members", "learner-confirms-leader", "snapshot-keeps-conflict",
     "compact-uncommitted", "compare-index-only", "compare-term-only", "forget-log", "heartbeat-truncates",
@@ -170,7 +177,7 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
     out = capsys.readouterr().out
     if mutant.violates in CONTINUING_PROPERTIES:
         assert f"{mutant.violates} is violated: the cluster can get stuck" in out
-        assert mutant.variant.__name__ in out
+        assert getattr(mutant.variant, "timers", mutant.variant).__name__ in out
     else:
         assert f"{mutant.violates} is violated after {found.length} step" in out
     assert max(map(len, out.replace(str(file), "").splitlines())) <= 100
@@ -185,7 +192,11 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
 
 @pytest.mark.parametrize(
     "mutant",
-    thorough_except([mutant for mutant in HARMFUL if mutant.name not in LONG], "count-old-votes", key=name_of),
+    thorough_except(
+        [mutant for mutant in HARMFUL if mutant.name not in LONG and mutant.violates != "Recovery"],
+        "count-old-votes",
+        key=name_of,
+    ),
     ids=name_of,
 )
 def test_bfs_mode_finds_the_shortest(mutant: Mutant) -> None:
@@ -254,9 +265,10 @@ def test_every_harmful_mutant_declares_which_tools_detect_it() -> None:
 
 def test_a_mutant_changes_one_or_two_rules_and_nothing_else() -> None:
     for mutant in MUTANTS.values():
-        changed = [name for name in vars(mutant.variant) if not name.startswith("__")]
+        rules = getattr(mutant.variant, "timers", mutant.variant)
+        changed = [name for name in vars(rules) if not name.startswith("__")]
         assert 1 <= len(changed) <= 2
-        assert all(hasattr(Raft, name) for name in changed)
+        assert all(hasattr(Raft, name) or hasattr(Timers, name) for name in changed)
         assert mutant.description
         assert mutant.source
 

@@ -46,7 +46,7 @@ CAUGHT = {
     "half-rounded-down": (5, "trace"),
     "vote-for-whoever-asks-first": (5, "trace"),
     "snapshot-has-uncommitted-members": (3, "trace"),
-    "restarts-timers-after-pause": (3, "progress"),
+    "pause-restarts-election-timer": (3, "progress"),
     "resends-damaged-snapshot": (3, "progress"),
     "forgets-interrupted-force": (3, "replicas"),
 }

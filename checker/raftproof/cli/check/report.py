@@ -14,6 +14,13 @@ from raftproof.raft.coverage.source import coverage_of
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import has_fixed_members
 from raftproof.raft.properties.continuations import lifted_restrictions, lifting_text
+from raftproof.raft.recovery.chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
+from raftproof.raft.recovery.survey import (
+    CHAIN_TICKS_PER_TIMEOUT,
+    MAX_EXPECTED_TIMEOUTS,
+    MAX_EXPECTED_TIMEOUTS_WITH_PAUSES,
+    SurveyCounts,
+)
 from raftproof.raft.rules import split_name, variant_named, variant_options, variant_text
 from raftproof.report import itf_document, result_document, result_text
 from raftproof.report.counterexample_file import narrated, recorded
@@ -26,6 +33,7 @@ from raftproof.report.text import row
 from raftproof.report.web.page import Page, html
 from raftproof.report.wrapping import wrapped
 from raftproof.version import __version__
+from raftproof.wording import counted
 
 SUITE_BOUNDS = "those of each exploration above (--list has them in full)"
 
@@ -70,7 +78,11 @@ def result_report(
     checked = [result.counterexample.violated] if result.counterexample else [each.name for each in result.properties]
     lifted = lifted_restrictions(bounds, checked) if bounds else None
     rows += row("note", lifting_text(bounds, checked)) if bounds else []
-    condition = "provided that the cut links heal" if lifted and "cut" in lifted["bounds"] else ""
+    counts = SurveyCounts(**result.counts) if isinstance(result, Result) and result.counts else None
+    rows += row("recovery", recovery_text(counts)) if counts and not result.counterexample else []
+    condition = "but Recovery was partly sampled" if counts and bounds else ""
+    if lifted and "cut" in lifted["bounds"]:
+        condition = "provided that the cut links heal"
     lines = [result_text(result, words + variant_text(variant), rows, condition)]
     document = result_document(replace(result, counterexample=None), RaftLabels()) | {"mutant": variant}
     if lifted:
@@ -89,6 +101,22 @@ def result_report(
             lines += [*wrapped(NOT_PROVED), ""]
         lines += next_steps(saved.path, variant)
     return ResultReport(document, "\n".join(lines))
+
+
+def recovery_text(counts: SurveyCounts) -> str:
+    """Return the limits of the property Recovery, and how many of its cases were exact or only sampled."""
+    lines = [
+        f"writes must resume under lasting faults within {MAX_EXPECTED_TIMEOUTS} election timeouts on average "
+        f"({MAX_EXPECTED_TIMEOUTS_WITH_PAUSES} if processes pause). Faults began in "
+        f"{counted(counts.start_states, 'state')}, one of each kind:"
+    ]
+    if counts.exact_cases:
+        lines.append(
+            f"{counted(counts.exact_cases, 'case')} with up to {MAX_EXACT_SERVERS} servers decided exactly, for "
+            f"{CHAIN_TICKS_PER_TIMEOUT} heartbeats per timeout and terms at most {MAX_TERM_GAP} apart;"
+        )
+    oversized = f", including {counts.oversized_chains:,} too large to decide" if counts.oversized_chains else ""
+    return "\n".join([*lines, f"{counted(counts.sampled_cases, 'case')} only sampled by random runs{oversized}"])
 
 
 def next_steps(path: Path | None, variant: str | None) -> list[str]:

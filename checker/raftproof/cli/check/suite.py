@@ -8,6 +8,7 @@ from raftproof.engine import Result
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.properties.continuations import lifted_restrictions
+from raftproof.raft.recovery.survey import SurveyCounts
 from raftproof.raft.suite import SUITE, Exploration
 from raftproof.raft.suite.results import SuiteResults, without_difference_property
 from raftproof.report.document import result_document
@@ -42,6 +43,10 @@ def exploration_line(exploration: Exploration, result: Result | None) -> str:
     if result is None:
         return f"  ? {exploration.name:{NAME_WIDTH}}  its workers died"
     lines = [verdict_line(exploration, result)]
+    if result.counts and not result.counterexample:
+        counts = SurveyCounts(**result.counts)
+        exact = f"{counts.exact_cases:,} decided exactly, " if counts.exact_cases else ""
+        lines.append(f"      lasting faults: {exact}{counts.sampled_cases:,} sampled")
     if result.clock_failure and not result.counterexample:
         lines += wrapped(f"The term-by-term search could not decide: {result.clock_failure}", "      ")
     return "\n".join(lines)

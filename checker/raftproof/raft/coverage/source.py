@@ -75,12 +75,15 @@ class Coverage(NamedTuple):
     gaps: tuple[UncoveredRule, ...]
 
 
-def differs_from_raft(bounds: Bounds) -> Property:
-    """Return the property that changed rules sometimes have an effect. Otherwise the verdict is about `Raft`."""
+def differs_from_raft(bounds: Bounds, runs_own_timers: bool = False) -> Property:
+    """Return the property that changed rules sometimes have an effect. Otherwise the verdict is about `Raft`.
+
+    A check that `runs_own_timers` is about changed rules, even if all steps of the core are Raft's.
+    """
     original = RaftProcess(bounds.raft(), bounds)
 
     def differs(before: ModelNode, input: Any, step: Step) -> bool:
-        return execute_step(original, before, input) != step
+        return runs_own_timers or execute_step(original, before, input) != step
 
     return sometimes(DIFFERS, differs, "step", symmetric=True)
 

@@ -1,7 +1,7 @@
 """Bugs that real implementations of Raft had, each as one changed rule, and harmless changes that must pass."""
 
 # The modules fill the catalogue, in this order.
-from raftproof.raft.mutants import safety, situations, contract, liveness, joint, flow, harmless  # noqa: F401  # isort: skip
+from raftproof.raft.mutants import safety, situations, contract, liveness, joint, flow, timing, harmless  # noqa: F401  # isort: skip
 from raftproof.raft.mutants.catalogue import MUTANTS, ONLY_LIVENESS, Mutant, mutant_named
 
 __all__ = ["MUTANTS", "ONLY_LIVENESS", "Mutant", "mutant_named"]

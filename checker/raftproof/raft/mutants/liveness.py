@@ -73,20 +73,12 @@ class LearnerRefusesVote(Raft):
         return super().handle_request_vote(state, candidate, request) if is_voter else core.Step(state)
 
 
-@mutant(
-    properties.AVAILABILITY,
-    Bounds(
-        writes=0,
-        changes=2,
-        spares=1,
-        learners=True,
-        promotions_only=True,
-        candidates={1: 0, 2: 1},
-        cut=((0, 2), (2, 3)),
-    ),
-    "an earlier version of this core",
-    invisible=ONLY_LIVENESS,
+LOST_PROMOTION = Bounds(
+    writes=0, changes=2, spares=1, learners=True, promotions_only=True, candidates={1: 0, 2: 1}, cut=((0, 2), (2, 3))
 )
+
+
+@mutant(properties.AVAILABILITY, LOST_PROMOTION, "an earlier version of this core", invisible=ONLY_LIVENESS)
 class LearnerNeverCampaigns(Raft):
     """A learner with the best log refuses a candidate that needs its vote, and never campaigns itself."""
 

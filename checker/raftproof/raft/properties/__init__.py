@@ -4,7 +4,8 @@
 - `refinement`: every step is a sequence of actions of the specification.
 - `contract`: the outputs of every step are those that the driver needs.
 - `liveness`, `availability`: the cluster can recover from every state. They are slow, and checked only on request.
-- `stuck_runs`, `changed_rules`: the explanation of a run that does not recover.
+- `recovery`: with the real timers, the cluster does recover, even while a fault lasts. It is also only on request.
+- `stuck_runs`, `failed_recovery`, `changed_rules`: the explanation of a run that does not recover.
 - `reachability`: situations that a check must reach.
 """
 
@@ -18,6 +19,7 @@ from raftproof.raft.properties.contract import contract_properties
 from raftproof.raft.properties.invariants import CORE_INVARIANTS, STATE_INVARIANTS, acknowledged_writes_are_never_lost
 from raftproof.raft.properties.liveness import liveness_property
 from raftproof.raft.properties.reachability import REACHABILITY, reachability_of_changes
+from raftproof.raft.properties.recovery import RecoveryMonitor
 from raftproof.raft.properties.refinement import refines
 from raftspec import properties
 
@@ -61,7 +63,8 @@ def on_request(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ..
 
     In those runs, the links of `bounds.cut` heal and any server may campaign: see `continuations`.
     """
-    return liveness_property(bounds, variant), availability_property(bounds, variant)
+    recovery = RecoveryMonitor(bounds, variant).as_property()
+    return liveness_property(bounds, variant), availability_property(bounds, variant), recovery
 
 
 def property_named(name: str, bounds: Bounds, variant: type[Raft] = Raft) -> Property:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from copy import copy
 from pathlib import Path
 from types import MethodType
-from typing import Any, NamedTuple
+from typing import Any, Generic, NamedTuple, TypeVar
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
@@ -30,6 +30,9 @@ OUTPUT_TEXTS: dict[type, tuple[str, str]] = {
 }
 """The words for an output, and for its absence."""
 
+RuleSet = TypeVar("RuleSet")
+"""The rules of the core, or the rules of the timers."""
+
 StepOrError = core.Step | str
 StepFunction = Callable[[Raft], core.Step]
 
@@ -45,10 +48,10 @@ class RuleEffect(NamedTuple):
     """What the server does under the standard rules."""
 
 
-class ChangedRules:
-    """Compares `rules` with the `standard` rules for the same cluster."""
+class Overrides(Generic[RuleSet]):
+    """The methods and attributes in which `rules` differ from the `standard` rules for the same cluster."""
 
-    def __init__(self, rules: Raft, standard: Raft) -> None:
+    def __init__(self, rules: RuleSet, standard: RuleSet) -> None:
         self._rules = rules
         self._standard = standard
         self.names = [
@@ -57,13 +60,31 @@ class ChangedRules:
             if not name.startswith("__") and definition_of(rules, name) != definition_of(standard, name)
         ]
 
-    def without(self, names: Iterable[str]) -> Raft:
+    def without(self, names: Iterable[str]) -> RuleSet:
         """Return the rules with the standard definitions of some methods or attributes."""
         restored = copy(self._rules)
         for name in names:
             value = getattr(self._standard, name)
             vars(restored)[name] = MethodType(value.__func__, restored) if inspect.ismethod(value) else value
         return restored
+
+    def locate(self, name: str) -> str:
+        """Return a changed rule with its source, such as "MyRaft.may_campaign (my_rules.py:12)"."""
+        value = getattr(self._rules, name)
+        owner = next((base for base in type(self._rules).__mro__ if name in vars(base)), type(self._rules))
+        title = f"{owner.__name__}.{name}"
+        try:
+            source = inspect.unwrap(value) if callable(value) else owner
+            file = Path(inspect.getfile(source))
+            _, line = inspect.getsourcelines(source)
+        except (OSError, TypeError):  # defined interactively
+            return title
+        roots = [root for root in (Path(__file__).parents[3], Path.cwd()) if file.is_relative_to(root)]
+        return f"{title} ({file.relative_to(roots[0]) if roots else file}:{line})"
+
+
+class ChangedRules(Overrides[Raft]):
+    """Compares the steps of changed rules with the steps of the standard rules."""
 
     def effect_on(self, take_step: StepFunction) -> RuleEffect | None:
         """Return how a step differs from the standard step, or None if it does not."""
@@ -87,22 +108,8 @@ class ChangedRules:
             f"  - in Raft, it {effect.expected}",
         ]
 
-    def locate(self, name: str) -> str:
-        """Return a changed rule with its source, such as "MyRaft.may_campaign (my_rules.py:12)"."""
-        value = getattr(self._rules, name)
-        owner = next((base for base in type(self._rules).__mro__ if name in vars(base)), type(self._rules))
-        title = f"{owner.__name__}.{name}"
-        try:
-            source = inspect.unwrap(value) if callable(value) else owner
-            file = Path(inspect.getfile(source))
-            _, line = inspect.getsourcelines(source)
-        except (OSError, TypeError):  # defined interactively
-            return title
-        roots = [root for root in (Path(__file__).parents[3], Path.cwd()) if file.is_relative_to(root)]
-        return f"{title} ({file.relative_to(roots[0]) if roots else file}:{line})"
 
-
-def definition_of(rules: Raft, name: str) -> Any:
+def definition_of(rules: object, name: str) -> Any:
     value = getattr(rules, name, None)
     return getattr(value, "__code__", value)
 

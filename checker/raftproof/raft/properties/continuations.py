@@ -11,7 +11,7 @@ from raftproof.raft.bounds import Bounds
 from raftproof.wording import listed
 from raftspec import properties
 
-CONTINUING_PROPERTIES = (properties.LIVENESS.name, properties.AVAILABILITY.name)
+CONTINUING_PROPERTIES = (properties.LIVENESS.name, properties.AVAILABILITY.name, properties.RECOVERY.name)
 """The first line of their explanations is a summary, and the other lines describe the run that is stuck."""
 
 

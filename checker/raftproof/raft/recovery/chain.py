@@ -11,7 +11,6 @@ from collections.abc import Collection
 from functools import cache
 from itertools import pairwise, product
 
-import networkx as nx
 from msgspec.structs import replace
 
 from raftimpl.core import types as core
@@ -23,7 +22,10 @@ MAX_EXACT_SERVERS = 3
 """The chain of more live servers takes too long to build."""
 
 MAX_NEW_STATES = 20_000
-"""The limit for one start. Rules under which leaders change forever have ever longer logs, and so an infinite chain."""
+"""The limit for the states that one start adds to a chain."""
+
+MAX_NEW_ENTRIES = 12
+"""The limit for the growth of a log. If leaders can change any number of times, the chain is infinite."""
 
 MAX_EQUATIONS = 3_000
 """The limit for the states of one cycle, whose equations are solved together."""
@@ -42,7 +44,7 @@ class RecoveryChains:
 
     def __init__(self, driver: ModelDriver) -> None:
         self._driver = driver
-        self._draws = [(tick + 1) / driver.ticks_per_timeout for tick in range(driver.ticks_per_timeout)]
+        self._draws = [(tick + 0.5) / driver.ticks_per_timeout for tick in range(driver.ticks_per_timeout)]
         self._react = cache(self._all_reactions)
         self._chains: dict[LastingFault, tuple[TimedCluster, dict[ChainState, float]]] = {}
 
@@ -82,6 +84,7 @@ class RecoveryChains:
 
     def _solve_from(self, root: ChainState, cluster: TimedCluster, solved: dict[ChainState, float]) -> bool:
         """Add the expected ticks of all new states after `root` to `solved`. Return False if there are too many."""
+        max_index = longest_log(root) + MAX_NEW_ENTRIES
         states = [root]
         numbers = {root: 0}
         rows: dict[int, dict[int, float]] = {}
@@ -90,7 +93,7 @@ class RecoveryChains:
             if state in solved:
                 ticks[number] = solved[state]
                 continue
-            if len(rows) == MAX_NEW_STATES:
+            if len(rows) == MAX_NEW_STATES or longest_log(state) > max_index:
                 return False
             row = rows[number] = defaultdict(float)
             for probability, successor in cluster.tick(state, self._react):
@@ -99,6 +102,8 @@ class RecoveryChains:
                 if target == len(states):
                     states.append(normal)
                 row[target] += probability
+        import networkx as nx  # slow to import
+
         graph: nx.DiGraph[int] = nx.DiGraph()
         graph.add_edges_from((source, target) for source, row in rows.items() for target in row)
         for component in nx.strongly_connected_components(graph):  # each comes after all those that it leads to
@@ -109,6 +114,10 @@ class RecoveryChains:
                 ticks |= solve_component({number: rows[number] for number in component}, ticks, is_available)
         solved.update((states[number], ticks[number]) for number in rows)
         return True
+
+
+def longest_log(state: ChainState) -> int:
+    return max([server.log.last_index for server in state.servers])
 
 
 def solve_component(rows: dict[int, dict[int, float]], later: dict[int, float], is_available: bool) -> dict[int, float]:

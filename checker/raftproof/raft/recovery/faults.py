@@ -5,6 +5,8 @@ from itertools import combinations, permutations
 from random import Random
 from typing import NamedTuple, TypeVar
 
+from raftproof.wording import listed
+
 Item = TypeVar("Item")
 
 DirectedLink = tuple[int, int]
@@ -86,8 +88,7 @@ class LastingFault(NamedTuple):
 
 def server_names(servers: Iterable[int]) -> str:
     """Return at least one server as a phrase, such as "s0, s1 and s2"."""
-    *others, last = (f"s{server}" for server in sorted(servers))
-    return f"{', '.join(others)} and {last}" if others else last
+    return listed([f"s{server}" for server in sorted(servers)])
 
 
 def all_subsets(items: Sequence[Item]) -> Iterator[tuple[Item, ...]]:

@@ -27,6 +27,7 @@ from raftproof.raft.properties import raft_properties
 from raftproof.raft.properties.availability import AVAILABILITY
 from raftproof.raft.properties.liveness import LIVENESS
 from raftproof.raft.properties.reachability import may_install_snapshots
+from raftproof.raft.properties.recovery import RECOVERY
 
 
 class Exploration(NamedTuple):
@@ -207,7 +208,7 @@ BY_HAND = (
         Bounds(terms=1, writes=2, compactions=1, heartbeats=1, candidates=S0_LEADS),
         ("A suffix survives an installed snapshot",),
     ).unrestricted(),
-    Exploration("a promotion is undone", PROMOTION, also=(AVAILABILITY,)),
+    Exploration("a promotion is undone", PROMOTION, also=(AVAILABILITY, RECOVERY)),
     Exploration(
         "a learner leads",
         replace(PROMOTION, terms=4, candidates={1: 0, 2: 1, 3: 0, 4: 3}),
@@ -289,12 +290,30 @@ def for_writes_among(servers: int) -> Exploration:
     return exploration.unrestricted() if servers <= MAX_UNRESTRICTED_VOTERS else exploration
 
 
+ONE_ELECTION = Bounds(terms=1, writes=0, candidates=S0_LEADS)
+
+WITH_TIMERS = (
+    Exploration("timers", replace(ONE_ELECTION, terms=2, pre_vote=True, candidates=S0_THEN_S1), also=(RECOVERY,)),
+    Exploration("timers without PreVote", ONE_ELECTION, also=(RECOVERY,)),
+    Exploration("timers of five", replace(ONE_ELECTION, servers=5, pre_vote=True), also=(RECOVERY,)),
+    Exploration("timers and snapshots", replace(ONE_ELECTION, servers=4, compactions=1), also=(RECOVERY,)),
+)
+"""Lasting faults with fixed members. Learners and pending changes come from `TIMED_TOURS` and from `PROMOTION`."""
+
+TIMED_TOURS = ("outgoing leader", "leading learner", "competing changes")
+
+
+def for_tour(name: str) -> Exploration:
+    return Exploration(f"tour: {name}", TOURS[name].bounds, also=(RECOVERY,) if name in TIMED_TOURS else (), tour=name)
+
+
 QUICK = 11
 """The first explorations by hand find the common bugs, with shorter counterexamples than a tour."""
 
 SUITE = (
     *BY_HAND[:QUICK],
-    *(Exploration(f"tour: {name}", tour.bounds, tour=name) for name, tour in TOURS.items()),
+    *WITH_TIMERS,
+    *map(for_tour, TOURS),
     *map(for_writes_among, LARGE_CLUSTERS),
     *BY_HAND[QUICK:],
     *for_missing_pairs(BY_HAND),

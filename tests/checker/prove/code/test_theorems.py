@@ -72,7 +72,7 @@ def test_an_unsafe_mutant_has_a_counterexample(name: str) -> None:
 
 
 def test_all_unsafe_mutants_are_tried() -> None:
-    not_proved = (None, "Liveness Under Synchrony", "Availability", "Flow Is Controlled")
+    not_proved = (None, "Liveness Under Synchrony", "Availability", "Recovery", "Flow Is Controlled")
     unsafe = {name for name, each in MUTANTS.items() if each.violates not in not_proved or each.action}
     assert THEOREM_OF.keys() == unsafe
 

@@ -131,17 +131,6 @@ class RefusalsResetTheTimer(Raft):
 
 
 @stuck("PreVoteResponse", laws.waits_for_a_quorum)
-class AsksOneFirst(Raft):
-    def campaign(self, state):
-        return self.start_election(state) if self.is_quorum(state, {state.id}) else self.request_pre_votes(state)
-
-    def count_vote(self, state, voter):
-        if not self.pre_vote and state.role is Role.PRE_CANDIDATE and voter != state.id:
-            return self.start_election(state)
-        return super().count_vote(state, voter)
-
-
-@stuck("PreVoteResponse", laws.waits_for_a_quorum)
 class HalfOfThePreVotesSuffice(Raft):
     def count_vote(self, state, voter):
         voters = self.configuration(state).voters

@@ -59,7 +59,7 @@ def test_the_proof_succeeds_with_other_seeds(seed: int) -> None:
     assert_live(CodeOptions(seed))
 
 
-@pytest.mark.parametrize("name", thorough_except(INPUT_OF, "isolated-leader-stays"))
+@pytest.mark.parametrize("name", thorough_except(INPUT_OF, "isolated-leader-stays", "asks-one-first"))
 def test_a_mutant_that_can_get_stuck_is_refuted(name: str) -> None:
     outcome = laws_of(INPUT_OF[name], MUTANTS[name].variant).outcome
     assert outcome.verdict == "refuted", outcome.detail
@@ -90,7 +90,7 @@ def test_a_harmless_mutant_is_proved(name: str) -> None:
 
 @pytest.mark.parametrize(
     "rules",
-    thorough_except(STUCK, "RestartsWithALeader", "AsksOneFirst", "SaysNoConflict", key=lambda each: each.__name__),
+    thorough_except(STUCK, "RestartsWithALeader", "SaysNoConflict", key=lambda each: each.__name__),
     ids=lambda each: each.__name__,
 )
 def test_rules_that_can_get_stuck_are_refuted(rules: type[Raft]) -> None:

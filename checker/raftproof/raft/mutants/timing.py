@@ -1,0 +1,72 @@
+"""Mutants under which some order of timeouts would still commit a write, but the timers never produce that order."""
+
+from msgspec.structs import replace
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftimpl.timers import Timers, TimerState
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.mutants.catalogue import ONLY_LIVENESS, mutant
+from raftproof.raft.mutants.liveness import LOST_PROMOTION
+from raftspec import properties
+
+TWO_ELECTIONS = Bounds(writes=0, pre_vote=True, candidates={1: 0, 2: 1})
+
+OWN_HISTORY = "an earlier version of this server"
+
+
+class TimersResetByChunks(Timers):
+    """The timers of `ChunksDelayElections`."""
+
+    def on_activity(self, timers: TimerState, state: core.ServerState, sender: int, draw: float) -> TimerState:
+        if state.leader_id is None:
+            return self.reset_election(timers, draw)
+        return super().on_activity(timers, state, sender, draw)
+
+
+@mutant(properties.RECOVERY, TWO_ELECTIONS, OWN_HISTORY, invisible=ONLY_LIVENESS)
+class ChunksDelayElections(Raft):
+    """Each acknowledged snapshot chunk resets the election timer of a sender that no longer leads."""
+
+    timers = TimersResetByChunks
+
+
+class TimersRestartedByPause(Timers):
+    """The timers of `PauseRestartsElectionTimer`."""
+
+    def after_pause(self, timers: TimerState, duration: float, draw: float) -> TimerState:
+        return self.reset_election(timers, draw)
+
+
+@mutant(properties.RECOVERY, TWO_ELECTIONS, OWN_HISTORY, invisible=ONLY_LIVENESS)
+class PauseRestartsElectionTimer(Raft):
+    """A server restarts its election timer after each pause of its process, so a throttled server never campaigns."""
+
+    timers = TimersRestartedByPause
+
+
+class TimersForgettingSilences(Timers):
+    """The timers of `PauseRestartsQuorumTimer`."""
+
+    def after_pause(self, timers: TimerState, duration: float, draw: float) -> TimerState:
+        return replace(super().after_pause(timers, duration, draw), silences=())
+
+
+@mutant(properties.RECOVERY, TWO_ELECTIONS, OWN_HISTORY, invisible=ONLY_LIVENESS)
+class PauseRestartsQuorumTimer(Raft):
+    """After each pause, a leader gives its followers a full timeout again, so a throttled leader never steps down."""
+
+    timers = TimersForgettingSilences
+
+
+@mutant(properties.RECOVERY, LOST_PROMOTION, "a gap in an earlier proof of liveness", invisible=ONLY_LIVENESS)
+class AsksOneFirst(Raft):
+    """One pre-vote is enough to start an election, which then ends the campaign of the only server that can win."""
+
+    def campaign(self, state: core.ServerState) -> core.Step:
+        return self.start_election(state) if self.is_quorum(state, {state.id}) else self.request_pre_votes(state)
+
+    def count_vote(self, state: core.ServerState, voter: int) -> core.Step:
+        if not self.pre_vote and state.role is core.Role.PRE_CANDIDATE and voter != state.id:
+            return self.start_election(state)
+        return super().count_vote(state, voter)
