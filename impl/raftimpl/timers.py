@@ -80,12 +80,13 @@ class Timers:
 
     def elapse(self, timers: TimerState, duration: float) -> TimerState:
         """Let time pass. A timer that runs out has no effect before the next `check`."""
-        return replace(
+        leader_silence = timers.leader_silence + duration
+        return replace(  # this runs for every message, so it avoids calls such as `min`
             timers,
             election_in=timers.election_in - duration,
-            leader_silence=min(timers.leader_silence + duration, self.election_timeout),
+            leader_silence=leader_silence if leader_silence < self.election_timeout else self.election_timeout,
             check_in=timers.check_in - duration,
-            silences=tuple([(peer, silence + duration) for peer, silence in timers.silences]),
+            silences=timers.silences and tuple([(peer, silence + duration) for peer, silence in timers.silences]),
         )
 
     def check(self, timers: TimerState, state: core.ServerState, draw: float) -> Expiry:
@@ -160,7 +161,7 @@ class Timers:
         return leads(state) or timers.leader_silence < self.election_timeout
 
     def after_queue(self, timers: TimerState, state: core.ServerState, input: core.Receive) -> core.Receive:
-        """Update a message that has waited in a queue: a leader that was heard meanwhile also prevents a vote."""
+        """Update a vote request that has waited in a queue: a leader that was heard meanwhile also prevents a vote."""
         if isinstance(input.message, core.VoteRequest) and self.hears_leader(timers, state):
             return replace(input, hears_leader=True)
         return input

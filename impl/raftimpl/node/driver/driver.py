@@ -449,7 +449,9 @@ class Driver:
         """Return an input with the news since it was queued: a transfer may have ended, or a leader has been heard."""
         if isinstance(input, core.HeartbeatTimeout):
             return core.HeartbeatTimeout(self.transport.snapshots_in_flight())
-        return self._timers.after_queue(input) if isinstance(input, core.Receive) else input
+        if isinstance(input, core.Receive) and isinstance(input.message, core.VoteRequest):
+            return self._timers.after_queue(input)
+        return input
 
     def _step(self, input: core.Input, clock: int = 0) -> None:
         """Pass an input to the core. Refusing a message equals losing it, which Raft allows."""

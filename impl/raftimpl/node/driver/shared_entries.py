@@ -33,12 +33,12 @@ class SharedEntries(Sequence[Entry]):
         """Return an entry or a slice. Only a prefix shares the list, so compaction frees the earlier entries."""
         if type(key) is int and 0 <= key < self._length:  # the core searches for terms entry by entry
             return self._items[key]
-        positions = range(self._length)[key]
-        if isinstance(positions, int):
-            return self._items[positions]
-        if positions.start == 0 and positions.step == 1:
-            return SharedEntries(self._items, len(positions))
-        return tuple(map(self._items.__getitem__, positions))
+        if type(key) is not slice:
+            return self._items[range(self._length)[key]]
+        start, stop, step = key.indices(self._length)
+        if step != 1:
+            return tuple(self)[key]
+        return tuple(self._items[start:stop]) if start else SharedEntries(self._items, stop)
 
     def __add__(self, entries: Iterable[Entry]) -> "SharedEntries":
         # After a truncation, older versions of the log still need the end of the list.
@@ -50,9 +50,9 @@ class SharedEntries(Sequence[Entry]):
         return (*entries, *self)
 
     def __eq__(self, other: object) -> bool:
-        if not isinstance(other, SharedEntries | tuple) or len(other) != self._length:
-            return False
-        return (isinstance(other, SharedEntries) and other._items is self._items) or tuple(self) == tuple(other)
+        if type(other) is SharedEntries:  # `isinstance` is slow for a subclass of an abstract class
+            return other._length == self._length and (other._items is self._items or tuple(self) == tuple(other))
+        return isinstance(other, tuple) and len(other) == self._length and tuple(self) == other
 
     def __hash__(self) -> int:
         return hash(tuple(self))

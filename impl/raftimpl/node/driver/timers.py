@@ -32,7 +32,7 @@ class LoopTimers:
     ) -> None:
         self._loop = loop
         self._rules = timers_of(type(raft))(raft, timing.heartbeat_interval, timing.election_timeout)
-        self._draw = random.random
+        self._draw = Random(random.getrandbits(64)).random  # each step draws, and `random` may need a system call
         self._enqueue = enqueue
         self._tick = tick
         self._fail = fail
