@@ -194,7 +194,7 @@ def test_a_timer_that_expires_too_early_is_noticed(monkeypatch: pytest.MonkeyPat
     assert broken(recorded.__wrapped__(followers_fail, 1), assumptions.TIMERS.facts).keys() == {"resets_delay_timeouts"}
 
 
-@pytest.mark.parametrize(("servers", "seconds"), [(2, 200), thorough(3, 10_000)])
+@pytest.mark.parametrize(("servers", "seconds"), [(2, 1_000), thorough(3, 10_000)])
 def test_random_timeouts_give_each_server_two_undisturbed_ones(servers: int, seconds: int) -> None:
     """This is the worst case: no message resets a timer."""
     timeouts: list[tuple[float, int]] = []
