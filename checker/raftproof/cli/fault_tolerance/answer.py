@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from raftimpl.node.limits import Timing
+from raftimpl.timers import Timers, timers_of
 from raftproof.cli.fault_tolerance.topology import topology_picture, topology_text
 from raftproof.engine.semantics import describe
 from raftproof.errors import RaftproofError
@@ -251,6 +252,9 @@ def conditions_of(starts: Sequence[FaultScenario], given: FaultScenario) -> Iter
 def method_lines(answer: FaultAnswer) -> Iterator[str]:
     scenario = answer.scenario
     are_exact = [setting.forecast.exact_mean is not None for setting in answer.settings]
+    has_own_timers = timers_of(variant_named(answer.variant)) is not Timers
+    if has_own_timers and answer.verdict != "violated":
+        yield "The servers take turns here. To find out whether these timers resolve split votes, run raftproof check."
     if any(are_exact):
         yield (
             f"Exact: the verdict and the mean cover all random timeouts, at {TICKS_PER_TIMEOUT} ticks per election "
@@ -259,6 +263,8 @@ def method_lines(answer: FaultAnswer) -> Iterator[str]:
     if not all(are_exact):
         is_large = len(scenario.live) > MAX_EXACT_SERVERS
         reason = f"more than {MAX_EXACT_SERVERS} servers are up" if is_large else "there are too many states"
+        if has_own_timers and not is_large:
+            reason += ", or the changed timers allow no exact answer"
         yield f"Sampled, because {reason}. A run is given up after {HORIZON_TIMEOUTS} election timeouts."
     write = f"s{scenario.leader} gets a write just after the fault begins. " if scenario.leader in scenario.live else ""
     yield f"{write}The default election timeout is {TIMEOUT_S:g} s."

@@ -10,7 +10,7 @@ from raftimpl.core.raft import Raft
 from raftimpl.timers import Timers
 from raftproof.raft.properties.changed_rules import Overrides
 from raftproof.raft.properties.stuck_runs import TakenStep, explain_stuck_run
-from raftproof.raft.recovery.cluster import ModelDriver, Reaction
+from raftproof.raft.recovery.cluster import TICK_S, ModelDriver, Reaction
 from raftproof.raft.recovery.faults import server_names
 from raftproof.raft.recovery.survey import HORIZON_IN_LIMITS, RUNS_FOR_MEAN, Measurement, Trial, measure
 from raftproof.wording import counted, listed
@@ -90,7 +90,7 @@ def missing_timeouts(trial: Trial, steps: Sequence[TakenStep], quorum: Sequence[
 
 def changed_timer_lines(trial: Trial, driver: ModelDriver) -> Iterator[str]:
     """Yield a minimal set of changed timing rules without which the cluster recovers."""
-    changed = Overrides(driver.rules, Timers(driver.raft, 1, driver.ticks_per_timeout))
+    changed = Overrides(driver.rules, Timers(driver.raft, TICK_S, driver.ticks_per_timeout * TICK_S))
 
     def recovers_without(names: Sequence[str]) -> bool:
         mended = ModelDriver(driver.raft)

@@ -8,13 +8,14 @@ outages never end. Otherwise the expected time until recovery is the solution of
 import math
 from collections import Counter, defaultdict
 from collections.abc import Collection
+from contextlib import suppress
 from functools import cache
 from itertools import pairwise, product
 
 from msgspec.structs import replace
 
 from raftimpl.core import types as core
-from raftimpl.timers import TimerState
+from raftimpl.timers import LEADERLESS_ELECTION_TIMEOUTS, Timers, TimerState
 from raftproof.raft.recovery.cluster import ModelDriver, Reaction, Servers, TimedCluster, TimedEvent, TimedState
 from raftproof.raft.recovery.faults import LastingFault
 
@@ -30,6 +31,9 @@ MAX_NEW_ENTRIES = 12
 MAX_EQUATIONS = 3_000
 """The limit for the states of one cycle, whose equations are solved together."""
 
+MAX_NEW_OUTCOMES = 200_000
+"""The limit for the outcomes of changed timers that one start computes. Their distributions may grow without end."""
+
 MAX_TERM_GAP = 2
 """Terms that no log contains are moved this close together, because a server that is cut off may campaign forever."""
 
@@ -39,13 +43,18 @@ PossibleTimers = frozenset[tuple[TimerState, int]]
 ChainState = TimedState[PossibleTimers]
 
 
+class UnsuitableTimersError(Exception):
+    """Changed timers have too many states, or depend on something that the states of a chain leave out."""
+
+
 class RecoveryChains:
     """Builds the chain of each fault on demand. Runs from different starts soon meet, so all results are kept."""
 
     def __init__(self, driver: ModelDriver) -> None:
         self._driver = driver
         self._draws = [(tick + 0.5) / driver.ticks_per_timeout for tick in range(driver.ticks_per_timeout)]
-        self._react = cache(self._all_reactions)
+        self._react = cache(self._all_reactions if type(driver.rules) is Timers else self._checked_reactions)
+        self._new_outcomes = 0
         self._chains: dict[LastingFault, tuple[TimedCluster, dict[ChainState, float]]] = {}
 
     @property
@@ -64,9 +73,25 @@ class RecoveryChains:
         servers = tuple(core.ServerState(server.id) if server.id in fault.down else server for server in start)
         timers = tuple(weighted(Counter(self._driver.start(server, d) for d in self._draws)) for server in servers)
         root = close_term_gaps(TimedState(servers, timers), cluster.live)
-        if root not in solved and not self._solve_from(root, cluster, solved):
-            return None
-        return solved[root] / self._driver.ticks_per_timeout
+        self._new_outcomes = 0
+        with suppress(UnsuitableTimersError):
+            if root in solved or self._solve_from(root, cluster, solved):
+                return solved[root] / self._driver.ticks_per_timeout
+        return None
+
+    def _checked_reactions(
+        self, server: core.ServerState, possible: PossibleTimers, event: TimedEvent
+    ) -> list[tuple[float, Reaction, PossibleTimers]]:
+        """Return `_all_reactions` of changed timers, unless they are impure or use the time that `weighted` drops."""
+        self._new_outcomes += len(possible) * len(self._draws)
+        if self._new_outcomes > MAX_NEW_OUTCOMES:
+            raise UnsuitableTimersError
+        longest = (LEADERLESS_ELECTION_TIMEOUTS + 1) * self._driver.rules.election_timeout
+        leaderless = frozenset((replace(timers, leaderless_for=longest), weight) for timers, weight in possible)
+        reactions = self._all_reactions(server, possible, event)
+        if set(reactions) != set(self._all_reactions(server, leaderless, event)):
+            raise UnsuitableTimersError
+        return reactions
 
     def _all_reactions(
         self, server: core.ServerState, possible: PossibleTimers, event: TimedEvent

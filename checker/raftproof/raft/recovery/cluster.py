@@ -19,6 +19,9 @@ from raftproof.raft.recovery.faults import LastingFault
 TICKS_PER_TIMEOUT = 10
 """Heartbeat intervals in an election timeout, as in the default `Timing` of a real server."""
 
+TICK_S = 1 / 8
+"""Close to the default heartbeat interval, for timers that contain seconds. Unlike 0.1, it adds up without rounding."""
+
 WRITE = b"new"
 PROBE = b"probe"
 
@@ -92,7 +95,7 @@ class ModelDriver:
     def __init__(self, raft: Raft, ticks_per_timeout: int = TICKS_PER_TIMEOUT) -> None:
         self.raft = raft
         self.ticks_per_timeout = ticks_per_timeout
-        self.rules = timers_of(type(raft))(raft, 1, ticks_per_timeout)
+        self.rules = timers_of(type(raft))(raft, TICK_S, ticks_per_timeout * TICK_S)
         self.step = lru_cache(CACHED_STEPS)(self._step)
 
     def _step(self, state: core.ServerState, input: core.Input) -> Reaction:
@@ -119,7 +122,7 @@ class ModelDriver:
             arrived = core.Receive(event.sender, event.message, rules.hears_leader(timers, state))
             inputs = (rules.after_queue(timers, state, arrived),)
         elif isinstance(event, Ticked):
-            timers = rules.elapse(timers, 1)
+            timers = rules.elapse(timers, TICK_S)
             if event is Ticked.RUNNING and timers.check_in <= 0:
                 timers, inputs = rules.check(timers, state, draw)
             if event is Ticked.RUNNING and leads(state) and count_writes(state, state.log.last_index) < writes:

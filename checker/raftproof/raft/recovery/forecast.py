@@ -22,6 +22,7 @@ from raftproof.raft.recovery.chain import MAX_EXACT_SERVERS, RecoveryChains
 from raftproof.raft.recovery.cluster import (
     MAX_EVENTS_PER_TICK,
     PROBE_HEARTBEATS,
+    TICK_S,
     WRITE,
     EndlessExchangeError,
     ModelDriver,
@@ -33,6 +34,7 @@ from raftproof.raft.recovery.cluster import (
 )
 from raftproof.raft.recovery.faults import LastingFault
 from raftproof.raft.recovery.sampling import STEADY_TIMEOUTS, SampledRun, sample_run
+from raftproof.raft.recovery.survey import HORIZON_IN_LIMITS
 
 HORIZON_TIMEOUTS = 100
 """A run that has not recovered by then is given up."""
@@ -174,7 +176,7 @@ class ForecastDriver(ModelDriver):
         self.events += 1
         timers, inputs = super().run_timers(state, timers, event, draw, writes)
         if event is Ticked.PAUSED and timers.check_in == 0:
-            timers = replace(timers, check_in=-1 / 2)  # on average, a pause begins halfway between two checks
+            timers = replace(timers, check_in=-TICK_S / 2)  # on average, a pause begins halfway between two checks
         return timers, inputs
 
     def run_core(
@@ -207,7 +209,10 @@ class Forecaster:
         if len(scenario.live) > MAX_EXACT_SERVERS or forecast.outcome == "recurring outages":
             return forecast
         chains, fault = RecoveryChains(self._driver), self._driver.fit_pause(scenario.fault)
-        return forecast._replace(exact_mean=chains.expected_recovery(self._start(scenario), fault))
+        mean = chains.expected_recovery(self._start(scenario), fault)
+        if mean is not None and mean * HORIZON_IN_LIMITS < HORIZON_TIMEOUTS and not forecast.recovers:
+            return forecast  # a stuck run refutes the chain, which tries only one draw for each tick
+        return forecast._replace(exact_mean=mean)
 
     def sample(self, scenario: FaultScenario, runs: int | None = None, watched: int = WATCHED_RUNS) -> Forecast:
         """Take random runs; by default, as many as SAMPLING_EVENTS allows."""
