@@ -72,6 +72,7 @@ async def run_rounds(cluster: LedgerCluster, faults: Sequence[Fault]) -> None:
         await asyncio.sleep(ROUND_S)
         end_faults()
 
+        repair_irreplaceable_files(cluster)
         minority = draw_minority(cluster)
         lasting = draw_lasting_faults(cluster, minority)
         active += [cluster.spawn(inject(cluster, fault)) for fault in lasting]
@@ -84,6 +85,18 @@ async def run_rounds(cluster: LedgerCluster, faults: Sequence[Fault]) -> None:
         if cluster.random.random() < 0.5:  # otherwise, the minority falls far behind during the next round
             end_faults()
     end_faults()
+
+
+def repair_irreplaceable_files(cluster: LedgerCluster) -> None:
+    """Repair the files of each node whose disk machine is ahead of its commit index.
+
+    Such a node cannot replace a damaged snapshot before the next commit, so it is not a healthy member of a majority.
+    """
+    for host in cluster.active:
+        on_disk = host.node.driver.replica.on_disk if host.node and host.is_serving else None
+        if on_disk and on_disk.is_ahead and host.disk.damage:
+            host.disk.damage.clear()
+            cluster.counts["repairs of irreplaceable files"] += 1
 
 
 def draw_minority(cluster: LedgerCluster) -> list[int]:
