@@ -80,7 +80,8 @@ def result_report(
     rows += row("note", lifting_text(bounds, checked)) if bounds else []
     counts = SurveyCounts(**result.counts) if isinstance(result, Result) and result.counts else None
     rows += row("recovery", recovery_text(counts)) if counts and not result.counterexample else []
-    condition = "but Recovery was partly sampled" if counts and bounds else ""
+    has_tour = isinstance(result, Result) and result.has_tour  # that verdict does not claim every behaviour anyway
+    condition = "but Recovery was partly sampled" if counts and not has_tour else ""
     if lifted and "cut" in lifted["bounds"]:
         condition = "provided that the cut links heal"
     lines = [result_text(result, words + variant_text(variant), rows, condition)]

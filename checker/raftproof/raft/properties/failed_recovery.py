@@ -93,9 +93,7 @@ def changed_timer_lines(trial: Trial, driver: ModelDriver) -> Iterator[str]:
     changed = Overrides(driver.rules, Timers(driver.raft, TICK_S, driver.ticks_per_timeout * TICK_S))
 
     def recovers_without(names: Sequence[str]) -> bool:
-        mended = ModelDriver(driver.raft)
-        mended.rules = changed.without(names)
-        return recovers(trial, mended)
+        return recovers(trial, ModelDriver(driver.raft, timers=changed.without(names)))
 
     harmful = changed.names
     if not (harmful and recovers_without(harmful)):

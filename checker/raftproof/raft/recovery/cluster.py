@@ -13,7 +13,8 @@ from typing import Generic, NamedTuple, TypeVar
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_SERVER_ID, leads
 from raftimpl.core.raft import Raft
-from raftimpl.timers import TimerState, timers_of
+from raftimpl.timers import Timers, TimerState, timers_of
+from raftproof.errors import ModelError
 from raftproof.raft.recovery.faults import LastingFault
 
 TICKS_PER_TIMEOUT = 10
@@ -92,11 +93,18 @@ React = Callable[[core.ServerState, Known, TimedEvent], Sequence[tuple[float, Re
 class ModelDriver:
     """Connects the timers to the core, as `raftimpl.node.driver` does. All servers share one object."""
 
-    def __init__(self, raft: Raft, ticks_per_timeout: int = TICKS_PER_TIMEOUT) -> None:
+    def __init__(self, raft: Raft, ticks_per_timeout: int = TICKS_PER_TIMEOUT, timers: Timers | None = None) -> None:
         self.raft = raft
         self.ticks_per_timeout = ticks_per_timeout
-        self.rules = timers_of(type(raft))(raft, TICK_S, ticks_per_timeout * TICK_S)
+        self.rules = timers or timers_of(type(raft))(raft, TICK_S, ticks_per_timeout * TICK_S)
         self.step = lru_cache(CACHED_STEPS)(self._step)
+        self._attributes = {name: repr(value) for name, value in vars(self.rules).items() if name != "raft"}
+
+    def require_pure_timers(self) -> None:
+        """Raise ModelError if the timers keep state in their own attributes, which all servers would share here."""
+        for name, value in self._attributes.items():
+            if repr(getattr(self.rules, name)) != value:
+                raise ModelError(f"the timers changed self.{name}: keep such state in a subclass of TimerState")
 
     def _step(self, state: core.ServerState, input: core.Input) -> Reaction:
         after, outputs = self.raft.step(state, input)

@@ -45,6 +45,12 @@ class UnluckyTimers(Timers):
         return super().reset_election(timers, math.inf if draw in (0.5, 0.95) else draw)
 
 
+class MutatingTimers(Timers):
+    def reset_election(self, timers: TimerState, draw: float) -> TimerState:
+        self.election_timeout *= 1.0001
+        return super().reset_election(timers, draw)
+
+
 class PatientTimers(Timers):
     def reset_election(self, timers: TimerState, draw: float) -> TimerState:
         return super().reset_election(timers, 2 * draw)
@@ -66,6 +72,7 @@ class WithoutTimers(Raft):
         (DemandingTimers, "writes stop again and again", "has_quorum"),
         (RaisingTimers, "a run ends with ValueError: no quorum rule", "has_quorum"),
         (UnluckyTimers, "writes can stop forever", "reset_election"),
+        (MutatingTimers, "the timers changed self.election_timeout", "reset_election"),
     ],
 )
 def test_a_violation_names_its_outcome_and_the_changed_rule(timers: type[Timers], outcome: str, rule: str) -> None:
