@@ -70,4 +70,5 @@ def sample_run(
         if available_ticks > steady_timeouts * per_timeout:
             driver.require_pure_timers()
             return SampledRun(resumptions[0], resumptions[-1], len(resumptions) - 1, state.servers)
+    driver.require_pure_timers()
     return SampledRun(resumptions[0] if resumptions else None, None, len(resumptions), state.servers)
