@@ -9,7 +9,7 @@ from raftproof.version import __version__
 PROGRAM = """
 import sys
 
-EXTRA = {"sortedcontainers", "h11", "hpack", "structlog", "prometheus_client", "google", "yaml", "wsproto"}
+EXTRA = {"sortedcontainers", "h11", "hpack", "google", "yaml", "wsproto"}
 
 class Missing:
     def find_spec(self, name, path=None, target=None):
@@ -74,3 +74,8 @@ def test_a_command_is_loaded_alone() -> None:
     loaded = done.stdout.splitlines()[-1].split()
     modules = {command.function.rpartition(".")[0] for command in COMMANDS.values()}
     assert modules.intersection(loaded) == {"spec"}
+
+
+def test_commands_that_use_the_code_of_the_library_need_no_extra() -> None:
+    done = run("prove --help", "fault-tolerance --servers 3 --down 2 --pre-vote --runs 1")
+    assert done.returncode == 0, done.stderr
