@@ -1,10 +1,10 @@
 """The answers of `raftproof judge`: accept, deviates, reject or inconclusive, with their reasons and assumptions.
 
-An accept covers everything that was read; nothing is skipped. The answer is inconclusive, with the reason, if a limit
-was reached or the recording has too little data.
+The first line of an accept names its *gaps*: the parts of the input that were not checked, or that show too little.
+The answer is inconclusive, with the reason, if a limit was reached or the recording shows nothing at all.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from typing import Any
 
@@ -89,6 +89,11 @@ def titled(title: str, items: Iterable[str]) -> Iterator[str]:
     yield from (f"  {item}" for item in items)
 
 
+def with_gaps(summary: str, gaps: Sequence[str]) -> str:
+    """Return the summary of a check that found no fault, followed by what the check does not cover."""
+    return f"{summary}, but {'; '.join(gaps)}" if gaps else summary
+
+
 @dataclass(frozen=True)
 class Judgement:
     """The answer about one trace, history or adapter. `verdict` has it in a word, `str()` as a report.
@@ -104,6 +109,8 @@ class Judgement:
         details: Further facts, which depend on the judge.
         seconds: How long it took.
         deviations: The deviations from the specification that violate no property.
+        gaps: What an accept does not cover, as short clauses such as "no cas succeeded". They appear in the first
+            line, and do not change the verdict.
     """
 
     subject: str
@@ -116,6 +123,7 @@ class Judgement:
     details: Details = Details()
     seconds: float = 0.0
     deviations: tuple[Deviation, ...] = ()
+    gaps: tuple[str, ...] = ()
 
     @property
     def verdict(self) -> Verdict:
@@ -144,7 +152,9 @@ class Judgement:
             return self.violation.where
         allowed = f"{checked} is allowed" if self.checked == 1 else f"all {checked} are allowed"
         passed = f"no property violated in {checked}" if self.deviations else allowed
-        summary = self.inconclusive_reason or passed
+        if self.gaps and not self.deviations:
+            passed = f"no violation in {checked}"
+        summary = self.inconclusive_reason or with_gaps(passed, self.gaps)
         names = [f"{one.guard} (allowed)" if one.is_allowed else one.guard for one in self.unsafe]
         return f"unsafe: {', '.join(names)}; {summary}" if names else summary
 

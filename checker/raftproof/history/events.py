@@ -179,6 +179,7 @@ class ClientHistory:
         initial: The initial value of the store in the form of its model, or UNKNOWN.
         independent: Whether Jepsen's values are pairs [key value]; None lets the reader decide.
         assumptions: What the reader had to guess.
+        gaps: What the reader skipped, as clauses for the first line of an accept, such as "2 files were not read".
         times: The time of each event, or None.
         ordered_by: The source of the order of the events.
     """
@@ -194,6 +195,7 @@ class ClientHistory:
     initial: Any = UNKNOWN
     independent: bool | None = None
     assumptions: list[str] = field(default_factory=list)
+    gaps: list[str] = field(default_factory=list)
     times: list[Any] = field(default_factory=list)
     ordered_by: Literal["lines", "times"] = "lines"
 

@@ -117,6 +117,9 @@ def judge_history(
     loaded = load(source, format, model, initial, independent)
     judge = HistoryJudge(Budget(limits, progress), max_configurations, loaded.format.text)
     judgement = judge.decide(blank_judgement(loaded.history, loaded.model, consistency), shrink)
+    if judgement.is_accepted:
+        gaps = (*loaded.history.gaps, *loaded.model.gaps(loaded.history, judgement.consistency))
+        judgement = replace(judgement, gaps=gaps)
     return replace(judgement, details=details(judgement), seconds=time.monotonic() - start)
 
 

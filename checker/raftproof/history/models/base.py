@@ -230,6 +230,10 @@ class Model:
             return "no write was acknowledged or seen"
         return ""
 
+    def gaps(self, history: ClientHistory, consistency: str) -> Iterator[str]:
+        """Yield what this model did not check in an accepted history, as short clauses for the report's first line."""
+        return iter(())
+
     def shows_no_write(self, call: ClientCall) -> bool:
         """Return whether a completed operation is a read that the initial state explains."""
         is_read = self.is_read(call.operation, call.result)
