@@ -277,7 +277,9 @@ def changed(start: Deployment, options: Mapping[str, Any]) -> Deployment:
         if server not in start.learners:
             raise UsageError(f"invalid --promote {server}: expected a server that is given as --learner")
     zones = zones_after(options) or start.zones
-    rules = {"rule": options["to_rule"], "election_rule": None, "commit_rule": None} if "to_rule" in options else {}
+    rules: dict[str, Any] = {}
+    if "to_rule" in options:
+        rules = {"rule": options["to_rule"], "election_rule": None, "commit_rule": None}
     servers = servers_in(zones)
     if not zones:
         servers = {*start.servers} if start.weights else {*Deployment(rule=options["to_rule"]).servers}

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import chain, count, islice
-from typing import Any
+from typing import Any, NamedTuple
 
 from raftproof.errors import UsageError, unknown_name
 from raftproof.prove.quorum.domains import LEVELS_BY_DEPTH, Domain, Servers, Zones, nested, single_servers, with_parts
@@ -23,6 +23,22 @@ PATH = rf"{NAME}(?:/{NAME})*"
 
 Rule = QuorumRule | QuorumSystem
 """A formula or a function of n, the weight of all voters; or a system, perhaps as an expression."""
+
+
+class EtcdMember(NamedTuple):
+    """A server as `etcdctl member list` shows it.
+
+    Attributes:
+        id: The member id in hexadecimal, as `etcdctl member remove` expects it.
+        name: The name in etcd. It is empty until the member has started, and need not be unique.
+        peer_urls: The URLs at which the other members reach this member.
+        client_urls: The URLs for clients. There are none until the member has started.
+    """
+
+    id: str
+    name: str = ""
+    peer_urls: tuple[str, ...] = ()
+    client_urls: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -42,6 +58,7 @@ class Deployment:
         witnesses: Servers that vote and acknowledge, but store no data, and so never lead.
         learners: Servers that are in no quorum.
         down: Servers that have failed. They still count for the size of a quorum.
+        members: The ids and URLs of the servers that were read from a member list, for the commands of a plan.
 
     Raises:
         UsageError: A name, a weight or a rule is invalid.
@@ -63,6 +80,7 @@ class Deployment:
     witnesses: Collection[str] = ()
     learners: Collection[str] = ()
     down: Collection[str] = ()
+    members: Mapping[str, EtcdMember] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         for fault in chain(self._placement_faults(), self._domain_faults(), self._role_faults()):
