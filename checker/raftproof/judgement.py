@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, fields
 from typing import Any
 
 from raftproof.verdict import Verdict
-from raftproof.wording import counted
+from raftproof.wording import counted, printable
 
 UNSAFE_MEANS = (
     "unsafe: the proof needs the guard, so a longer run may violate a property; --allow accepts only its own name"
@@ -91,7 +91,7 @@ def titled(title: str, items: Iterable[str]) -> Iterator[str]:
 
 def with_gaps(summary: str, gaps: Sequence[str]) -> str:
     """Return the summary of a check that found no fault, followed by what the check does not cover."""
-    return f"{summary}, but {'; '.join(gaps)}" if gaps else summary
+    return f"{summary}, but {printable('; '.join(gaps))}" if gaps else summary
 
 
 @dataclass(frozen=True)
@@ -147,14 +147,18 @@ class Judgement:
     def __str__(self) -> str:
         return "\n".join(self._lines())
 
+    def _passed(self, checked: str) -> str:
+        """Describe a check that found no violation, without its gaps."""
+        if self.deviations:
+            return f"no property violated in {checked}"
+        if self.gaps:
+            return f"no violation in {checked}"
+        return f"{checked} is allowed" if self.checked == 1 else f"all {checked} are allowed"
+
     def _summary(self, checked: str) -> str:
         if self.violation:
             return self.violation.where
-        allowed = f"{checked} is allowed" if self.checked == 1 else f"all {checked} are allowed"
-        passed = f"no property violated in {checked}" if self.deviations else allowed
-        if self.gaps and not self.deviations:
-            passed = f"no violation in {checked}"
-        summary = self.inconclusive_reason or with_gaps(passed, self.gaps)
+        summary = self.inconclusive_reason or with_gaps(self._passed(checked), self.gaps)
         names = [f"{one.guard} (allowed)" if one.is_allowed else one.guard for one in self.unsafe]
         return f"unsafe: {', '.join(names)}; {summary}" if names else summary
 

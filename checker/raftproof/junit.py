@@ -19,6 +19,8 @@ class JunitCase(NamedTuple):
     verdict: str = ""
     """Becomes the `type` attribute of the failure or error."""
     seconds: float | None = None
+    has_gaps: bool = False
+    """Whether to show the message even though the test passed."""
 
 
 def junit_xml(name: str, seconds: float, cases: Iterable[JunitCase]) -> str:
@@ -34,6 +36,8 @@ def junit_xml(name: str, seconds: float, cases: Iterable[JunitCase]) -> str:
             outcome.text = "\n".join(map(printable, case.text.splitlines()))
             if case.verdict:
                 outcome.set("type", case.verdict)
+        elif case.has_gaps:
+            ElementTree.SubElement(test, "system-out").text = printable(case.message)
     suite.set("tests", str(len(suite)))
     for attribute, tag in (("failures", "failure"), ("errors", "error"), ("skipped", "skipped")):
         suite.set(attribute, str(len(suite.findall(f"testcase/{tag}"))))

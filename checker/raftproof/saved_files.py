@@ -127,6 +127,8 @@ def read_saved(path: Path, kind: FileKind, content_type: type[T]) -> T:
     """Read a file that is a single JSON document. Raises UsageError if it is unreadable, FormatError if invalid."""
     with explain_wrong_kind(path, kind):
         content = read_file(path)
+        if not content.strip():
+            raise FormatError(str(path), 0, f"not {kind.description}: the file is empty")
         signature = parse_signature(content)
         if signature.file_kind and signature.file_kind is not kind:
             raise wrong_kind(path, signature.file_kind, kind.description)

@@ -20,6 +20,11 @@ def listed(items: Sequence[str], last: str = "and") -> str:
     return f" {last} ".join(filter(None, (", ".join(items[:-1]), *items[-1:])))
 
 
+def listed_briefly(items: Sequence[str], last: str = "and", most: int = 4) -> str:
+    """Return a list of at most `most` parts, such as "a, b, c and 5 others"."""
+    return listed(items if len(items) <= most else [*items[: most - 1], f"{len(items) - most + 1} others"], last)
+
+
 def sentence(clause: str) -> str:
     """Return a clause with a capital letter and a full stop."""
     return clause and f"{clause[0].upper()}{clause[1:]}."

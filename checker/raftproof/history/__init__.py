@@ -6,6 +6,7 @@ Start at `judge`. A file goes through these modules:
 - `parts` splits it by keys, and `linearizability` searches each part; `unique_values` is its shortcut.
   `sequential` searches all parts together.
 - `explanation` finds the few operations that cause a violation, and `details` puts the `result` into words.
+- `gaps` finds what an accept does not cover.
 """
 
 from raftproof.history.events import UNKNOWN, ClientCall, ClientEvent, ClientHistory, Operation

@@ -73,6 +73,14 @@ ALIASES = {
 }
 """Other names of the models in Jepsen, Knossos and Maelstrom."""
 
+UNSUPPORTED_WORKLOADS = {
+    "echo": {"echo"},
+    "unique-ids": {"generate"},
+    "broadcast": {"broadcast", "read"},
+    "kafka": {"send", "poll", "assign", "subscribe", "crash", "debug-topic-partitions", "txn"},
+}
+"""The functions of Maelstrom's workloads that have no model here, so that an error can name the workload."""
+
 
 def require_names(form: str | None, model: object) -> None:
     if form is not None and form not in FORMATS:
@@ -99,6 +107,8 @@ def format_of(lines: Lines) -> str:
         line == "{" and lines.name.endswith(("operations.json", "watch.json"))
     ):
         return "etcd-robustness"
-    if re.match(r'\[?\s*\{\s*"', line) or (line == "[" and ".json" in lines.name):
+    if re.match(r'\[?\s*\{\s*"', line):
         return "jepsen-json" if line[0] == "[" or re.match(r'\{[^{]*"index"\s*:', line) else "json"
+    if line in ("[", "{", "{}") and ".json" in lines.name:
+        return "jepsen-json"
     return "edn" if line[:1] in "[({#;" else "text"

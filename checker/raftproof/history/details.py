@@ -137,6 +137,7 @@ class HistoryDetails(Details):
         anomaly: The evidence if an invariant or an isolation level is violated.
         contradiction: The evidence if there is no linearization.
         operations: The number of all operations.
+        succeeded: The operations that were neither refused nor failed nor timed out.
         keys: The number of keys that were searched.
         judged_together: Why the keys could not be judged apart; "" if they could.
         groups: The number of groups of keys that were searched separately.
@@ -155,6 +156,7 @@ class HistoryDetails(Details):
     anomaly: AnomalyDetails | None
     contradiction: ContradictionDetails | None
     operations: int
+    succeeded: int
     keys: int
     judged_together: str
     groups: int
@@ -204,6 +206,7 @@ def details(judgement: HistoryJudgement) -> HistoryDetails:
         anomaly=AnomalyDetails(anomaly_lines(anomaly), tuple(cycle_lines(anomaly))) if anomaly else None,
         contradiction=contradiction_details(judgement.explanation) if judgement.explanation else None,
         operations=len(history.calls) + len(history.failed),
+        succeeded=history.succeeded.total(),
         keys=len({key for part, _ in parts for key in part.keys} - {None}),
         judged_together=judgement.model.together,
         groups=len(parts),

@@ -12,6 +12,7 @@ from enum import Enum
 from typing import Any, Literal, NamedTuple, get_args
 
 from raftproof.errors import FormatError
+from raftproof.history.refusals import refusal_of
 from raftproof.history.values import distinct, same, short_text, text_of
 
 EventType = Literal["invoke", "ok", "fail", "info"]
@@ -171,6 +172,9 @@ class ClientHistory:
         name: The name of the file, for reports.
         calls: The operations that have a result or may have taken effect, in the order of their invocations.
         failed: The operations that had no effect and show nothing.
+        attempted: The number of operations with each function.
+        succeeded: The number of operations with each function that were neither refused nor failed nor timed out.
+        unanswered_final_reads: How many reads are marked as final, but have no result.
         refused: How many of the `calls` have the reason of a failure as their result.
         unfinished: How many operations have no completion.
         events: The number of events.
@@ -187,6 +191,9 @@ class ClientHistory:
     name: str
     calls: list[ClientCall] = field(default_factory=list)
     failed: list[ClientCall] = field(default_factory=list)
+    attempted: Counter[str] = field(default_factory=Counter)
+    succeeded: Counter[str] = field(default_factory=Counter)
+    unanswered_final_reads: int = 0
     refused: int = 0
     unfinished: int = 0
     events: int = 0
@@ -213,10 +220,15 @@ class ClientHistory:
             completion_line=completion.line if completion else 0,
             is_stale=request.is_stale,
         )
+        self.attempted[request.function] += 1
         if completion and completion.type == "ok":
+            is_mismatch = request.function == "cas" and completion.result is False
+            self.succeeded[request.function] += not (is_mismatch or (completion.error and refusal_of(completion.error)))
             call.result = completion.result
             call.completed = self.events
             call.is_final = request.is_final or completion.is_final
+        elif request.is_final and request.function == "read":
+            self.unanswered_final_reads += 1
         if completion and completion.type == "fail":
             self.failed.append(call)
         else:

@@ -29,6 +29,7 @@ from raftproof.history.explanation import (
     first_impossible,
     initial_value_advice,
 )
+from raftproof.history.gaps import find_gaps
 from raftproof.history.linearizability import ModelSteps, SearchResult, search_all
 from raftproof.history.loading import load
 from raftproof.history.models.base import FINAL_READS, INVARIANTS, LINEARIZABLE, SEQUENTIAL, Anomaly, Model, StepCounter
@@ -89,7 +90,7 @@ def judge_history(
 
     Returns:
         The verdict "accept", "reject" or "inconclusive", with its reasons. It is inconclusive at a limit, and if the
-        history has no evidence, as when all operations timed out.
+        history has no evidence, as when all operations timed out. The `gaps` of an accept say what it does not cover.
 
     Raises:
         FormatError: The history cannot be read, is invalid, or has operations of another model.
@@ -118,8 +119,7 @@ def judge_history(
     judge = HistoryJudge(Budget(limits, progress), max_configurations, loaded.format.text)
     judgement = judge.decide(blank_judgement(loaded.history, loaded.model, consistency), shrink)
     if judgement.is_accepted:
-        gaps = (*loaded.history.gaps, *loaded.model.gaps(loaded.history, judgement.consistency))
-        judgement = replace(judgement, gaps=gaps)
+        judgement = replace(judgement, gaps=tuple(find_gaps(loaded.history, loaded.model, judgement.consistency)))
     return replace(judgement, details=details(judgement), seconds=time.monotonic() - start)
 
 

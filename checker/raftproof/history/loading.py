@@ -12,7 +12,15 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from raftproof.errors import FormatError
-from raftproof.history.catalogue import ALIASES, FORMATS, MODELS, HistoryFormat, format_of, require_no_trace
+from raftproof.history.catalogue import (
+    ALIASES,
+    FORMATS,
+    MODELS,
+    UNSUPPORTED_WORKLOADS,
+    HistoryFormat,
+    format_of,
+    require_no_trace,
+)
 from raftproof.history.events import (
     NO_OPERATIONS,
     UNKNOWN,
@@ -23,6 +31,7 @@ from raftproof.history.events import (
     paired,
 )
 from raftproof.history.formats import robustness
+from raftproof.history.formats.folders import find_runs, history_file
 from raftproof.history.formats.jepsen import quoted
 from raftproof.history.formats.json_lines import READS
 from raftproof.history.models.base import Model, SingleValueModel
@@ -30,6 +39,7 @@ from raftproof.history.refusals import Refusal, refusal_of
 from raftproof.history.values import COLLECTIONS, name_of, same, short_text, text_of, to_hashable
 from raftproof.lines import open_lines
 from raftproof.saved_files import FileKind, explain_wrong_kind
+from raftproof.wording import listed, listed_briefly
 
 
 class ValueText(str):
@@ -57,6 +67,8 @@ def load(
     else:
         loaded = read_events(source, format or "edn", model)
     history = loaded.history
+    if not (history.events or history.other_processes or history.other_lines):
+        raise FormatError(history.name, 0, NO_OPERATIONS)
     if initial is not UNKNOWN:
         try:
             history.initial = loaded.format.value(str(initial)) if type(initial) is ValueText else to_hashable(initial)
@@ -65,20 +77,21 @@ def load(
             raise FormatError(history.name, 0, problem) from error
     # Without the argument, an initial value can only come from the header in line 1.
     line_of_initial = 1 if initial is UNKNOWN else 0
-    return loaded._replace(model=fitted(loaded.model, history, line_of_initial))
+    return loaded._replace(model=fitted(loaded.model, history, line_of_initial, is_chosen=model is not None))
 
 
 def read_file(
     source: str | Path, given_format: str | None, given_model: str | Model | None, independent: bool | None
 ) -> LoadedHistory:
+    source, *other_runs = find_runs(name := str(source))
+    if other_runs:
+        raise FormatError(name, 0, f"this folder contains {len(other_runs) + 1} runs: expected one, such as {source}")
     if given_format in (None, "etcd-robustness") and os.path.isdir(source) and robustness.is_report(source):
         history = ClientHistory(str(source))
         return with_model(
             history, robustness.read_report(Path(source), history), "etcd-robustness", given_model or "etcd"
         )
-    if os.path.isdir(source) and (inner := next(filter(robustness.is_report, sorted(Path(source).glob("*/"))), None)):
-        raise FormatError(str(source), 0, f"expected the folder of one report, such as {inner}")
-    path = Path(source, "history.edn") if os.path.isdir(source) else source
+    path = history_file(Path(source), given_format) if os.path.isdir(source) else source
     with explain_wrong_kind(path, FileKind.HISTORY), open_lines(str(path)) as lines:
         if not lines.peek():
             raise lines.error(NO_OPERATIONS, 0)
@@ -96,10 +109,7 @@ def read_file(
 
 def read_events(source: Iterable[ClientEvent], format: str, given_model: str | Model | None) -> LoadedHistory:
     events = (replace(event, value=to_hashable(event.value), result=to_hashable(event.result)) for event in source)
-    loaded = with_model(ClientHistory("events"), events, format, given_model)
-    if not loaded.history.events:
-        raise FormatError(loaded.history.name, 0, NO_OPERATIONS)
-    return loaded
+    return with_model(ClientHistory("events"), events, format, given_model)
 
 
 def with_model(
@@ -112,10 +122,43 @@ def with_model(
     events = list(events)  # a model decides what failures mean, so another one needs the events again
     history = deepcopy(blank)
     paired(history, with_refusals(events, model, history))
-    if any(unsupported(model, history)) and len(names := fitting_models(history)) == 1:
+    names = fitting_models(history) if any(unsupported(model, history)) else []
+    if "rw-register" in names:  # multi-register fits too, but is only needed if values repeat
+        name, values = ("rw-register", "unique") if has_unique_writes(history) else ("multi-register", "repeated")
+        blank.assumptions.append(f"the model {name}, because these transactions write {values} values")
+        return with_model(blank, events, format, name)
+    if len(names) == 1:
         blank.assumptions.append(f"the model {names[0]}, because no other one knows these operations")
         return with_model(blank, events, format, names[0])
     return LoadedHistory(history, FORMATS[format], model)
+
+
+def has_unique_writes(history: ClientHistory) -> bool:
+    try:
+        MODELS["rw-register"]("").fitted(history)
+    except FormatError:
+        return False
+    return True
+
+
+def unknown_workload(history: ClientHistory, default: Model) -> FormatError:
+    """Return the error for a history whose model cannot be detected, because several models fit, or none."""
+    if fitting := fitting_models(history):
+        return FormatError(history.name, 0, f"the workload is ambiguous: choose --model {listed(fitting, 'or')}")
+    functions = set(history.attempted)
+    models = [default, *(create("") for create in MODELS.values())]
+    closest = max(models, key=lambda model: (len(functions & model.functions), next(unsupported(model, history))[0]))
+    line, problem = next(unsupported(closest, history))
+    if functions <= closest.functions:
+        reason = f"unknown workload or invalid operation; the closest model is {closest.name}: {problem}"
+        return FormatError(history.name, line, reason)
+    names = listed_briefly([quoted(function) for function in sorted(functions)], most=8)
+    operations = f"the operation {names}" if len(functions) == 1 else f"the operations {names} together"
+    for workload, known in UNSUPPORTED_WORKLOADS.items():
+        if functions <= known:
+            reason = f"unknown workload {workload}: no model supports {operations}; use Maelstrom's own checker"
+            return FormatError(history.name, 0, reason)
+    return FormatError(history.name, line, f"unknown workload: no model supports {operations}")
 
 
 def fitting_models(history: ClientHistory) -> list[str]:
@@ -141,9 +184,11 @@ def with_refusals(events: Iterable[ClientEvent], model: Model, history: ClientHi
             yield event
 
 
-def fitted(model: Model, history: ClientHistory, line_of_initial: int) -> Model:
+def fitted(model: Model, history: ClientHistory, line_of_initial: int, is_chosen: bool) -> Model:
     """Return the model for a history. Raises FormatError, with the line, for an unsupported operation."""
     for line, problem in unsupported(model, history):
+        if not is_chosen:
+            raise unknown_workload(history, model)
         others = fitting_models(history)
         advice = f"these models know its operations: {', '.join(others)}" if others else "no model knows all of it"
         raise FormatError(history.name, line, f"unreadable for model {model.name}: {problem}; {advice}")

@@ -10,10 +10,12 @@ from raftproof.history.events import (
 from raftproof.history.explanation import (
     HistoryExplanation,
 )
+from raftproof.history.gaps import hardly_succeeded
 from raftproof.history.linearizability import SearchResult
 from raftproof.history.models.base import LINEARIZABLE, Anomaly, Model
 from raftproof.history.parts import HistoryPart
 from raftproof.judgement import Judgement
+from raftproof.wording import counted
 
 
 class PartVerdict(NamedTuple):
@@ -49,3 +51,11 @@ class HistoryJudgement(Judgement):
         if self.explanation:
             return self.explanation.call
         return self.anomaly.last_call if self.anomaly else None
+
+    def _passed(self, checked: str) -> str:
+        attempted, succeeded = self.history.attempted.total(), self.history.succeeded.total()
+        if succeeded == attempted:
+            return super()._passed(checked)
+        if hardly_succeeded(succeeded, attempted):  # the first gap states both numbers
+            return "no violation"
+        return f"no violation in {counted(attempted, 'operation')}, of which {succeeded:,} succeeded"

@@ -78,7 +78,11 @@ def judge_files(directory: Path, changes: Changes | None = None) -> Iterator[Tor
         if not trace.is_accepted:
             yield TortureViolation("trace", str(trace), trace.verdict == "inconclusive")
     file = directory / HISTORY_FILE
-    limit = max(MIN_CONFIGURATIONS, CONFIGURATIONS_PER_EVENT * file.read_bytes().count(b"\n"))
+    lines = file.read_bytes().splitlines()
+    if len(lines) <= 1:  # only the header
+        yield TortureViolation("history", "no client sent a request", is_inconclusive=True)
+        return
+    limit = max(MIN_CONFIGURATIONS, CONFIGURATIONS_PER_EVENT * len(lines))
     history = judge_history(file, format="json", model=Etcd(likely_changes=changes), max_configurations=limit)
     if not history.is_accepted:
         yield TortureViolation("history", str(history), history.verdict == "inconclusive")

@@ -26,6 +26,21 @@ def test_a_file_that_is_none_is_named(
     assert "\0" in name or name.encode(errors="replace").decode() in error
 
 
+@pytest.mark.parametrize(
+    "command", ["judge history", "judge trace", "replay", "prove raft --certificate", "judge adapter true --replay"]
+)
+@pytest.mark.parametrize("content", ["", "{}", "[]", "null", "{", '[{"a": 1}', '{"schema": "raftproof/history/1"}'])
+def test_malformed_or_empty_json_gets_one_line(
+    command: str, content: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file = tmp_path / "input.json"
+    file.write_text(content, encoding="utf-8")
+    assert main([*command.split(), str(file)]) == 2
+    (line,) = capsys.readouterr().err.splitlines()
+    assert str(file) in line
+    assert "edn" not in line
+
+
 def test_a_long_argument_is_not_repeated_whole(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["check", "--cut", "x" * 100_000]) == 2
     assert len(capsys.readouterr().err) < 1100

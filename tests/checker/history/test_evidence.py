@@ -139,8 +139,6 @@ WITHOUT_EVIDENCE = {
     "failures": edn_of("fail write 1; fail read nil"),
     "failures in a register log": "INFO jepsen.util - 0 :invoke :cas [1 2]\nINFO jepsen.util - 0 :fail :cas [1 2]",
     "no responses": "{:process 0 :type :invoke :f :read}",
-    "no events": "[]",
-    "only a header": HEADER,
     "only the nemesis": "{:process :nemesis :type :info :f :start}",
     "only the nemesis in a log": ":nemesis\t:info\t:start\tnil",
     "an empty result": json_lines({"type": "invoke", **PUT}, {"type": "ok", **PUT, "result": {}}),

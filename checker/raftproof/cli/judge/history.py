@@ -17,6 +17,7 @@ from raftproof.errors import FormatError, UsageError
 from raftproof.files import require_writable, write_file
 from raftproof.history import UNKNOWN, HistoryJudgement
 from raftproof.history.catalogue import FORMATS, MODELS
+from raftproof.history.formats.folders import find_runs
 from raftproof.history.judge import MAX_CONFIGURATIONS, judge_history
 from raftproof.history.loading import ValueText
 from raftproof.history.models.transactions import ISOLATION_LEVELS
@@ -28,7 +29,7 @@ STORE = o.OptionGroup("A correct store")
 
 FILES = typer.Argument(
     metavar="FILE...",
-    help='Histories, plain or gzipped, or folders of Jepsen or of etcd\'s robustness tests; "-" is stdin.',
+    help='Histories, plain or gzipped, or folders with runs of Jepsen, Maelstrom or etcd\'s tests; "-" is stdin.',
 )
 FORMAT = HISTORY.option(
     "FORMAT", "; ".join(f"{name}: {form.title}" for name, form in FORMATS.items()) + ". [default: by the first line]"
@@ -85,6 +86,7 @@ def history(
     """
     require_picture(picture_file)
     require_writable(json, picture_file, junit)
+    files = [run for file in files for run in find_runs(file)]
     if picture_file and len(files) > 1:
         raise UsageError(f"--picture draws one history: expected one FILE, not {len(files)}")
     judge = partial(

@@ -26,6 +26,10 @@ class FileReport(NamedTuple):
         return str(self.document["verdict"])
 
     @property
+    def has_gaps(self) -> bool:
+        return bool(self.document.get("gaps"))
+
+    @property
     def headline(self) -> str:
         return self.text.partition("\n")[0]
 
@@ -46,6 +50,8 @@ def worst_verdict(reports: Sequence[FileReport]) -> str:
 def summary_line(reports: Sequence[FileReport]) -> str:
     counts = Counter(report.verdict for report in reports)
     listed = ", ".join(f"{counts[verdict]} {verdict}" for verdict in WORST_FIRST if verdict in counts)
+    if with_gaps := sum(report.has_gaps for report in reports):
+        listed += f" ({with_gaps} with gaps)"  # only accepts have gaps, and they are listed last
     advice = ". Judge a rejected one alone to see why." if "reject" in counts else ""
     return f"{len(reports)} histories: {listed}{advice}"
 
@@ -61,6 +67,7 @@ def junit_report(reports: Sequence[FileReport]) -> str:
             text=report.text,
             verdict=report.verdict,
             seconds=report.document["seconds"],
+            has_gaps=report.has_gaps,
         )
         for report in reports
     ]

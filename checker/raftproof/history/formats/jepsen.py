@@ -40,6 +40,7 @@ from raftproof.history.values import (
     to_hashable,
 )
 from raftproof.lines import Lines
+from raftproof.wording import counted, listed_briefly
 
 REGISTER_LINE = re.compile(
     r"INFO\s+jepsen\.util\s+-\s+(\d{1,18})\s+:(invoke|ok|fail|info)\s+:(read|write|cas)\s+(.*\S)\s*"
@@ -69,6 +70,9 @@ WITH_VALUES = frozenset({"write", "put", "append", "cas", "add", "enqueue", "tra
 
 FIELDS = frozenset({"process", "type", "f", "key", "value", "result", "error", "time", "index", "final?"})
 """The keys of an event that matter."""
+
+ANNOTATIONS = frozenset({"node", "debug", "latency", "client", "thread"})
+"""Keys that describe the circumstances of an operation. Any other unknown key of an :ok may be part of its result."""
 
 Fields = dict[str | None, Any]
 
@@ -167,6 +171,7 @@ def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
 
     def items() -> Iterator[Located]:
         is_history = False
+        skipped = 0
         for line in filter(str.strip, lines):
             found = TEXT_LINE.fullmatch(line.lstrip())
             is_history |= bool(found)
@@ -174,6 +179,7 @@ def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
                 raise lines.error(f"expected a process, a type, a function and a value, not {quoted(line)}")
             if not found or found[1].startswith(":"):
                 history.other_lines += 1
+                skipped += not found
                 continue
             try:
                 columns: Any = edn_value("[{}]".format(" ".join(found[1].split("\t")[:4])))
@@ -186,6 +192,8 @@ def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
             yield Located(lines.number, event)
         if not is_history:
             raise lines.error(NO_OPERATIONS, 0)
+        if skipped:
+            history.gaps.append(f"{counted(skipped, 'line without an event was', 'lines without events were')} skipped")
 
     return events_of(lines, history, items())
 
@@ -202,8 +210,7 @@ def error_column(event: str) -> Hashable:
 def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) -> Iterator[ClientEvent]:
     """Yield the events in Jepsen's maps, which are given with their lines."""
     # All events are read first, because only a later one may show whether the values are pairs.
-    parsed = (edn_event(lines, history, line, fields) for line, fields in indexed(lines, items))
-    events = [event for event in parsed if event is not None]
+    events = list(client_events(lines, history, items))
     require_processes(lines, history, events)
     if events and all(event.type != "invoke" for event in events):
         history.assumptions.append("there are only completions, so an operation began when its process was free")
@@ -223,6 +230,21 @@ def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) ->
                 raise lines.error(f"the :key {short_text(event.key, 60)} differs from that in the :value", event.line)
             event.key, event.value = pair
         yield with_result(lines, event)
+
+
+def client_events(lines: Lines, history: ClientHistory, items: Iterable[Located]) -> Iterator[ClientEvent]:
+    """Yield the events of clients, and record the ignored fields and processes as gaps."""
+    names: set[str | None] = set()
+    for line, fields in indexed(lines, items):
+        if event := edn_event(lines, history, line, fields):
+            if event.type == "ok":
+                names.update(fields)
+            yield event
+    if ignored := sorted(f":{name}" for name in names - FIELDS - ANNOTATIONS if name):
+        subject = f"field {ignored[0]} was" if len(ignored) == 1 else f"fields {listed_briefly(ignored)} were"
+        history.gaps.append(f"the {subject} ignored")
+    if others := sorted(name for name in history.other_processes if name.strip(':"') != "nemesis"):
+        history.gaps.append(f"the events of process {listed_briefly(others)} were ignored")
 
 
 def rename_transactions(events: Sequence[ClientEvent]) -> None:

@@ -107,6 +107,30 @@ class SearchHints(Protocol):
         ...
 
 
+class KeySpan(Protocol):
+    """A range of keys that one operation reads."""
+
+    def covers(self, key: Any) -> bool: ...
+
+
+class AllKeys:
+    """The span of an operation that reads the whole store."""
+
+    def covers(self, key: Any) -> bool:
+        return True
+
+
+ALL_KEYS = AllKeys()
+
+
+class KeyAccess(NamedTuple):
+    """The keys whose values an operation has shown, and those that it has written without showing the outcome."""
+
+    read: Sequence[Hashable] = ()
+    written: Sequence[Hashable] = ()
+    spans: Sequence[KeySpan] = ()
+
+
 class Model:
     """The sequential behaviour of a store. Derive your own models from this class.
 
@@ -233,6 +257,13 @@ class Model:
     def gaps(self, history: ClientHistory, consistency: str) -> Iterator[str]:
         """Yield what this model did not check in an accepted history, as short clauses for the report's first line."""
         return iter(())
+
+    def key_access(self, call: ClientCall) -> KeyAccess:
+        """Return the keys of a completed operation. They reveal the writes that no read has checked."""
+        if call.is_stale or self.observes(call):
+            keys = self.keys(call.operation)
+            return KeyAccess(spans=[ALL_KEYS]) if keys is None else KeyAccess(read=list(keys))
+        return KeyAccess(written=[] if isinstance(call.result, Refusal) else list(self.keys(call.operation) or ()))
 
     def shows_no_write(self, call: ClientCall) -> bool:
         """Return whether a completed operation is a read that the initial state explains."""

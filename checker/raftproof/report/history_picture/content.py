@@ -69,9 +69,8 @@ def content_of(judgement: HistoryJudgement) -> PictureContent:
     if not (violation and impossible):
         # The orders of several keys are independent: their numbers would look like one order.
         order = judgement.parts[0].found.order if len(judgement.parts) == 1 else ()
-        return PictureContent(
-            headline(judgement), judgement.subject, judgement.inconclusive_reason, len(calls), calls[:MAX_DRAWN], order
-        )
+        reason = f"but {'; '.join(judgement.gaps)}" if judgement.gaps else judgement.inconclusive_reason
+        return PictureContent(headline(judgement), judgement.subject, reason, len(calls), calls[:MAX_DRAWN], order)
 
     arrows: Sequence[Precedence] = ()
     if judgement.explanation:

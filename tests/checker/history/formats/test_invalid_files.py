@@ -125,7 +125,7 @@ def test_foreign_bytes_are_refused(form: str, tmp_path: Path) -> None:
             judge_history(path, format=form)
     with pytest.raises(FormatError, match="cannot be read"):
         judge_history(tmp_path / "missing", format=form)
-    with pytest.raises(FormatError, match="cannot be read"):
+    with pytest.raises(FormatError, match="contains no history"):
         judge_history(tmp_path, format=form)
 
 

@@ -51,7 +51,7 @@ def test_the_only_model_that_fits_is_taken(name: str, model: str | None, tmp_pat
     events = f"{{:process 0, :type :invoke, {invoked}}}\n{{:process 0, :type :ok, {invoked.partition(',')[0]}, {told}}}"
     file.write_text(events, encoding="utf-8")
     if model is None:
-        with pytest.raises(FormatError, match="know its operations: bank, overdraft-bank"):
+        with pytest.raises(FormatError, match="choose --model bank or overdraft-bank"):
             judge_history(file)
     else:
         assert f"assuming the model {model}, because no other one" in str(judge_history(file))
@@ -87,7 +87,7 @@ def test_writes_beside_reads_of_sets(tmp_path: Path) -> None:
         encoding="utf-8",
     )
     with pytest.raises(
-        FormatError, match=r"line 4: unreadable for model register: it does not support the result '#\{4\}'"
+        FormatError, match=r"line 4: unknown workload .* model is register: it does not support the result '#\{4\}'"
     ):
         judge_history(file, format="edn")
 

@@ -8,7 +8,7 @@ from typing import Any
 from msgspec import UNSET
 
 from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation, with_deadlines, with_unseen_alike
-from raftproof.history.models.base import LINEARIZABLE, Anomaly, Model, SearchHints, State, StepCounter
+from raftproof.history.models.base import LINEARIZABLE, Anomaly, KeyAccess, Model, SearchHints, State, StepCounter
 from raftproof.history.models.etcd.anomalies import first_anomaly
 from raftproof.history.models.etcd.facts import Facts
 from raftproof.history.models.etcd.hints import RevisionHints
@@ -89,6 +89,18 @@ class Etcd(Model):
         request = self._messages.request(call.operation)
         response: Any = self._messages.response(call.operation, call.result)
         return bool(request.compare) or any(map(shows_state, request.success, response.results or ()))
+
+    def key_access(self, call: ClientCall) -> KeyAccess:
+        request = self._messages.request(call.operation)
+        response: Any = self._messages.response(call.operation, call.result)
+        branch = request.success if response.succeeded else request.failure
+        steps = zip(branch, response.results or [None] * len(branch), strict=False)
+        shown: list[Any] = [*request.compare, *(wanted for wanted, recorded in steps if shows_state(wanted, recorded))]
+        return KeyAccess(
+            read=[wanted.key for wanted in shown if not isinstance(wanted, KeyRange)],
+            written=[wanted.key for wanted in branch if isinstance(wanted, spec.PutDocument | spec.DeleteDocument)],
+            spans=[wanted for wanted in shown if isinstance(wanted, KeyRange)],
+        )
 
     def check(self, operation: Operation, result: Any) -> None:
         try:

@@ -8,7 +8,16 @@ from typing import Any, NamedTuple
 
 from raftproof.errors import FormatError
 from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
-from raftproof.history.models.base import SEQUENTIAL, Anomaly, Model, SingleValueModel, State, StepCounter, require
+from raftproof.history.models.base import (
+    SEQUENTIAL,
+    Anomaly,
+    KeyAccess,
+    Model,
+    SingleValueModel,
+    State,
+    StepCounter,
+    require,
+)
 from raftproof.history.models.transactions.dependencies import DependencyGraph
 from raftproof.history.models.transactions.versions import (
     INITIAL,
@@ -80,6 +89,13 @@ class MultiRegister(SingleValueModel):
 
     def observes(self, call: ClientCall) -> bool:
         return any(is_read for is_read, _, _ in actions(call.operation, call.result))
+
+    def key_access(self, call: ClientCall) -> KeyAccess:
+        read: list[Hashable] = []
+        written: list[Hashable] = []
+        for is_read, key, _ in actions(call.operation, call.result):
+            (read if is_read else written).append(key if call.operation.key is None else (call.operation.key, key))
+        return KeyAccess(read, written)
 
     def check(self, operation: Operation, result: Any) -> None:
         request = self._request_in(operation.value, is_result=False)

@@ -1,11 +1,12 @@
 """The base class of the workloads that have invariants, and their queries of a history."""
 
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from typing import Any, ClassVar
 
 from raftproof.history.events import ClientCall, ClientHistory, Operation
 from raftproof.history.models.base import FINAL_READS, INVARIANTS, LINEARIZABLE, SEQUENTIAL, Model
 from raftproof.history.values import distinct, short_text
+from raftproof.wording import counted
 
 
 class Workload(Model):
@@ -32,6 +33,12 @@ class Workload(Model):
         if consistency == FINAL_READS and not all(any(call.is_final for call in calls) for calls in by_key(history)):
             return 'no read with a result is marked as final (:final? true, or "final": true)'
         return super().lacks_evidence(history, consistency)
+
+    def gaps(self, history: ClientHistory, consistency: str) -> Iterator[str]:
+        if consistency == INVARIANTS:
+            yield "only invariants were checked"
+        elif consistency == FINAL_READS and (early := sum(not c.is_final for c in answered(history.calls, "read"))):
+            yield f"{counted(early, 'non-final read was', 'non-final reads were')} not checked"
 
     def assumptions(self) -> tuple[str, ...]:
         first = "any balances that explain its first read" if self.first is None else short_text(self.first)

@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from raftproof.history.events import Operation
-from raftproof.history.models.base import Model, State, require
+from raftproof.history.events import ClientCall, Operation
+from raftproof.history.models.base import KeyAccess, Model, State, require
 
 
 class Mutex(Model):
@@ -19,6 +19,9 @@ class Mutex(Model):
     def step(self, state: State, operation: Operation, result: Any) -> State | None:
         after = "held" if operation.function == "acquire" else "free"
         return None if state == after else after
+
+    def key_access(self, call: ClientCall) -> KeyAccess:
+        return KeyAccess()  # a lock stores no data that a final read could check
 
     def check(self, operation: Operation, result: Any) -> None:
         require(operation.value is None, "no value (name a lock with :key)", operation.value)

@@ -17,7 +17,16 @@ from copy import copy
 from typing import Any, NamedTuple
 
 from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation, with_deadlines
-from raftproof.history.models.base import INVARIANTS, LINEARIZABLE, Anomaly, Model, State, StepCounter, require
+from raftproof.history.models.base import (
+    INVARIANTS,
+    LINEARIZABLE,
+    Anomaly,
+    KeyAccess,
+    Model,
+    State,
+    StepCounter,
+    require,
+)
 from raftproof.history.models.workloads.common import (
     Workload,
     answered,
@@ -27,6 +36,7 @@ from raftproof.history.models.workloads.common import (
 )
 from raftproof.history.refusals import Refusal
 from raftproof.history.values import ResultAtRevision, distinct, same, short_text
+from raftproof.wording import counted
 
 MAX_COMPARED = 32
 """Elements at the end of a queue that a new one is compared with."""
@@ -127,6 +137,14 @@ class Queue(Workload):
                 if not has_final_answer(calls, "dequeue", "drain"):
                     return "elements are never taken, and no final dequeue or drain shows whether they are lost"
         return super().lacks_evidence(history, consistency)
+
+    def gaps(self, history: ClientHistory, consistency: str) -> Iterator[str]:
+        yield from super().gaps(history, consistency)
+        if left := sum(self._never_taken(answered(calls, "enqueue"), calls).total() for calls in by_key(history)):
+            yield f"{counted(left, 'element was', 'elements were')} never dequeued"
+
+    def key_access(self, call: ClientCall) -> KeyAccess:
+        return KeyAccess()  # a dequeue shows only one element, so `gaps` counts elements instead
 
     def _never_taken(self, enqueues: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Multiset[Hashable]:
         """Return the initial elements and those of some enqueues, without those that any operation takes."""

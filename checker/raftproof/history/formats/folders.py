@@ -1,0 +1,60 @@
+"""Folders of test runs: one run of Jepsen, Maelstrom or etcd's robustness tests, or a tree of such runs."""
+
+import os
+from pathlib import Path
+
+from raftproof.errors import FormatError
+from raftproof.history.formats import robustness
+
+HISTORY_FILES = {
+    "history.edn": "edn",
+    "history.jsonl": "json",
+    "history.json": "jepsen-json",
+    "history.txt": "text",
+    "jepsen.log": "text",
+}
+"""The files that contain a run's history, with their usual formats. The most detailed file comes first."""
+
+OTHER_RUN_FILES = ("test.jepsen", "test.fressian", "results.edn")
+"""These files identify a run whose history is missing. Such a run is reported, rather than silently skipped."""
+
+NO_HISTORY = "this folder contains no history: expected history.edn, history.txt or folders of runs; or name the files"
+
+
+def history_files(run: Path) -> list[Path]:
+    paths = (run / f"{name}{suffix}" for name in HISTORY_FILES for suffix in ("", ".gz"))
+    return list(filter(os.path.isfile, paths))
+
+
+def history_file(run: Path, format: str | None) -> Path:
+    """Return the best history file of a run, preferably in the given format. Raises FormatError if there is none."""
+    files = history_files(run)
+    if not files:
+        raise FormatError(str(run), 0, NO_HISTORY)
+    return next((file for file in files if HISTORY_FILES[file.name.removesuffix(".gz")] == format), files[0])
+
+
+def is_run(folder: Path) -> bool:
+    has_other_files = any(os.path.isfile(folder / name) for name in OTHER_RUN_FILES)
+    return has_other_files or bool(history_files(folder)) or robustness.is_report(folder)
+
+
+def find_runs(source: str) -> list[str]:
+    """Return the runs at any depth of a folder, sorted by name. Anything else is returned as the only item."""
+    if source == "-" or not os.path.isdir(source):
+        return [source]
+    runs: list[str] = []
+    visited = set()
+    # Links are followed last, so that a run appears under its own name instead of Jepsen's "latest" or "current".
+    roots = [source]
+    while roots:
+        for folder, subfolders, _ in os.walk(roots.pop(0), onerror=lambda error: runs.append(error.filename)):
+            target = os.path.realpath(folder)
+            if target in visited:
+                subfolders.clear()
+            elif is_run(Path(folder)):
+                runs.append(folder)
+                subfolders.clear()  # Jepsen repeats the history of each independent key in a subfolder
+            visited.add(target)
+            roots += filter(os.path.islink, (os.path.join(folder, name) for name in sorted(subfolders)))
+    return sorted(runs) or [source]
