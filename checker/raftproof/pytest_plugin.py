@@ -30,6 +30,11 @@ if TYPE_CHECKING:
 
 J = TypeVar("J", bound="Judgement")
 
+GAPS_PROPERTY = "raftproof_gaps"
+
+unreported_gaps: list[str] = []
+"""The first lines of the running test's results that passed with gaps."""
+
 
 class Judge:
     """Runs the judges from a test. On a reject, a deviation or an invalid file, the test fails with the report.
@@ -153,7 +158,29 @@ def judged(judge: Callable[[], J], allow_inconclusive: bool) -> J:
     passing = ("accept", "inconclusive") if allow_inconclusive else ("accept",)
     if judgement.verdict not in passing:
         pytest.fail(str(judgement), pytrace=False)
+    if judgement.gaps or not judgement.is_accepted:
+        unreported_gaps.append(str(judgement).partition("\n")[0])
     return judgement
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_makereport(item: pytest.Item) -> None:
+    """Store gaps as properties of the test, which reach JUnit XML and the main process of pytest-xdist."""
+    item.user_properties.extend((GAPS_PROPERTY, line) for line in unreported_gaps)
+    unreported_gaps.clear()
+
+
+def pytest_terminal_summary(terminalreporter: Any) -> None:
+    """List the gaps of passed tests, because pytest shows no report for them."""
+    lines = [
+        f"{report.nodeid}: {line}"
+        for report in terminalreporter.stats.get("passed", ())
+        for name, line in report.user_properties
+        if name == GAPS_PROPERTY
+    ]
+    if lines:
+        terminalreporter.section("raftproof: passed with gaps")
+        terminalreporter.line("\n".join(lines))
 
 
 @pytest.fixture(name="judge", scope="session")
@@ -176,6 +203,8 @@ def torture_machine_fixture() -> Callable[..., MachineResult]:
         result = torture_machine(*arguments, **options)
         if result.verdict != "not violated":
             pytest.fail(str(result), pytrace=False)
+        if result.gaps:
+            unreported_gaps.append(str(result))
         return result
 
     return torture

@@ -257,4 +257,5 @@ def judgement_of_replay(run: FinishedRun, baseline: tuple[BaselineEntry, ...]) -
         deviation_counts=dict(counts),
         baseline=baseline,
         adapter_errors=errors,
+        gaps=("only one schedule ran",),
     )

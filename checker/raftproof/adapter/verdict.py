@@ -27,6 +27,17 @@ from raftproof.wording import counted, listed
 ENOUGH_STEPS = 30_000
 """In this number of steps of random runs with three servers or more, every activity occurs many times."""
 
+METHOD_NOUNS = {"self-check": "the self-check", "random": "random schedules", "ticks": "schedules with ticks"}
+
+MAIN_FEATURES = {
+    "entries committed": "commits",
+    "restarts": "restarts",
+    "snapshots installed": "snapshot transfers",
+    "membership changes": "membership changes",
+    "reads answered": "reads",
+}
+"""The statistics that the first line of a report mentions if they are 0, with their names in that line."""
+
 ALWAYS_LEFT_OUT = SkippedPart("as for every library", "the real disk and network code, and races within a server")
 
 
@@ -116,7 +127,40 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         adapter_errors=() if any(result.is_silent for result in results) else tuple(dict.fromkeys(errors)),
     )
     is_vacuous = plan.single is not None and any(each.ending == "vacuous" for each in judgement.explorations)
-    return replace(judgement, inconclusive_reason=next(doubts(suite, judgement), ""), is_vacuous=is_vacuous)
+    doubt = next(doubts(suite, judgement), "")
+    return replace(judgement, inconclusive_reason=doubt, is_vacuous=is_vacuous, gaps=tuple(find_gaps(suite, judgement)))
+
+
+def find_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
+    """Summarize for the first line what the report lists as left out, explored in part, or never sent."""
+    plan, can = suite.plan, suite.capabilities.can
+    if plan.single is not None:
+        yield "only one exploration ran"
+    elif set(plan.methods) != set(METHODS):
+        yield f"only {listed([METHOD_NOUNS.get(method, method) for method in plan.methods])} ran"
+    if plan.methods == ("self-check",):
+        return
+    if "applied" not in can:
+        yield "the state machine was not checked"
+    if plan.single is None:
+        yield from coverage_gaps(suite, judgement)
+
+
+def coverage_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
+    plan = suite.plan
+    if plan.servers is not None:
+        yield f"all clusters began with {counted(plan.servers, 'server')}"
+    if untested := [feature for name, feature in MAIN_FEATURES.items() if not judgement.statistics.get(name)]:
+        yield f"no run had {listed(untested, 'or')}"
+    if judgement.unseen_inputs:
+        yield f"{counted(len(judgement.unseen_inputs), 'kind of input was', 'kinds of input were')} not tested"
+    if unfinished := {str(result.part) for result in suite.results if result.left_out}:
+        yield f"the adapter could not follow {counted(len(unfinished), 'part')}"
+    complete = {summary.name for summary in judgement.explorations if summary.ending == "complete"}
+    if "explorations" in plan.methods and not complete:
+        yield "no exploration finished"
+    elif len(complete) < len(suite.explorations):
+        yield f"only {len(complete)} of {len(suite.explorations)} explorations finished"
 
 
 def deviations_of(

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Generic, NamedTuple
 
 from raftproof.findings.merging import Finding, R
-from raftproof.judgement import Judgement
+from raftproof.judgement import Judgement, with_gaps
 from raftproof.wording import counted, listed
 
 
@@ -46,12 +46,13 @@ class SuiteJudgement(Judgement, Generic[R]):
         nouns = {"safety": "safety violation", "panic": "failure", "standstill": "standstill", "deviation": "deviation"}
         found = listed([counted(kinds[kind], noun) for kind, noun in nouns.items() if kinds[kind]])  # type: ignore[index]
         unsafe = ", ".join(deviation.guard for deviation in self.unsafe)
+        gaps = [f"unsafe deviations are accepted: {unsafe}", *self.gaps] if unsafe else self.gaps
         return {
             "reject": found,
-            "deviates": f"{found}; no property is violated in {counted(self.checked, 'step')}",
+            "deviates": with_gaps(f"{found}; no property is violated in {counted(self.checked, 'step')}", self.gaps),
             "inconclusive": self.inconclusive_reason,
             "vacuous": "a situation that should occur never did",
-        }.get(self.verdict, f"no finding, but unsafe deviations are accepted: {unsafe}" if unsafe else "no finding")
+        }.get(self.verdict, with_gaps("no finding", gaps))
 
     @property
     def headline(self) -> str:

@@ -119,6 +119,8 @@ def judge_program(
         suite = ThreadsSuite(program, plan, progress)
         suite.run(tasks)
     left_out = list(program.left_out)
+    if "snapshots" in lacking and "snapshots" not in (*without, *(part.name for part in left_out)):
+        left_out.append(SkippedPart("snapshots", "the simulation does not offer them"))
     if without:
         left_out.append(SkippedPart(listed(sorted(without)), "by the options"))
     if servers is not None:

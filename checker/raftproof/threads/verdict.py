@@ -11,7 +11,7 @@ from raftproof.threads.monitor import BEHIND, NO_COMMIT
 from raftproof.threads.reproductions import RunReproduction
 from raftproof.threads.schedules import RECOVERY_TIME, SECOND
 from raftproof.threads.suite import NOT_REPEATED, SHORT_TIMELINE, ThreadsSuite
-from raftproof.wording import counted
+from raftproof.wording import counted, listed_briefly
 from raftspec import properties
 
 AGAINST = "the properties of Raft that show at its interface"
@@ -48,6 +48,7 @@ class ThreadsJudgement(SuiteJudgement[RunReproduction]):
 def judgement_of(suite: ThreadsSuite, subject: str, left_out: list[SkippedPart], seconds: float) -> ThreadsJudgement:
     totals = suite.totals
     findings = short_first(merge_findings(distinct([each for found in suite.reproductions.values() for each in found])))
+    untested = [part.name for part in (*left_out, *not_observed(suite))]
     return ThreadsJudgement(
         subject=subject,
         checked=totals.runs.total(),
@@ -57,6 +58,7 @@ def judgement_of(suite: ThreadsSuite, subject: str, left_out: list[SkippedPart],
         violation=findings[0].main.violation if findings else None,
         inconclusive_reason=str(next(doubts(suite), "")),
         seconds=seconds,
+        gaps=(f"these runs do not cover {listed_briefly(untested, 'or')}",) if untested else (),
         findings=findings,
         skipped=(*left_out, *doubts(suite), *not_observed(suite), ALWAYS_LEFT_OUT),
         statistics=dict(sorted(totals.statistics.items())),

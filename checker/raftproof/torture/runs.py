@@ -132,6 +132,8 @@ class TortureRun:
     violations: Sequence[TortureViolation]
     operations: Counter[str] = field(default_factory=Counter)
     """The requests of clients, by function."""
+    successes: Counter[str] = field(default_factory=Counter, kw_only=True)
+    """The requests that got a result, by function."""
     outcomes: Counter[str] = field(default_factory=Counter)
     """The requests by outcome, in Jepsen's words: ok, fail, or info for unknown."""
     faults: Counter[str] = field(default_factory=Counter)
@@ -270,6 +272,7 @@ async def run_cluster(plan: TorturePlan, directory: Path) -> TortureRun:
         violations=[*cluster.violations, *violations, *store_violations(replicas, history)],
         changes=changes_of(replicas),
         operations=history.functions,
+        successes=history.successes,
         outcomes=history.outcomes,
         faults=Counter(fault.kind for fault in faults),
         counts=cluster.counts,

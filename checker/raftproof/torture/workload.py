@@ -56,6 +56,10 @@ class CompletedOperation(NamedTuple):
     result: Any
 
 
+def kind_of(operation: ClientOperation) -> str:
+    return operation.function + (" (serializable)" if operation.is_stale else "")
+
+
 class HistoryRecorder:
     """The requests and responses of all clients, in order."""
 
@@ -65,6 +69,7 @@ class HistoryRecorder:
         self.successful: list[CompletedOperation] = []
         self.outcomes: Counter[str] = Counter()
         self.functions: Counter[str] = Counter()
+        self.successes: Counter[str] = Counter()
         self._values = 0
 
     def new_value(self) -> str:
@@ -73,12 +78,13 @@ class HistoryRecorder:
         return f"v{self._values}"
 
     def invoked(self, process: int | str, operation: ClientOperation) -> None:
-        self.functions[operation.function + (" (serializable)" if operation.is_stale else "")] += 1
+        self.functions[kind_of(operation)] += 1
         self._add("invoke", process, operation, value=operation.value, serializable=operation.is_stale)
 
     def completed(self, process: int | str, operation: ClientOperation, response: Any) -> None:
         result = requests.result_of(operation.function, operation.value, response)
         self._add("ok", process, operation, result=result, revision=response.revision)
+        self.successes[kind_of(operation)] += 1
         self.successful.append(CompletedOperation(len(self.lines), response.revision, operation, result))
 
     def failed(self, process: int | str, operation: ClientOperation, outcome: str, error: Exception) -> None:

@@ -50,6 +50,8 @@ def test_the_report_names_missing_capabilities() -> None:
     assert judgement.is_accepted, str(judgement)
     assert ("removal of the leader", "not declared", 'capability "change"') in judgement.unseen_inputs
     assert any("no state hash" in line for line in judgement.left_out)
+    for gap in ("but the state machine was not checked", "membership changes or reads", "no exploration finished"):
+        assert gap in judgement.headline
 
 
 @pytest.mark.thorough

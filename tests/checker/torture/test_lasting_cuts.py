@@ -70,6 +70,7 @@ def test_no_other_fault_heals_a_cut_and_an_expected_outage_is_reported(tmp_path:
     plan = TorturePlan(1, cut=parse_directed_cut("0>1,1>2,2>0", NAMES))
     verdict, summary, *_ = torture_text(plan, [torture_servers(plan, tmp_path)], 0).splitlines()
     assert verdict.startswith("NOT VIOLATED: 3 servers, simulated, cut s0>s1,s1>s2,s2>s0")
+    assert "progress under the cut was not required" in verdict
     assert "in 0 of 1 run; this was not required" in summary
 
 

@@ -5,6 +5,8 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from raftproof.history.gaps import success_gaps
+from raftproof.judgement import with_gaps
 from raftproof.raft.rules import variant_text
 from raftproof.torture.checks import HISTORY_FILE, TRACE_FILE
 from raftproof.torture.lasting_cuts import cut_text, leaves_connected_majority
@@ -61,9 +63,23 @@ def cut_summary(plan: TorturePlan, runs: Sequence[TortureRun]) -> str:
     return f"{summary}; this was not required, because no majority is fully connected"
 
 
+def find_gaps(plan: TorturePlan, runs: Sequence[TortureRun]) -> Iterator[str]:
+    """Yield what a series without a violation does not cover."""
+    if verdict_of_runs(runs) != "not violated":
+        return
+    yield from success_gaps(totals(runs)["operations"], sum((run.successes for run in runs), Counter()))
+    if not plan.cut and not any(run.faults for run in runs):
+        yield "no fault was injected"
+    if plan.cut and not leaves_connected_majority(plan.cut, plan.servers):
+        yield "progress under the cut was not required"
+    if plan.seconds is not None:
+        skipped = sum(check.endswith("(simulated runs only)") for check in CHECKS)
+        yield f"{skipped} of {len(CHECKS)} checks run only with --simulated"
+
+
 def torture_text(plan: TorturePlan, runs: Sequence[TortureRun], seconds: float) -> str:
     """Return the report of a series of runs that began with this plan. The first line is the verdict."""
-    count = "1 run" if len(runs) == 1 else f"{len(runs)} runs"
+    count = with_gaps(counted(len(runs), "run"), list(find_gaps(plan, runs)))
     lines = [f"{verdict_of_runs(runs).upper()}: {cluster_text(plan)}, {count} ({seconds:.0f} s)"]
     if plan.cut:
         lines.append(cut_summary(plan, runs))
@@ -98,6 +114,7 @@ def torture_document(plan: TorturePlan, runs: Sequence[TortureRun], seconds: flo
     return {
         "verdict": verdict_of_runs(runs),
         "what": cluster_text(plan),
+        "gaps": list(find_gaps(plan, runs)),
         "seconds": round(seconds, 1),
         **totals(runs),
         **({"cut": cut_summary(plan, runs)} if plan.cut else {}),

@@ -48,7 +48,7 @@ def reproduction_document(label: str, shown: ShownReproduction) -> dict[str, Any
 def cases_of(report: FindingsReport) -> Iterator[JunitCase]:
     judgement = report.judgement
     outcome = {"accept": "", "reject": "failure", "deviates": "failure"}.get(judgement.verdict, "error")
-    yield JunitCase("verdict", "verdict", outcome, judgement.headline)
+    yield JunitCase("verdict", "verdict", outcome, judgement.headline, has_gaps=bool(judgement.gaps))
     for finding in report.findings:
         name = f"{finding.number}. {finding.main.title}"
         outcome = "error" if finding.kind == "adapter" else "failure"

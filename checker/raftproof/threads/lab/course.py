@@ -4,7 +4,7 @@ import re
 import time
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import Literal, NamedTuple
@@ -160,12 +160,15 @@ def run_course_tests(
     ):
         started = time.monotonic()
         if len(names) == runs == 1:
-            only = repeated_run(program, (names[0], seed), keeps_output=True)
-            return judgement_of(str(folder), [only], "", time.monotonic() - started)
-        deadline = None if max_seconds is None else started + max_seconds
-        suite = CourseSuite(program, names, runs, effort * BUDGET, fail_fast, deadline)
-        early_end = suite.run(tasks, seed, progress)
-    return judgement_of(str(folder), suite.results, early_end, time.monotonic() - started)
+            results, early_end = [repeated_run(program, (names[0], seed), keeps_output=True)], ""
+        else:
+            deadline = None if max_seconds is None else started + max_seconds
+            suite = CourseSuite(program, names, runs, effort * BUDGET, fail_fast, deadline)
+            early_end = suite.run(tasks, seed, progress)
+            results = suite.results
+    total = len(tests_in(lab, ""))
+    gaps = (f"only {len(names)} of {total} tests ran",) if len(names) < total else ()
+    return replace(judgement_of(str(folder), results, early_end, time.monotonic() - started), gaps=gaps)
 
 
 def tests_in(lab: LabFolder, pattern: str) -> list[str]:

@@ -3,7 +3,7 @@
 import os
 import sys
 from collections import Counter
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from raftimpl.core.raft import MAX_SERVERS
 from raftimpl.node import ConfigurationError, StateMachineError
 from raftproof.errors import UsageError
+from raftproof.judgement import with_gaps
 from raftproof.torture.checks import TortureViolation
 from raftproof.torture.simulated import virtual_time
 from raftproof.torture.simulated.server import logging_to
@@ -24,7 +25,7 @@ from raftproof.torture.state_machine.shrinking import CommandShrinker, Simplify
 from raftproof.torture.state_machine.state_hash import check_state_hash
 from raftproof.torture.state_machine.subprocess_replay import OtherProcess, pickled
 from raftproof.verdict import Verdict
-from raftproof.wording import counted
+from raftproof.wording import counted, listed_briefly
 
 if TYPE_CHECKING:
     from hypothesis.strategies import SearchStrategy
@@ -43,12 +44,14 @@ class MachineResult:
         seed: That of the last run, which is the one with the violation.
         commands: The commands that lead to the violation, shrunk if possible, in words.
         counts: The runs, and their commands, faults, crashes and restored snapshots.
+        gaps: What a result without a violation does not cover, as short clauses.
     """
 
     violation: TortureViolation | None
     seed: int
     commands: Sequence[str]
     counts: Counter[str]
+    gaps: tuple[str, ...] = ()
 
     @property
     def verdict(self) -> Verdict:
@@ -60,7 +63,7 @@ class MachineResult:
     def __str__(self) -> str:
         statistics = ", ".join(f"{count:,} {name}" for name, count in self.counts.items())
         if self.violation is None:
-            return f"NOT VIOLATED: all copies of the machine agree in {statistics}"
+            return with_gaps(f"NOT VIOLATED: all copies of the machine agree in {statistics}", self.gaps)
         numbered = list(enumerate(self.commands, 1))[-SHOWN_COMMANDS:]
         omission = "the last of " if len(self.commands) > SHOWN_COMMANDS else ""
         return "\n".join(
@@ -140,7 +143,14 @@ def torture_machine(
                     failure = CommandShrinker(checker, new_checker, remaining_checks).shrink(failure, simplify)
                 texts = [describe(checker.decode(command)) for command in failure.commands]
                 return MachineResult(failure.violation, run_seed, texts, counts)
-    return MachineResult(None, run_seed, (), counts)
+    return MachineResult(None, run_seed, (), counts, tuple(find_gaps(left_out, other_process)))
+
+
+def find_gaps(left_out: Collection[str], other_process: bool) -> Iterator[str]:
+    if left_out:
+        yield f"the comparison left out {listed_briefly(sorted(left_out))}"
+    if not other_process:
+        yield "no copy ran in another process"
 
 
 def prepare_commands(commands: Any, seed: int) -> tuple[Callable[[Random], Any], Simplify | None]:

@@ -230,7 +230,9 @@ def test_only_the_method_requestvote_counts_as_a_vote(tmp_path: Path) -> None:
     source = lab_with(tmp_path, {}) / "raft.go"
     for file in (source, source.with_name("config.go")):
         file.write_text(re.sub(r"RequestVote\b", "ProbeVote", file.read_text()))
-    assert "One Vote per Term: no reply was recognized as a vote" in judge_lab(source.parent, runs=5).left_out
+    judgement = judge_lab(source.parent, runs=5)
+    assert "One Vote per Term: no reply was recognized as a vote" in judgement.left_out
+    assert "but these runs do not cover One Vote per Term" in judgement.headline
 
 
 def test_part_b_needs_no_disks(tmp_path: Path) -> None:
