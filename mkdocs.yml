@@ -62,6 +62,7 @@ nav:
       - Check larger bounds: guides/large.md
       - Broken links and failures: guides/fault-tolerance.md
       - Change Raft, and prove it: guides/change-raft.md
+      - Check your etcd cluster: guides/inventory.md
       - How many servers, and where?: guides/placement.md
       - Prove a quorum rule: guides/quorums.md
       - Find the bugs of another Raft: guides/adapter.md

@@ -5,8 +5,11 @@ from collections.abc import Callable
 import pytest
 
 from raftproof.cli import options
+from raftproof.cli.prove_quorum.documents import ClusterDocuments
+from raftproof.cli.prove_quorum.sources import add_inventory
 from raftproof.errors import RaftproofError
 from raftproof.prove.quorum.rule_text import RuleText
+from tests.conftest import ROOT
 from tests.support.fuzzing import fuzz
 
 
@@ -30,3 +33,13 @@ OPTIONS: dict[str, tuple[Callable[[str], object], tuple[bytes, ...]]] = {
 def test_option_values(name: str) -> None:
     read, samples = OPTIONS[name]
     fuzz(lambda data: read(data.decode(errors="surrogateescape")), samples, (RaftproofError, ZeroDivisionError))
+
+
+def test_the_output_of_etcdctl_and_kubectl() -> None:
+    def read(data: bytes) -> None:
+        documents = ClusterDocuments()
+        documents.read(data, "input")
+        add_inventory({"down": []}, documents)
+
+    samples = [path.read_bytes() for path in sorted((ROOT / "examples" / "inventory").iterdir())]
+    fuzz(read, (*samples, b"".join(samples)), (RaftproofError,))

@@ -116,6 +116,9 @@ OTHER_WORDS = {
     "repair": "data salvage",
     "init": "new adapter",
     "run": "cluster",
+    "verify": "check",
+    "version": "--version",
+    "quorum": "prove quorum",
 }
 """Words that users may try as commands, and the command to suggest for each."""
 

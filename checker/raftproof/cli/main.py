@@ -154,12 +154,18 @@ def build_parser(name: str, function: Callable[..., int]) -> CommandParser:
     return parser
 
 
+OTHER_OPTIONS = {"--nodes": "--servers", "--members": "--servers", "--health": "--down", "--timeout": "--max-seconds"}
+"""Options that users may try, and the option to suggest for each."""
+
+
 def usage_error_of(error: Any, parser: CommandParser) -> UsageError:
     """Return an error of typer in the style of our own errors."""
     if type(error).__name__ == "NoSuchOption":
         known = [name for parameter in parser.params for name in (*parameter.opts, *parameter.secondary_opts)]
         options = [name for name in known if name.startswith("-")]
         advice = f"raftproof {parser.name} -h lists all options"
+        if (meant := OTHER_OPTIONS.get(error.option_name)) in options:
+            return UsageError(f"unknown option {error.option_name!r}: did you mean {meant!r}?")
         if error.option_name == "--adapter":
             advice = "for another library, use raftproof judge adapter COMMAND"
         return unknown_name("option", error.option_name, [*options, "--help"], advice)

@@ -96,6 +96,8 @@ def test_the_examples_use_options_that_exist(name: str, capsys: Capture) -> None
         ("spec --format tla+", "unknown format 'tla+': did you mean 'tla'?"),
         ("docs guide/adapter", "unknown page 'guide/adapter': did you mean 'guides/adapter'?"),
         ("new adapter --language rusty x", "unknown language 'rusty': did you mean 'rust'?"),
+        ("check --nodes 3", "unknown option '--nodes': did you mean '--servers'?"),
+        ("prove quorum --nodes 3", "unknown option '--nodes': did you mean '--servers'?"),
         ("prove quorums", "unknown proof 'quorums': did you mean 'quorum'?"),
     ],
 )

@@ -103,10 +103,10 @@ def test_json_in_a_file_leaves_the_text(tmp_path: Path, capsys: pytest.CaptureFi
         (["--election-rule", "1", "--commit-rule", "n"], 1, ["REFUTED", "✗ Any two election quorums share a server"]),
         (["--commit-rule", "(n+1)//2"], 1, ["REFUTED", "{s0} and {s1} (after s1 has joined) are disjoint"]),
         (["--commit-rule", "n // 2"], 1, ["REFUTED", "✓ Any two election quorums share a server"]),
-        (["--weights", "3,1,1,1"], 0, ["PROVED", "But it does not survive the loss of a server", "no: s0"]),
+        (["--weights", "3,1,1,1"], 1, ["REFUTED: 4 servers tolerate no failures", "no: s0"]),
         (["--weights", "2, 2,1", "--rule", "n // 2"], 1, ["REFUTED", "{s0} and {s1} are disjoint"]),
-        (["--weights", "2,1", "--rule", "n + 1"], 4, ["VACUOUS", "never"]),
-        (["--weights", "1,1,1", "--election-rule", "n"], 0, ["election quorum  all(s0, s1, s2)"]),
+        (["--weights", "2,1", "--rule", "n + 1"], 4, ["VACUOUS", "none"]),
+        (["--weights", "1,1,1", "--election-rule", "n"], 1, ["election quorum  all(s0, s1, s2)"]),
     ],
 )
 def test_your_own_rule(options: list[str], expected: int, says: list[str], capsys: pytest.CaptureFixture[str]) -> None:

@@ -21,10 +21,10 @@ QUESTIONS = {
         ("--commit-rule (n+1)//2", 1, ["also fails for n = 3, 5,", "also fails for n = 4, 6,"]),
     ],
     "Five servers in two sites? (etcd-io/website #779)": [
-        ("--zones 3,2 --survive zone", 1, ["without z0, it cannot elect or commit, and may lose data"]),
+        ("--zones 3,2 --survive zone", 1, ["✗ Without z0, it has no quorum, and may lose data"]),
     ],
     "2-2-1 in three zones? (hashicorp/web-unified-docs #1705)": [
-        ("--zones 2,2,1 --survive zone", 0, ["of a zone, but not of a zone and a server", "no: z0, s2"]),
+        ("--zones 2,2,1 --survive zone", 0, ["does not survive the loss of a zone and a server", "no: z0, s2"]),
     ],
     "Add first or remove first? (cockroach #12768)": [
         ("--zones 1,1,1 --replace s0", 0, ["✗ add first", "✗ remove first", "✓ joint consensus"]),
@@ -49,8 +49,8 @@ QUESTIONS = {
         ("--servers 5 --down s0 --replace s4", 0, ["keeps a server that is down"]),
         ("--servers 3 --down s0,s1 --replace s0", 1, ["guides/recover"]),
         ("--zones eu/a=1,eu/b=1,us/a=1 --replace s0 --no-joint", 1, ["--temporary other/other"]),
-        ("--zones 2,2,1 --down s4", 0, ["While s4 is down, it survives the loss of a server, but not of a zone"]),
-        ("--zones 2,2,1 --down z0,s4", 1, ["does not survive the loss of s0, s1 and s4: it cannot elect"]),
+        ("--zones 2,2,1 --down s4", 0, ["while s4 is down, 5 servers tolerate 1 more failure"]),
+        ("--zones 2,2,1 --down z0,s4", 1, ["✗ Without s0, s1 and s4, it has no quorum"]),
         ("--zones 2,2,1 --down z0 --replace s0 --replace s1", 0, ["1. remove s0", "2. remove s1"]),
     ],
     "No order works?": [
@@ -59,10 +59,10 @@ QUESTIONS = {
         ("--zones 1,1,1 --replace s0 --no-joint --temporary cloud", 0, ["1. add temp0 in cloud"]),
     ],
     "Without zones, or with more levels": [
-        ("--servers 4", 0, ["any servers, up to 1 1 2"]),
+        ("--servers 4", 0, ["failures tolerated 1 1 2"]),
         ("--servers a,b,c --to a,b,d", 0, ["1. add d:"]),
         ("--servers 3 --to 5", 0, ["2. add s4"]),
-        ("--zones eu/a=2,eu/b=1,us/a=2 --survive region", 1, ["without eu, it cannot", "a zone yes yes yes"]),
+        ("--zones eu/a=2,eu/b=1,us/a=2 --survive region", 1, ["Without eu, it has no quorum", "a zone yes yes yes"]),
         ("--zones eu/a/r1=1,eu/a/r2=1,eu/b/r1=1 --survive rack", 0, ["a zone no: eu/a"]),
         ("--zones eu/a=2,eu/b=1,us/a=2 --rule \"all(majority(eu), any('us/a'))\"", 0, ["majority(s0, s1, s2)"]),
         ("--zones eu/a=1,us/a=1,ap/a=1 --replace s0 --no-joint --temporary sa/a", 0, ["of a region at every step"]),
@@ -81,7 +81,7 @@ QUESTIONS = {
     "Aurora": [("--zones 2,2,2 --read-rule 3 --write-rule 4", 0, ["a zone and a server yes no: z0, s2 yes"])],
     "ZooKeeper's three groups of three": [
         (f"--zones 3,3,3 --rule 'majority({REGIONS})' --survive zone+server", 0, ["PROVED"]),
-        ("--rule 'majority(majority(a,b,c), majority(d,e,f), majority(g,h,i))'", 0, ["any servers, up to 3 3 3"]),
+        ("--rule 'majority(majority(a,b,c), majority(d,e,f), majority(g,h,i))'", 0, ["failures tolerated 3 3 3"]),
     ],
     "FlexiRaft: one of three regions commits": [
         (f"--zones 3,3,3 --commit-rule 'any({REGIONS})' --election-rule 'all({REGIONS})'", 0, ["PROVED"]),
@@ -102,7 +102,7 @@ QUESTIONS = {
         ("--zones 1,1,1 --server-failure 1%", 0, ["Availability: 99.9702%", "2.61 hours per year"]),
         ("--zones 1,1,1 --server-failure s0=1,0.5 --zone-failure z1=0", 0, ["Availability: 25%"]),
         ("--zones 2,2 --learner s3 --weights 2,1,2,1", 0, ["majority(2*s0, s1, 2*s2)"]),
-        ("--zones us-1a=2,us-1b=1 --rule \"any('us-1a') and s2\"", 0, ["all(any(s0, s1), s2)"]),
+        ("--zones us-1a=2,us-1b=1 --rule \"any('us-1a') and s2\"", 1, ["all(any(s0, s1), s2)"]),
         ("--rule 'majority(a,b,c)' --to-rule 'majority(a,b,c,d,e)' --no-joint", 0, ["✓ one at a time"]),
         ("--rule 'majority(a,b,c)' --replace a --no-joint", 0, ["✓ add first"]),
         ("--zones 1,1,1 --to 2,2,1 --to-rule n//2+1 --no-joint --survive server", 0, ["✓ one at a time"]),
@@ -112,13 +112,13 @@ QUESTIONS = {
         ("--zones 2,2 --to 2,2,1 --witness s4", 0, ["1. add s4"]),
         ("--zones 1,1,1,1 --learner s3 --promote s3", 0, ["1. add s3"]),
         ("--zones 2,0,1 --to 2,1,1", 0, ["1. add s3"]),
-        ("--zones 2,1 --witness s2 --election-rule 'all(s0,s1)' --commit-rule 1", 0, ["PROVED"]),
+        ("--zones 2,1 --witness s2 --election-rule 'all(s0,s1)' --commit-rule 1 --survive 0", 0, ["PROVED"]),
         thorough("--zones 9,9,9,9,9 --server-failure 1e-99", 0, ["PROVED"]),
         ("--zones 3 --rule majority", 0, ["majority(s0, s1, s2)"]),
         ("--zones 3 --to 3,3,3 --survive zone", 1, ["✗ the first deployment"]),
         ("--rule 'majority(a,b,c)' --to-rule 'majority(b,c,d)'", 0, ["✗ in one step", "✓ add first"]),
         ("--rule 'majority(a,b,c)' --replace a", 0, ["2. remove a: majority(b, c, s0)"]),
-        ("--zones 9,9,9,9,9 --survive 2zones+4servers", 0, ["any servers, up to 22 22 22"]),
+        ("--zones 9,9,9,9,9 --survive 2zones+4servers", 0, ["failures tolerated 22 22 22"]),
     ],
 }
 
@@ -132,11 +132,42 @@ def run(options: str, capsys: pytest.CaptureFixture[str]) -> tuple[int, str, str
 def test_a_question(options: str, code: int, says: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     found, out, err = run(options, capsys)
     assert (found, err) == (code, "")
+    verdict = re.split(r"\n\s", out)[0]
+    assert not (verdict.startswith("PROVED") and re.search(r"(?i)\b(no|not|but|cannot|never|refuse)\b", verdict))
     for text in [*says, "Assumed: -"]:
         assert text in " ".join(out.split())
     found, out, _ = run(f"{options} --json -", capsys)
     assert found == code
     assert json.loads(out)["assumptions"]
+
+
+VERDICTS = {
+    "--servers 3": "PROVED: 3 servers tolerate 1 failure; a quorum is 2.",
+    "--servers 6": "PROVED: 6 servers tolerate 2 failures, the same as 5; a quorum is 4.",
+    "--servers 7 --survive 2": "PROVED: 7 servers tolerate 3 failures; a quorum is 4.",
+    "--servers 4 --survive 2": "REFUTED: 4 servers tolerate 1 failure, not 2; a quorum is 3. Tolerating 2 failures",
+    "--servers 1": "REFUTED: 1 server tolerates no failures; a quorum is 1.",
+    "--servers 2": "REFUTED: 2 servers tolerate no failures, the same as 1; a quorum is 2.",
+    "--servers 2 --survive 0": "PROVED: the quorums overlap, and the running servers form a quorum; a quorum is 2.",
+    "--servers 4 --learner s3": "PROVED: 3 voters tolerate 1 failure; a quorum is 2.",
+    "--servers 3 --down s0": "REFUTED: while s0 is down, 3 servers tolerate no more failures; a quorum is 2.",
+    "--servers 3 --down s1,s2": "REFUTED: without s1 and s2, it has no quorum",
+    "--servers 5 --witness s3 --witness s4": "REFUTED: 5 servers tolerate no failures",  # a write may have one copy
+    "--servers 6 --rule 5": "PROVED: 6 servers tolerate 1 failure; a quorum is 5.",
+    "--weights 2,1,1,1": "PROVED: 4 servers tolerate 1 failure; a quorum is 3 of 5 votes.",
+    "--servers 6 --read-rule 3 --write-rule 4": "PROVED: 6 servers tolerate 2 failures; a quorum is 3 for reads and 4",
+    "--zones 3,2 --survive zone": "REFUTED: the cluster does not survive the loss of a zone. 5 servers tolerate 2",
+    "--survive 2": "PROVED: the smallest deployment that survives the loss of 2 servers has 5 servers.",
+    "--servers 10.0.0.1,10.0.0.2:2379,[::1]:2379,https://e.example:2379,8e9e05c52164694d": "PROVED: 5 servers",
+    "--zones 1a=10.0.0.1,1b=fd00::2,1c=1234567890123456 --survive zone": "PROVED: 3 servers",
+}
+
+
+@pytest.mark.parametrize(("options", "verdict"), VERDICTS.items(), ids=list(VERDICTS))
+def test_the_verdict_counts_the_failures(options: str, verdict: str, capsys: pytest.CaptureFixture[str]) -> None:
+    code, out, _ = run(options, capsys)
+    assert out.startswith(verdict)
+    assert code == verdict.startswith("REFUTED")
 
 
 @pytest.mark.parametrize(
@@ -183,7 +214,9 @@ def test_a_question(options: str, code: int, says: list[str], capsys: pytest.Cap
         ("--zones 2,1 --server-failure 2", "invalid probability '2'"),
         ("--zones 2,1 --server-failure nan", "invalid probability"),
         ("--zones 2,1 --zone-failure east=0.1", "unknown zone 'east'"),
-        ("--survive zone", "give --zones"),
+        ("--rule n --survive zone", "give --zones"),
+        ("--servers 1000", "invalid --servers '1000'"),
+        ("--zones 2-2-1", "invalid zone '2-2-1'"),
         ("--witness s0", "give --zones"),
         ("--replace s0", "give --zones"),
         ("--smallest", "expected a loss to survive"),

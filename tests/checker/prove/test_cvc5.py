@@ -89,7 +89,7 @@ def test_every_quorum_theorem_is_confirmed(
         thorough("--rule 'majority(majority(a,b,c), majority(d,e,f), majority(g,h,i))'", "proved"),
         thorough("--zones eu/a=2,eu/b=1,us/a=3,asia/a=3 --down s0 --survive region", "proved"),
         thorough("--weights 3,1,1,1,1 --learner s4 --survive server", "refuted"),
-        thorough("--servers 1", "proved"),
+        thorough("--servers 1 --survive 0", "proved"),
         thorough("--servers 51 --survive 25servers", "proved"),
     ],
 )

@@ -1,6 +1,5 @@
 """`raftproof prove quorum`: the theorems about majorities, your own rules, and deployments in zones."""
 
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -12,7 +11,14 @@ from raftproof.cli.exits import EXIT_CODES
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.prove.export import SMTLIB, prove_and_export
 from raftproof.cli.prove.report import ProofReport, theorems_report
-from raftproof.cli.prove_quorum.report import deployment_report, plan_report, rule_report, smallest_report
+from raftproof.cli.prove_quorum.report import (
+    add_input_notes,
+    deployment_report,
+    plan_report,
+    rule_report,
+    smallest_report,
+)
+from raftproof.cli.prove_quorum.sources import ONE_ZONE, in_one_zone, names_in, read_sources
 from raftproof.errors import UsageError
 from raftproof.files import require_writable, write_file
 from raftproof.prove import (
@@ -24,7 +30,7 @@ from raftproof.prove import (
     read_zones,
     smallest_deployment,
 )
-from raftproof.prove.quorum.deployments import names_servers, zones_in
+from raftproof.prove.quorum.deployments import names_servers
 from raftproof.prove.quorum.domains import Zones
 from raftproof.report.zones_picture import deployment_picture, plan_picture
 
@@ -44,17 +50,23 @@ BYZANTINE = EVERY_SIZE.option(
     "FORMULA", "How many servers may be Byzantine, such as (n-1)//3. Quorums must share one more."
 )
 FIXED_MEMBERS = EVERY_SIZE.flag("Assume that members never change.", "--fixed-members")
-SIZE = SERVERS.option("N", "The servers, without zones: a number, or names such as a,b,c.")
+SIZE = SERVERS.option(
+    "N", "A number of servers, names or addresses such as a,b,c, or a file from `etcdctl member list -w json`."
+)
 ZONES = SERVERS.option(
     "ZONES",
     "The servers of each zone: 2,2,1 or east=2,west=1 or east=a+b,west=c. Names nest as REGION/ZONE or"
-    " REGION/ZONE/RACK: eu/a=2,eu/b=1,us/a=2.",
+    " REGION/ZONE/RACK: eu/a=2,eu/b=1,us/a=2. Or a file from `kubectl get nodes -o json`.",
 )
 WEIGHTS = SERVERS.option("W,W,...", "The weight of each server. In a formula, n is then the total weight.")
 WITNESS = SERVERS.option("SERVER", "A voter that stores no data (repeatable).")
 LEARNER = SERVERS.option("SERVER", "A server that does not vote (repeatable).")
-DOWN = FAILURES.option("SERVERS", "Servers or whole zones that have failed already, such as s0,s1.")
-SURVIVE = FAILURES.option("LOSS", "Require to survive server, rack, zone, region, zone+2servers, ... (repeatable).")
+DOWN = FAILURES.option(
+    "SERVERS", "Failed servers or zones, such as s0,s1, or a file from `etcdctl endpoint health -w json`."
+)
+SURVIVE = FAILURES.option(
+    "LOSS", "The loss to survive: a number of servers, rack, zone, region, zone+2servers, ... (repeatable)."
+)
 SERVER_FAILURE = FAILURES.option("P", "The probability that a server is down: 0.01, 1%, or 1%,s4=5%.")
 ZONE_FAILURE = FAILURES.option(
     "P", "The same for a zone; by name, for a region or rack. Either prints the exact availability."
@@ -73,8 +85,6 @@ PICTURE = o.OUTPUT.option("FILE", "Draw the zones, failed servers and disjoint q
 
 ROLES = ("witness", "learner")
 
-ONE_ZONE = "all"
-
 DEPLOYMENT = {"servers", "zones", "weights", "witness", "learner", "down", "survive", "picture"}
 
 OPTIONS_OF = {
@@ -92,8 +102,8 @@ def prove_quorum(
     commit_rule: Annotated[str | None, COMMIT_RULE] = None,
     read_rule: Annotated[str | None, READ_RULE] = None,
     write_rule: Annotated[str | None, WRITE_RULE] = None,
-    servers: Annotated[str | None, SIZE] = None,
-    zones: Annotated[str | None, ZONES] = None,
+    servers: Annotated[list[str] | None, SIZE] = None,
+    zones: Annotated[list[str] | None, ZONES] = None,
     weights: Annotated[str | None, WEIGHTS] = None,
     witness: Annotated[list[str] | None, WITNESS] = None,
     learner: Annotated[list[str] | None, LEARNER] = None,
@@ -118,10 +128,12 @@ def prove_quorum(
 ) -> int:
     """Prove that quorums overlap, and find out which failures a deployment survives.
 
-    With --servers or --zones, it checks one deployment. After the loss of a server, a zone, or both: can it elect, can
-    it commit, is every acknowledged write left? With --replace or --to, it finds a safe order of changes and its
-    etcdctl commands, or proves that there is none. All this is about sets of servers; `raftproof fault-tolerance`
-    executes the implementation with failed servers.
+    With --servers or --zones, it counts the failures after which a deployment can still elect, commit and keep every
+    acknowledged write. The deployment must tolerate one failure, unless --survive requires something else. With
+    --replace or --to, it finds a safe order of changes and its etcdctl commands, or proves that there is none. All
+    this is about sets of servers; `raftproof fault-tolerance` executes the implementation with failed servers.
+
+    --servers, --zones and --down also read the JSON of etcdctl and kubectl, from files or from standard input (-).
 
     A RULE is a formula or an expression. A formula is arithmetic in n, the number of voters: + - * // %, min, max, and
     'a if n > 3 else b'. Alone, it is proved for every n >= 1, also while a server joins or leaves; or refuted in the
@@ -132,14 +144,15 @@ def prove_quorum(
     server, 2k+1 servers survive k failures, two zones are never enough, and others.
 
     Exit codes:
-      0  proved: quorums overlap, and every loss of --survive is survived
+      0  proved: quorums overlap, and every required loss is survived
       1  refuted: the report has a counterexample
-      2  invalid options
+      2  invalid options or input files
       3  inconclusive: the search gave up, or Ctrl-C
       4  vacuous: safe only because there never is a quorum
 
     Examples:
-      raftproof prove quorum --servers 4
+      raftproof prove quorum --servers 6 --survive 2
+      raftproof prove quorum --servers members.json --zones nodes.json --down health.json
       raftproof prove quorum --zones 2,2,1 --survive zone
       raftproof prove quorum --zones 2,2,1 --witness s4 --picture zones.svg
       raftproof prove quorum --zones 1,1,1 --server-failure 1% --zone-failure 0.1%
@@ -177,16 +190,25 @@ def answer(rules: Mapping[str, Any], options: Mapping[str, Any]) -> ProofReport:
         return rule_report(check_quorum_rule(**rules, **options))
     if question == "--smallest":
         return smallest_report(smallest_deployment(options.get("survive", ()), options.get("max_zones", 5), **rules))
+    options = read_sources(options)
     start = deployment_of(rules, options)
     if question == "a change":
-        return answer_change(start, changed(start, options), options)
+        report = answer_change(start, changed(start, options), options)
+    else:
+        report = answer_deployment(start, options)
+    return add_input_notes(report, options.get("notes", ()))
+
+
+def answer_deployment(start: Deployment, options: Mapping[str, Any]) -> ProofReport:
     zones = [each.name for each in start.domains_by_name.values() if each.level == "zone"]
     of_servers = parse_probabilities(options.get("server_failure"), start.servers)
     of_zones = parse_probabilities(options.get("zone_failure"), zones)
-    result = check_deployment(start, options.get("survive", ()), of_servers, of_zones)
+    # A rule that never has a quorum is reported as vacuous, not as intolerant of failures.
+    has_quorums = all(system.is_quorum(start.servers) for system in start.quorums.values())
+    result = check_deployment(start, options.get("survive", ["server"] if has_quorums else []), of_servers, of_zones)
     if "picture" in options:
         write_file(options["picture"], deployment_picture(result))
-    return deployment_report(result)
+    return deployment_report(result, options.get("unchecked", ()))
 
 
 def answer_change(start: Deployment, end: Deployment, options: Mapping[str, Any]) -> ProofReport:
@@ -206,12 +228,8 @@ def answer_change(start: Deployment, end: Deployment, options: Mapping[str, Any]
     return plan_report(result, weaker)
 
 
-def names_in(text: str) -> list[str]:
-    return [name.strip() for name in re.split("[,+]", text)]
-
-
 def question_of(rules: Mapping[str, Any], options: Mapping[str, Any]) -> str:
-    if "smallest" in options:
+    if "smallest" in options or (options.keys() == {"survive"} and not rules):
         return "--smallest"
     if not ({"servers", "zones", "weights"} & options.keys() or any(map(names_servers, rules.values()))):
         return "every size"
@@ -219,8 +237,6 @@ def question_of(rules: Mapping[str, Any], options: Mapping[str, Any]) -> str:
 
 
 def deployment_of(rules: Mapping[str, Any], options: Mapping[str, Any]) -> Deployment:
-    if {"servers", "zones"} <= options.keys():
-        raise UsageError("--servers cannot be combined with --zones, which has the servers of each zone")
     zones = {zone: servers for zone, servers in zones_before(options).items() if servers}
     weights = {}
     if "weights" in options:
@@ -234,32 +250,22 @@ def deployment_of(rules: Mapping[str, Any], options: Mapping[str, Any]) -> Deplo
     if "servers" in options:
         zones, weights = {}, weights or dict.fromkeys(zones[ONE_ZONE], 1)
     running = Deployment(zones, **rules, weights=weights, witnesses=witnesses, learners=learners)
-    down = (
-        server for text in options.get("down", ()) for name in names_in(text) for server in running.servers_of(name)
-    )
-    return replace(running, down=tuple(dict.fromkeys(down)))
+    down = (server for name in options["down"] for server in running.servers_of(name))
+    return replace(running, down=tuple(dict.fromkeys(down)), members=options.get("members", {}))
 
 
 def zones_before(options: Mapping[str, Any]) -> Zones:
     """Return the zones, also the empty ones. The servers of --servers are in ONE_ZONE."""
-    if "servers" in options:
-        return in_one_zone("--servers", options["servers"], {})
-    return zones_in(options["zones"], {}) if "zones" in options else {}
+    zones: Zones = options.get("servers") or options.get("zones", {})
+    return zones
 
 
 def zones_after(options: Mapping[str, Any]) -> Zones:
     if "to" not in options:
         return {}
-    down = {name for text in options.get("down", ()) for name in names_in(text)}
+    down = options["down"]
     before = {zone: sorted(servers, key=down.__contains__) for zone, servers in zones_before(options).items()}
     return in_one_zone("--to", options["to"], before) if "servers" in options else read_zones(options["to"], before)
-
-
-def in_one_zone(option: str, text: str, earlier: Zones) -> Zones:
-    try:
-        return read_zones(f"{ONE_ZONE}={'+'.join(names_in(text))}", earlier)
-    except UsageError:
-        raise UsageError(f"invalid {option} {text!r}: expected a number of servers, or names such as a,b,c") from None
 
 
 def servers_in(zones: Zones) -> set[str]:

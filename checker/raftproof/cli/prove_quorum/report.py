@@ -7,6 +7,7 @@ from textwrap import fill
 from typing import Any
 
 from raftproof.cli.prove.report import SYMBOLS, ProofReport, proof_document
+from raftproof.cli.prove_quorum.headline import deployment_headline, describe_limit, of_losses
 from raftproof.prove import Deployment, DeploymentResult, PlanResult, RuleResult, SmallestResult, TheoremResult
 from raftproof.prove.quorum.domains import Failure, Loss
 from raftproof.prove.quorum.etcdctl import etcdctl_commands
@@ -39,7 +40,19 @@ def wrapped(text: str, indent: int = 0, hang: int = 2) -> str:
 def outcome_lines(outcomes: Iterable[TheoremResult]) -> Iterator[str]:
     for outcome in outcomes:
         detail = f": {outcome.detail}" if outcome.detail else ""
-        yield wrapped(f"{SYMBOLS[outcome.verdict]} {outcome.name}{detail}", 2)
+        text = outcome.name + detail
+        if outcome.verdict == "refuted" and outcome.name.startswith("It survives"):
+            text = sentence(outcome.detail).removesuffix(".")
+        yield wrapped(f"{SYMBOLS[outcome.verdict]} {text}", 2)
+
+
+def add_input_notes(report: ProofReport, notes: Sequence[str]) -> ProofReport:
+    """Insert notes about the input files directly below the verdict, because the verdict depends on them."""
+    if not notes:
+        return report
+    verdict, _, details = report.text.partition("\n\n")
+    lines = [verdict, "", "About the input:", *(wrapped(f"- {note}", 2) for note in notes), "", details]
+    return ProofReport(report.verdict, report.document | {"input_notes": notes}, "\n".join(lines))
 
 
 def assumption_lines(assumptions: Iterable[str]) -> list[str]:
@@ -150,7 +163,7 @@ def fraction_text(number: Fraction) -> str:
     return f"{Decimal(number.numerator)}/{Decimal(number.denominator)}".removesuffix("/1")
 
 
-def deployment_report(result: DeploymentResult) -> ProofReport:
+def deployment_report(result: DeploymentResult, unchecked: Sequence[str] = ()) -> ProofReport:
     split = result.counterexample
     breaks_raft = split is not None and split.overlap.first == "election"
     shown = demonstration_of_deployment(result)
@@ -164,12 +177,16 @@ def deployment_report(result: DeploymentResult) -> ProofReport:
             loss._asdict() | {"survived": result.survives(loss), "smallest_failures": failures_document(failures)}
             for loss, failures in result.failures.items()
         ],
+        tolerated_failures=result.tolerated_failures,
         resilience=result.resilience,
         availability={name: {"exact": fraction_text(p), "about": float(p)} for name, p in result.availability.items()},
         assumptions=result.assumptions,
         demonstration=shown and shown.command,
     )
-    lines = [wrapped(deployment_headline(result), hang=0), *outcome_lines(result.outcomes), ""]
+    headline = wrapped(deployment_headline(result, unchecked), hang=0)
+    lines = [headline, *dict.fromkeys(outcome_lines(result.outcomes)), ""]
+    if limit := describe_limit(result):
+        lines += [wrapped(limit, hang=0), ""]
     lines += deployment_lines(result.deployment)
     if result.failures:
         lines += ["", *survival_lines(result)]
@@ -179,25 +196,6 @@ def deployment_report(result: DeploymentResult) -> ProofReport:
         if shown and voters != tuple(f"s{number}" for number in range(len(voters))):
             lines.append(wrapped(f"There, s0 to s{len(voters) - 1} are {', '.join(voters)}.", hang=0))
     return ProofReport(result.verdict, document, "\n".join(lines + assumption_lines(result.assumptions)))
-
-
-def deployment_headline(result: DeploymentResult) -> str:
-    if result.counterexample:
-        return f"REFUTED: {result.counterexample}."
-    if result.verdict == "inconclusive":
-        return "INCONCLUSIVE: these quorums are too complex for the search."
-    if result.verdict == "refuted":
-        broken = next(outcome for outcome in result.outcomes if outcome.verdict == "refuted")
-        return f"REFUTED: {broken.name.replace('It survives', 'it does not survive')}: {broken.detail}."
-    if result.verdict == "vacuous":
-        return "VACUOUS: the quorums overlap, but even all servers together lack one: it is safe, but useless."
-    survived = [loss for loss in result.failures if result.survives(loss)]
-    others = [loss for loss in result.failures if loss not in survived]
-    subject = f"while {down_text(result.deployment)}, it" if result.deployment.down else "it"
-    if not survived:
-        return f"PROVED: the quorums overlap. But {subject} does not survive the loss of {others[0]}."
-    but = f", but not {of_losses(others)}" if others else ""
-    return f"PROVED: the quorums overlap. {subject[0].upper()}{subject[1:]} survives {losses_text(survived)}{but}."
 
 
 def deployment_lines(deployment: Deployment) -> Iterator[str]:
@@ -222,9 +220,7 @@ def survival_lines(result: DeploymentResult) -> Iterator[str]:
     for loss, failures in result.failures.items():
         table.add_row(str(loss), *answers(list(failures.values())))
     if result.resilience.keys() == abilities.keys():
-        table.add_row(
-            "any servers, up to", *(str(most) if most >= 0 else "never" for most in result.resilience.values())
-        )
+        table.add_row("failures tolerated", *(str(most) if most > 0 else "none" for most in result.resilience.values()))
     if result.availability:
         table.add_row("random failures", *(percentage(result.availability[ability]) for ability in abilities))
     yield table_text(table)
@@ -331,6 +327,7 @@ def plans_document(result: PlanResult) -> dict[str, Any]:
 
 
 def plans_lines(result: PlanResult) -> Iterator[str]:
+    yield from risk_lines(result)
     later = [plan for plan in result.plans if plan.name in (JOINT, TEMPORARY)]
     for plan in result.plans[: len(result.plans) - len(later)]:
         yield from plan_lines(plan)
@@ -360,8 +357,12 @@ def plan_goal(result: PlanResult) -> str:
 
 def plan_claim(result: PlanResult) -> str:
     assert result.plan is not None
-    risk = "" if result.survive else f". It may not survive {'another' if result.start.down else 'a'} failure"
-    return f"the plan '{result.plan.name}' is safe, and {plan_goal(result)} at every step{risk}"
+    return f"the plan '{result.plan.name}' is safe, and {plan_goal(result)} at every step"
+
+
+def risk_lines(result: PlanResult) -> Iterator[str]:
+    if result.plan and not result.survive:
+        yield f"\nWarning: {'another' if result.start.down else 'a'} failure during this plan may stop the cluster."
 
 
 def plan_headline(result: PlanResult) -> str:
@@ -374,11 +375,6 @@ def plan_headline(result: PlanResult) -> str:
 
 def losses_text(losses: Sequence[Loss]) -> str:
     return f"the loss {of_losses(losses)}"
-
-
-def of_losses(losses: Sequence[Loss]) -> str:
-    """Each loss has its own "of", because a loss may contain an "and"."""
-    return listed([f"of {loss}" for loss in losses], "or")
 
 
 def plan_lines(plan: ChangePlan) -> Iterator[str]:
@@ -421,4 +417,6 @@ def smallest_headline(result: SmallestResult) -> str:
     if result.smallest is None:
         return f"REFUTED: no deployment in {zones} survives {goal}."
     servers = counted(result.smallest.servers or 0, "server")
+    if not any(loss.includes_domains for loss in result.survive):
+        return f"PROVED: the smallest deployment that survives {goal} has {servers}."
     return f"PROVED: in {zones}, the smallest deployment that survives {goal} has {servers}: {placed(result.smallest)}."

@@ -18,8 +18,14 @@ from raftproof.prove.quorum.systems import QuorumSystem, Weighted, all_of, any_o
 MAX_SERVERS = 100
 MAX_WEIGHT = 10**6
 
-NAME = r"[A-Za-z][A-Za-z0-9_.-]{0,62}"
-PATH = rf"{NAME}(?:/{NAME})*"
+DOMAIN = r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}"
+PATH = rf"{DOMAIN}(?:/{DOMAIN})*"
+
+NAME = r"(?:https?://)?[A-Za-z0-9\[:][A-Za-z0-9_.:\[\]-]{0,252}"
+"""The name of a server, which may be a host name, an address, a URL or a hexadecimal id."""
+
+MISTYPED_COUNT = r"[0-9]{1,7}(?:[.:x][0-9]{1,3}){0,2}|[0-9](?:-[0-9])+"
+"""Text such as 1000 or 2-2-1, which is much more likely to be meant as a number of servers than as a name."""
 
 Rule = QuorumRule | QuorumSystem
 """A formula or a function of n, the weight of all voters; or a system, perhaps as an expression."""
@@ -97,7 +103,7 @@ class Deployment:
             yield f"invalid deployment: expected 1 to {MAX_SERVERS} servers, got {len(self.servers)}"
         for name in (*self.zones, *self.servers):
             if not isinstance(name, str) or not re.fullmatch(PATH if name in self.zones else NAME, name) or name == "n":
-                yield f"invalid name {name!r}: expected a letter, then letters, digits and _.- but not just n"
+                yield f"invalid name {name!r}: expected an address, or letters, digits and _.- but not just n"
         for zone, servers in self.zones.items():
             if not servers or isinstance(servers, str):
                 yield f"invalid zone {zone}: expected a list of at least one server"
@@ -226,6 +232,11 @@ class Deployment:
         )
 
 
+def is_server_name(text: str) -> bool:
+    """Return whether a server may have this name. In rules, n is the number of voters."""
+    return text != "n" and bool(re.fullmatch(NAME, text))
+
+
 def names_servers(rule: Rule | None) -> bool:
     """Return whether a rule is for one deployment, and not for every size. Raises UsageError for invalid text."""
     return isinstance(rule, QuorumSystem) or (isinstance(rule, str) and is_expression(rule))
@@ -266,11 +277,12 @@ def zones_in(text: str, earlier: Zones) -> dict[str, Servers]:
     items = re.sub(r"\s*([=+,])\s*", r"\1", text.strip()).split(",")
     if len(items) > MAX_SERVERS:
         raise UsageError(f"invalid zones: expected at most {MAX_SERVERS}, got {len(items):,}")
-    names = new_names({*re.findall(NAME, text), *(server for servers in earlier.values() for server in servers)})
+    known = {server for servers in earlier.values() for server in servers}
+    names = new_names({*re.findall(NAME, text), *known})
     zones: dict[str, Servers] = {}
     for position, item in enumerate(items):
         found = re.fullmatch(rf"(?:({PATH})=)?(?:([0-9]{{1,3}})|({NAME}(?:\+{NAME})*))", item)
-        if not found:
+        if not found or any(re.fullmatch(MISTYPED_COUNT, name) for name in {*(found[3] or "").split("+")} - known):
             raise UsageError(f"invalid zone {item!r} in {text!r}: expected a list such as 2,2,1 or east=a+b,west=c")
         name, size, servers = found.groups()
         if servers and not name and "=" in text:

@@ -69,6 +69,11 @@ class Loss(NamedTuple):
         most: int = getattr(self, f"{level}s")
         return most
 
+    @property
+    def includes_domains(self) -> bool:
+        """Whether a whole rack, zone or region fails."""
+        return self != Loss(servers=self.servers)
+
     def after(self, level: Level) -> "Loss":
         """Return the rest of this loss, after one domain of a level has failed."""
         return self._replace(**{f"{level}s": self.of(level) - 1})
@@ -81,14 +86,15 @@ class Loss(NamedTuple):
 
 
 def read_loss(loss: Loss | str) -> Loss:
-    """Read a text such as "zone+server" or "2 racks". Raises UsageError."""
+    """Read a text such as "zone+server", "2 racks" or "2", which counts servers. Raises UsageError."""
     if isinstance(loss, Loss):
         return loss
-    items = [re.fullmatch(rf"\s*([0-9]{{0,3}})[ -]?({'|'.join(LEVELS)})s?\s*", item) for item in loss.split("+")]
+    terms = [f"{term.strip()} servers" if term.strip().isdigit() else term for term in loss.split("+")]
+    items = [re.fullmatch(rf"\s*([0-9]{{0,3}})[ -]?({'|'.join(LEVELS)})s?\s*", term) for term in terms]
     counts = {f"{item[2]}s": int(item[1] or 1) for item in items if item}
     if len(counts) != len(items):
         raise UsageError(
-            f"invalid loss {loss!r}: expected server, rack, zone or region, or a sum such as zone+2servers"
+            f"invalid loss {loss!r}: expected a number, server, rack, zone or region, or a sum such as zone+2servers"
         )
     return Loss(**counts)
 

@@ -61,6 +61,7 @@ class DeploymentResult:
         failures: For each loss and ability, the smallest failure that ends the ability.
         resilience: For each ability, the number of arbitrary servers that may fail; -1 if it is never there.
         availability: The exact probability of each ability, and under "serve" that of all quorums at once.
+        required: The losses that the deployment must survive.
     """
 
     deployment: Deployment
@@ -70,6 +71,13 @@ class DeploymentResult:
     failures: dict[Loss, Failures] = field(default_factory=dict)
     resilience: dict[Ability, int] = field(default_factory=dict)
     availability: dict[str, Fraction] = field(default_factory=dict)
+    required: tuple[Loss, ...] = ()
+
+    @property
+    def tolerated_failures(self) -> int | None:
+        """How many more servers may fail without ending any ability; -1 if one has ended, None if it is unknown."""
+        is_complete = self.resilience.keys() == fatal_sets(self.deployment).keys()
+        return min(self.resilience.values()) if is_complete else None
 
     def survives(self, loss: Loss | str) -> bool:
         """Return whether all abilities survive a loss: a usual or a required one. Raises KeyError for another."""
@@ -132,7 +140,7 @@ def check_deployment(
     risks = (
         None if server_failure is None and zone_failure is None else risks_of(deployment, server_failure, zone_failure)
     )
-    result = DeploymentResult(deployment)
+    result = DeploymentResult(deployment, required=tuple(required))
     search = QuorumSearch()
     splits = []
     try:
@@ -238,13 +246,20 @@ def inability(failures: Failures) -> tuple[str, Failure] | None:
     smallest = min(filter(None, failures.values()), key=lambda failure: failure.size, default=None)
     if smallest is None:
         return None
-    ended = [ability for ability, failure in failures.items() if failure == smallest]
+    when = f"without {listed((*smallest.zones, *smallest.servers))}, " if smallest.lost else ""
+    return when + describe_effects(failures, smallest), smallest
+
+
+def describe_effects(failures: Failures, cause: Failure) -> str:
+    """Return a clause such as "it has no quorum" about the abilities that one of the failures ends."""
+    ended = [ability for ability, failure in failures.items() if failure == cause]
     verbs = [ability for ability in ended if ability != "durability"]
     effects = [f"cannot {listed(verbs, 'or')}"] if verbs else []
+    if {*verbs} == failures.keys() - {"durability"}:
+        effects = ["has no quorum"]
     if "durability" in ended:
         effects.append("may lose data")
-    when = f"without {listed((*smallest.zones, *smallest.servers))}, " if smallest.lost else ""
-    return f"{when}it {', and '.join(effects)}", smallest
+    return f"it {', and '.join(effects)}"
 
 
 def check_survival(
@@ -257,6 +272,9 @@ def check_survival(
     seconds = time.perf_counter() - started
     meaning = "The other servers have every kind of quorum, and every acknowledged write."
     detail, failure = inability(failures) or ("", None)
+    if failure and deployment.down:
+        causes = listed((*deployment.down, *failure.zones, *failure.servers))
+        detail = f"without {causes}, {describe_effects(failures, failure)}"
     return TheoremResult(name, meaning, "", "refuted" if failure else "proved", seconds, detail), failures
 
 

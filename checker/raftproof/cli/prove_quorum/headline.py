@@ -1,0 +1,96 @@
+"""The verdict on one deployment: how many failures the servers tolerate, and the size of a quorum.
+
+A verdict that starts with PROVED contains only guarantees. The report lists the limits separately.
+"""
+
+from collections.abc import Sequence
+
+from raftproof.prove import Deployment, DeploymentResult
+from raftproof.prove.quorum.domains import Loss
+from raftproof.prove.quorum.etcdctl import is_like_etcd
+from raftproof.prove.quorum.survival import down_text
+from raftproof.wording import counted, listed, sentence
+
+
+def deployment_headline(result: DeploymentResult, unchecked: Sequence[str] = ()) -> str:
+    """Return the verdict. `unchecked` lists the voters that the user's health check has left out."""
+    if result.counterexample:
+        return f"REFUTED: {result.counterexample}."
+    if result.verdict == "inconclusive":
+        return "INCONCLUSIVE: these quorums are too complex for the search."
+    if result.verdict == "vacuous":
+        return "VACUOUS: the quorums overlap, but even all servers together lack one: it is safe, but useless."
+    if result.verdict == "refuted":
+        return f"REFUTED: {describe_refutation(result)}"
+    condition = f"if {listed(unchecked)} {'is' if len(unchecked) == 1 else 'are'} running, " if unchecked else ""
+    if not result.tolerated_failures:
+        claim = f"the quorums overlap, and the running servers form a quorum{describe_quorum(result.deployment)}"
+        return f"PROVED: {condition}{claim}."
+    survived = [loss for loss in result.failures if loss.includes_domains and result.survives(loss)]
+    domains = f" The cluster survives the loss {of_losses(survived)}." if survived else ""
+    return f"PROVED: {condition}{describe_tolerance(result)}.{domains}"
+
+
+def describe_refutation(result: DeploymentResult) -> str:
+    deployment = result.deployment
+    tolerated = result.tolerated_failures
+    if tolerated is None or tolerated < 0:
+        broken = next(outcome for outcome in result.outcomes if outcome.verdict == "refuted")
+        return f"{broken.detail}{describe_quorum(deployment)}."
+    loss = next(loss for loss in result.required if not result.survives(loss))
+    if loss.includes_domains:
+        return f"the cluster does not survive the loss of {loss}. {sentence(describe_tolerance(result))}"
+    text = f"{describe_tolerance(result, loss.servers)}."
+    if has_failed_voters(deployment):
+        return f"{text} The cluster still has a quorum."
+    if is_like_etcd(deployment):
+        return f"{text} Tolerating {counted(loss.servers, 'failure')} takes {2 * loss.servers + 1} voters."
+    return f"{text} The quorums do overlap."
+
+
+def has_failed_voters(deployment: Deployment) -> bool:
+    return any(server in deployment.down for server in deployment.voters)
+
+
+def describe_tolerance(result: DeploymentResult, required: int = 0) -> str:
+    """Return a clause such as "6 servers tolerate 2 failures, the same as 5; a quorum is 4"."""
+    deployment = result.deployment
+    tolerated = result.tolerated_failures
+    voters = len(deployment.voters)
+    is_degraded = has_failed_voters(deployment)
+    noun = "more failure" if is_degraded else "failure"
+    subject = counted(voters, "voter" if deployment.learners else "server")
+    text = f"{subject} tolerate{'s' if voters == 1 else ''} {counted(tolerated, noun) if tolerated else f'no {noun}s'}"
+    if required and tolerated:
+        text += f", not {required}"
+    elif voters % 2 == 0 and is_like_etcd(deployment) and not is_degraded:
+        text += f", the same as {voters - 1}"
+    if is_degraded:
+        text = f"while {down_text(deployment)}, {text}"
+    return text + describe_quorum(deployment)
+
+
+def describe_quorum(deployment: Deployment) -> str:
+    """Return a clause such as "; a quorum is 4", or nothing if a number cannot describe the quorums."""
+    systems = deployment.quorums
+    weights = {server: weight for server in deployment.voters if (weight := deployment.weights.get(server, 1))}
+    if any(system.weights != weights for system in systems.values()):
+        return ""
+    unit = "" if weights == dict.fromkeys(deployment.voters, 1) else f" of {sum(weights.values())} votes"
+    sizes = {system.threshold for system in systems.values()}
+    if len(sizes) == 1:
+        return f"; a quorum is {sizes.pop()}{unit}"
+    return f"; a quorum is {listed([f'{system.threshold}{unit} for {kind}s' for kind, system in systems.items()])}"
+
+
+def describe_limit(result: DeploymentResult) -> str:
+    """Return a sentence about the first loss that was not required and is not survived, if the verdict is PROVED."""
+    for loss in result.failures:
+        if result.verdict == "proved" and not result.survives(loss):
+            return f"The cluster does not survive the loss of {loss}. Use --survive to require that."
+    return ""
+
+
+def of_losses(losses: Sequence[Loss]) -> str:
+    """List losses with an "of" before each, because a loss may contain an "and"."""
+    return listed([f"of {loss}" for loss in losses], "or")

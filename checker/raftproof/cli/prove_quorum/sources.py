@@ -1,0 +1,119 @@
+"""The options --servers, --zones and --down, whose values are names, numbers or files."""
+
+import os
+import re
+import sys
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from raftproof.cli.prove_quorum.documents import EXPECTED, ClusterDocuments
+from raftproof.cli.prove_quorum.inventory import Inventory
+from raftproof.errors import UsageError
+from raftproof.files import MAX_FILE_BYTES, read_file
+from raftproof.prove.quorum.deployments import read_zones, zones_in
+from raftproof.prove.quorum.domains import Zones
+from raftproof.wording import printable
+
+ONE_ZONE = "all"
+"""The zone in which the servers are kept while the options are read, if the deployment has no zones."""
+
+FILE_NAME = re.compile(r"-|[./~].*|.*\.(?:(?:nd)?json\w?|jsn|ya?ml|txt|log|out|csv|gz|bak)", re.IGNORECASE)
+
+
+def names_in(text: str) -> list[str]:
+    return [name.strip() for name in re.split("[,+]", text)]
+
+
+def in_one_zone(option: str, text: str, earlier: Zones) -> Zones:
+    try:
+        return read_zones(f"{ONE_ZONE}={'+'.join(names_in(text))}", earlier)
+    except UsageError:
+        raise UsageError(f"invalid {option} {text!r}: expected a number of servers, or names such as a,b,c") from None
+
+
+def is_file_name(option: str, text: str) -> bool:
+    """Return whether a value names a file. The file need not exist, so that a typo does not become a server."""
+    if FILE_NAME.fullmatch(text) or (os.path.isfile(text) and not text.isdigit()):
+        return True
+    return option != "down" and "/" in text and not re.search("=|://", text)  # --down accepts zones such as eu/a
+
+
+def read_documents(files: Sequence[str]) -> ClusterDocuments:
+    documents = ClusterDocuments()
+    for file in dict.fromkeys(files):
+        if file != "-":
+            documents.read(read_file(Path(file)), file)
+        elif sys.stdin is None or sys.stdin.isatty():
+            raise UsageError(f"nothing is piped to standard input: {EXPECTED}")
+        elif len(content := sys.stdin.buffer.read(MAX_FILE_BYTES + 1)) > MAX_FILE_BYTES:
+            raise UsageError(f"cannot read standard input: it has more than {MAX_FILE_BYTES:,} bytes")
+        else:
+            documents.read(content, "standard input")
+    return documents
+
+
+def read_sources(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Read the files that the options name, and parse the placement of the servers.
+
+    Returns:
+        The options, in which either "servers" or "zones" is now a `Zones`. The learners and failed servers of the
+        files are added to "learner" and "down". Files also add "members", "notes" and "unchecked".
+
+    Raises:
+        UsageError: A value or a file is invalid.
+    """
+    files: list[str] = []
+    typed: dict[str, list[str]] = {"servers": [], "zones": [], "down": []}
+    for option, items in typed.items():
+        for text in options.get(option, ()):
+            for item in [text] if os.path.isfile(text) else text.split(","):
+                (files if is_file_name(option, item) else items).append(item)
+    if is_file_name("to", options.get("to", "")):
+        raise UsageError(f"invalid --to {options['to']!r}: expected numbers or names of servers, not a file")
+    if typed["servers"] and typed["zones"]:
+        raise UsageError("--servers cannot be combined with --zones, which has the servers of each zone")
+    parsed = {name: value for name, value in options.items() if name not in typed}
+    parsed["down"] = [name for text in typed["down"] for name in names_in(text)]
+    if typed["servers"]:
+        parsed["servers"] = in_one_zone("--servers", ",".join(typed["servers"]), {})
+    if typed["zones"]:
+        parsed["zones"] = zones_in(",".join(typed["zones"]), {})
+    if files:
+        add_inventory(parsed, read_documents(files))
+    return parsed
+
+
+def add_inventory(options: dict[str, Any], documents: ClusterDocuments) -> None:
+    """Update the options with what the documents say about the cluster."""
+    names = options.pop("servers", {}).get(ONE_ZONE, ())
+    given_zones = options.pop("zones", {})
+    if names and documents.members:
+        raise UsageError("invalid --servers: expected either a member list or names, not both")
+    if not (names or documents.nodes):
+        names = [name for servers in given_zones.values() for name in servers]
+    inventory = Inventory(documents, names)
+    servers = inventory.servers
+    zones = inventory.place_servers(given_zones)
+    if len(zones) > 1 and options.get("to", "").isdigit():
+        example = ",".join(f"{zone}={len(members)}" for zone, members in zones.items())
+        raise UsageError(f"invalid --to {options['to']}: expected the servers of each zone, such as {example}")
+    options["zones" if zones else "servers"] = zones or {ONE_ZONE: [server.name for server in servers]}
+
+    def resolve(name: str) -> str:
+        is_domain = any(f"{zone}/".startswith(f"{name}/") for zone in zones)
+        return name if is_domain or not (server := inventory.find(name)) else server.name
+
+    for option in options.keys() & {"down", "learner", "witness", "replace", "promote"}:
+        options[option] = list(map(resolve, options[option]))
+    if "to" in options:
+        options["to"] = re.sub(
+            r"[^\s,+=]+", lambda word: word[0] if word[0].isdigit() else resolve(word[0]), options["to"]
+        )
+    learners = [server.name for server in servers if server.is_learner]
+    options["learner"] = list(dict.fromkeys([*options.get("learner", ()), *learners]))
+    options["down"] += [server.name for server in servers if server.failure]
+    options["members"] = {server.name: server.member for server in servers if server.member}
+    options["notes"] = list(map(printable, inventory.notes()))
+    options["unchecked"] = [name for name in inventory.unchecked if name not in options["down"]]
+    options["no_joint"] = True  # these files describe etcd, whose API changes one member at a time
