@@ -192,7 +192,7 @@ def library_properties(bounds: Bounds) -> list[Property]:
     """Return the properties of the whole cluster, and the witnesses that every correct library can reach."""
     names = [*(each.name for each in OF_THE_CLUSTER), *SHARED_WITNESSES]
     shared = {checked.name: checked for checked in raft_properties(bounds) if checked.name in names}
-    durability = acknowledged_writes_are_never_lost(bounds, old_voters_suffice=True)
+    durability = acknowledged_writes_are_never_lost(bounds)
     shared[durability.name] = durability
     return [*map(of_library, shared.values()), *witnesses(bounds)]
 

@@ -91,18 +91,16 @@ def applied_entries_are_a_common_prefix(a: core.Entries, b: core.Entries) -> boo
     return a[:shorter] == b[:shorter]
 
 
-def acknowledged_writes_are_never_lost(
-    bounds: Bounds, quorums: FlexibleQuorums | None = None, *, old_voters_suffice: bool = False
-) -> Property:
+def acknowledged_writes_are_never_lost(bounds: Bounds, quorums: FlexibleQuorums | None = None) -> Property:
     """Return the property that an applied entry is never lost, for a cluster within these bounds.
 
-    With `old_voters_suffice`, the old voters alone may store an entry during joint consensus. That is safe because each
+    The old voters alone may store an entry during joint consensus. That is safe because each
     election needs their majority, and it happens in libraries that use a configuration only once it is applied.
     """
 
     def are_kept(disks: tuple[core.Entries, ...], committed: core.Entries) -> bool:
         members = members_in(committed, bounds)
-        if old_voters_suffice and members.outgoing and are_kept_by(members.outgoing, disks, committed):
+        if members.outgoing and are_kept_by(members.outgoing, disks, committed):
             return True
         return are_kept_by(members.voters, disks, committed)
 
