@@ -74,13 +74,16 @@ func (a *adapter) respond(responses []raftMessage) {
 	}
 }
 
-func (a *adapter) Store(write any) {
-	m := write.(*pb.Message)
+func (a *adapter) Store(write any) { a.disk.write(contentsOf(write.(*pb.Message))) }
+
+// contentsOf returns what a MsgStorageAppend asks to be written.
+func contentsOf(m *pb.Message) raft.Ready {
 	ready := raft.Ready{Entries: m.Entries, HardState: wrap(pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit})}
 	if m.Snapshot != nil {
 		ready.Snapshot = fromPointer(m.Snapshot)
 	}
-	a.disk.write(ready)
+	ready.MustSync = len(m.Responses) > 0
+	return ready
 }
 
 func (a *adapter) Written(write any) {

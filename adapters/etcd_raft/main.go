@@ -37,7 +37,7 @@ func record(arguments []string) {
 	seed := flags.Int64("seed", 1, "of the generator that makes every choice")
 	servers := flags.Int("servers", 3, "in the first configuration")
 	steps := flags.Int("steps", 500, "of the simulation; each is some lines, or none")
-	with := flags.String("with", features, "what may happen, separated by commas")
+	with := flags.String("with", features, "what may happen, separated by commas; also "+uses)
 	lie := flags.String("fault", "", "something wrong that is to be found")
 	must(flags.Parse(arguments))
 	raft.SetLogger(silent())
@@ -51,6 +51,10 @@ func record(arguments []string) {
 				fmt.Fprintln(os.Stderr, "the library gave up:", found)
 			}
 		}()
+	}
+	if setOf(*with)["node"] {
+		recordNodes(*servers, uint64(*steps/10), out)
+		return
 	}
 	newSimulation(*seed, *servers, setOf(*with), fault, out).run(*steps)
 }
@@ -86,8 +90,8 @@ func serve(arguments []string) {
 func setOf(list string) map[string]bool {
 	set := map[string]bool{}
 	for _, name := range strings.Split(list, ",") {
-		if name != "" && !strings.Contains(","+features+",", ","+name+",") {
-			fail("unknown feature " + name + ": there are " + features)
+		if name != "" && !strings.Contains(","+features+","+uses+",", ","+name+",") {
+			fail("unknown feature " + name + ": there are " + features + "," + uses)
 		}
 		set[name] = true
 	}

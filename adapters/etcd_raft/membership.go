@@ -9,12 +9,18 @@ const mostServers = 7
 // of a joint configuration. Only leaders are asked, since they know on which configuration the change will be made.
 func (s *simulation) changeMembership() bool {
 	leader := s.any((*server).isLeader)
-	if leader == nil {
+	if leader == nil || s.with["no-validation"] && leader.hasUnappliedChange() {
 		return false
+	}
+	if leader.catchUp(); !leader.isLeader() {
+		return true
 	}
 	current := leader.node.Status().Config
 	if len(current.Voters[1]) > 0 {
 		return leader.node.ProposeConfChange(&pb.ConfChangeV2{}) == nil && s.afterwards(leader)
+	}
+	if s.with["update-node"] && s.random.Intn(3) == 0 {
+		return s.proposeChange(leader, s.wrapped([]singleChange{newSingleChange(pb.ConfChangeUpdateNode, leader.id)}))
 	}
 	members := map[uint64]pb.ConfChangeType{}
 	for id := range current.Voters[0] {
@@ -31,7 +37,7 @@ func (s *simulation) changeMembership() bool {
 	if len(changes) == 0 {
 		return false
 	}
-	return leader.node.ProposeConfChange(s.wrapped(changes)) == nil && s.afterwards(leader)
+	return s.proposeChange(leader, s.wrapped(changes))
 }
 
 // wrapped returns the changes as the library wants them, in one of the ways that there are.
@@ -61,7 +67,7 @@ func (s *simulation) changesOf(members map[uint64]pb.ConfChangeType, count int) 
 		}
 		kind := kinds[s.random.Intn(len(kinds))]
 		if id > uint64(len(s.servers)) {
-			s.join()
+			s.join(s.joinersDisk())
 		}
 		s.servers[id-1].hasLeft = false
 		changes = append(changes, newSingleChange(kind, id))

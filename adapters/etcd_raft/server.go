@@ -22,6 +22,9 @@ type server struct {
 	applied       uint64
 	configuration confState // after the entry at applied
 
+	with              map[string]bool // in a simulation: see uses
+	toAppend, toApply []raftMessage   // in a simulation: the queues of the storage threads
+
 	wasMember bool // since it was started
 	hasLeft   bool // it was removed, and is not to be started again unless it is added again
 }
@@ -40,7 +43,7 @@ func (s *server) start() {
 
 // crash loses everything that is not on disk.
 func (s *server) crash() {
-	s.node, s.ready = nil, nil
+	s.node, s.ready, s.toAppend, s.toApply = nil, nil, nil, nil
 	if s.previous != nil {
 		s.disk, s.previous = s.previous, nil
 	}
@@ -53,6 +56,8 @@ func (s *server) restart() {
 }
 
 func (s *server) isUp() bool { return s.node != nil }
+
+func (s *server) hasReady() bool { return s.isUp() && (s.ready != nil || s.node.HasReady()) }
 
 func (s *server) isLeader() bool {
 	return s.isUp() && s.node.BasicStatus().RaftState == raft.StateLeader
@@ -72,8 +77,17 @@ func (s *server) take() bool {
 func (s *server) finish() []raftMessage {
 	ready := *s.ready
 	s.ready = nil
+	if s.with["async-writes"] {
+		return s.enqueue(ready)
+	}
+	s.applyQueued()
 	s.persist(ready)
-	s.apply(ready.CommittedEntries)
+	// In joint consensus, an early Advance would make the leader propose the automatic leave twice.
+	if s.with["early-advance"] && len(s.configuration.VotersOutgoing) == 0 {
+		s.toApply = []raftMessage{wrap(pb.Message{Entries: ready.CommittedEntries})}
+	} else {
+		s.apply(ready.CommittedEntries)
+	}
 	s.node.Advance(ready)
 	return ready.Messages
 }
@@ -81,6 +95,13 @@ func (s *server) finish() []raftMessage {
 func (s *server) persist(ready raft.Ready) {
 	if s.fault == unsyncedWrite && ready.MustSync {
 		s.previous = s.disk.withEntries(s.disk.entries())
+	}
+	if s.with["lazy-sync"] {
+		if ready.MustSync || !raft.IsEmptySnap(ready.Snapshot) {
+			s.previous = nil
+		} else if s.previous == nil {
+			s.previous = s.disk.withEntries(s.disk.entries())
+		}
 	}
 	s.disk.write(ready)
 	if !raft.IsEmptySnap(ready.Snapshot) {
@@ -93,8 +114,13 @@ func (s *server) apply(entries []raftEntry) {
 	for _, entry := range entries {
 		s.applied = get(entry.Index)
 		if change, ok := membershipChange(entry); ok {
-			s.configuration = fromPointer(s.node.ApplyConfChange(change))
+			if change = s.decide(entry, change); change != nil {
+				s.configuration = fromPointer(s.node.ApplyConfChange(change))
+			}
 		}
+	}
+	if s.with["applied"] {
+		s.disk.applied, s.disk.configuration = s.applied, s.configuration
 	}
 }
 

@@ -22,6 +22,8 @@ type simulation struct {
 	config  raft.Config
 	fault   fault
 	out     *bufio.Writer
+
+	firstVoters []uint64 // if neither entries nor a snapshot name them
 }
 
 // An action is something that may happen next. do tells whether it was possible.
@@ -47,6 +49,11 @@ func (s *simulation) actions() []action {
 		{"transfer", 1, s.transferLeadership},
 		{"reads", 1, s.read},
 		{"check-quorum", 2, s.forgetLeader},
+		{"async-writes", 40, s.runAppendThread},
+		{"async-writes", 10, s.runApplyThread},
+		{"early-advance", 10, s.runApplyThread},
+		{"torn-writes", 2, s.crashWhileWriting},
+		{"parallel-writes", 2, s.crashWhileWriting},
 	}
 }
 
@@ -63,12 +70,13 @@ func newSimulation(seed int64, size int, with map[string]bool, fault fault, out 
 		StepDownOnRemoval:        random.Intn(2) == 0,
 		MaxSizePerMsg:            []uint64{0, 64, 1 << 40}[random.Intn(3)],
 	}
+	s.configure()
 	var peers []raft.Peer
 	for id := 1; id <= size; id++ {
 		peers = append(peers, raft.Peer{ID: uint64(id)})
 	}
 	for range peers {
-		must(s.join().node.Bootstrap(peers))
+		s.startMember(peers)
 	}
 	for _, server := range s.servers {
 		s.send(server, server.settle())
@@ -76,10 +84,10 @@ func newSimulation(seed int64, size int, with map[string]bool, fault fault, out 
 	return s
 }
 
-// join starts one more server, with an empty disk.
-func (s *simulation) join() *server {
+// join starts one more server.
+func (s *simulation) join(storage *disk) *server {
 	server := &server{
-		id: uint64(len(s.servers) + 1), config: s.config, fault: s.fault, disk: newDisk(nil),
+		id: uint64(len(s.servers) + 1), config: s.config, fault: s.fault, disk: storage, with: s.with,
 	}
 	server.tracer = &tracer{server, s.out}
 	s.servers = append(s.servers, server)
@@ -162,7 +170,7 @@ func (s *simulation) afterwards(server *server) bool {
 
 // work does one half of a server's work: what is taken may be lost in a crash before it is on disk.
 func (s *simulation) work() bool {
-	server := s.any(func(x *server) bool { return x.isUp() && (x.ready != nil || x.node.HasReady()) })
+	server := s.any((*server).hasReady)
 	if server == nil {
 		return false
 	}
@@ -214,6 +222,17 @@ func (s *simulation) deliver() bool {
 		// What was committed before has to be applied first: the library would put an old membership change
 		// on top of the configuration that comes with the snapshot.
 		s.transmit(receiver.finish())
+	}
+	if get(message.Type) == pb.MsgSnap {
+		receiver.applyQueued()
+		if s.with["newer-snapshots"] {
+			refreshed := toPointer(message)
+			s.refreshSnapshot(refreshed)
+			message = fromPointer(refreshed)
+		}
+	}
+	if get(message.Type) == pb.MsgTimeoutNow {
+		receiver.catchUp()
 	}
 	s.transmit(s.fault.beforeReceiving(receiver, message))
 	_ = receiver.node.Step(message) // A server may refuse, for example the answer of one that is no member.
@@ -278,6 +297,7 @@ func (s *simulation) elect() bool {
 	if server == nil {
 		return false
 	}
+	server.catchUp()
 	must(server.node.Campaign())
 	return s.afterwards(server)
 }
@@ -329,6 +349,17 @@ func (s *simulation) crash() bool {
 	return true
 }
 
+// crashWhileWriting stops a server in the middle of writing entries.
+func (s *simulation) crashWhileWriting() bool {
+	server := s.any(func(x *server) bool { return x.ready != nil && len(x.ready.Entries) > 0 })
+	if server == nil {
+		return false
+	}
+	s.interruptWrite(server)
+	server.crash()
+	return true
+}
+
 func (s *simulation) restart() bool {
 	server := s.any(func(x *server) bool { return !x.isUp() && !x.hasLeft })
 	if server == nil {
@@ -347,5 +378,6 @@ func (s *simulation) compact() bool {
 	first, _ := server.disk.FirstIndex()
 	upTo := first + uint64(s.random.Int63n(int64(server.applied-first+1)))
 	server.compact(upTo, fmt.Appendf(nil, "state at %d", server.applied))
+	server.disk.isPreparingSnapshot = s.with["slow-snapshots"]
 	return true
 }
