@@ -40,7 +40,7 @@ class FileKind(Enum):
         "use raftproof judge threads FOLDER --replay {file}, or judge lab for a lab solution",
     )
     TRACE = ("raftproof/trace/1", "a server trace", "use raftproof judge trace")
-    ETCD_TRACE = ("", "an etcd trace", "use raftproof judge trace --format etcd")
+    ETCD_TRACE = ("", "an etcd trace", "use raftproof judge trace")
     HISTORY = ("raftproof/history/1", "a client history", "use raftproof judge history")
     CERTIFICATE = ("raftproof-certificate/1", "a proof certificate", "use raftproof prove raft --certificate {file}")
 
@@ -61,6 +61,7 @@ class FileSignature(msgspec.Struct):
     schema: Any = None
     kind: Any = None
     tag: Any = None
+    event: Any = None
     process: Any = None
     meta: dict[str, Any] = msgspec.field(default_factory=dict, name="#meta")
 
@@ -73,7 +74,7 @@ class FileSignature(msgspec.Struct):
         """The kind regardless of the format's version, so that its reader can report an unsupported version."""
         if self.process is not None:  # a history's header is optional, and its events may contain any other field
             return FileKind.HISTORY
-        if self.tag == "trace":
+        if self.tag == "trace" or (isinstance(self.event, dict) and "nid" in self.event):
             return FileKind.ETCD_TRACE
         family = without_version(self.declared_format)
         if family == without_version(FileKind.REPORT.format):

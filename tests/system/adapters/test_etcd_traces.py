@@ -5,11 +5,11 @@ import re
 import subprocess
 from collections import Counter
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from raftproof.oracle.trace.api import judge_trace
+from tests.checker.oracle.trace.etcd_events import parse_events
 from tests.conftest import ROOT
 from tests.system.adapters.support import (
     ETCD_FAULTS,
@@ -35,10 +35,6 @@ def recorded(program: Path, *arguments: str) -> bytes:
 
 def recording(program: Path, seed: int, features: str, *more: str) -> bytes:
     return recorded(program, "record", "-seed", str(seed), "-steps", "400", "-with", features, *more)
-
-
-def events(trace: bytes) -> list[dict[str, Any]]:
-    return [json.loads(line)["event"] for line in trace.splitlines()]
 
 
 def written(trace: bytes, directory: Path) -> Path:
@@ -77,7 +73,7 @@ def what_happened(trace: bytes) -> set[str]:
     """Name what is in a trace."""
     found = set()
     started = set()
-    for event in events(trace):
+    for event in parse_events(trace):
         found |= {event["name"], event["role"], event.get("msg", {}).get("type", "")}
         found |= {change["action"] for change in event.get("prop", {}).get("cc", {}).get("changes", ())}
         if event["conf"][1]:
@@ -116,7 +112,7 @@ def test_traces_of_the_library_are_accepted(etcd_raft: Path, tmp_path: Path, fea
     trace = recording(etcd_raft, seed, FEATURES[features], "-servers", str(3 + 2 * (seed % 2)))
     judgement = judge_trace(written(trace, tmp_path), format="etcd")
     assert judgement.is_accepted, str(judgement)
-    assert judgement.checked == len(events(trace))
+    assert judgement.checked == len(parse_events(trace))
 
 
 def test_a_joint_change_of_learners_only_is_accepted(etcd_raft: Path, tmp_path: Path) -> None:

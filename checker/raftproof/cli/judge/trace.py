@@ -16,14 +16,14 @@ from raftproof.oracle.trace.guards import allowed_guards
 
 FILE = typer.Argument(metavar="FILE", help='The trace, plain or gzipped; "-" reads stdin.')
 FORMAT = JUDGING.option(
-    "FORMAT", "raftproof (see `raftproof docs reference/traces`), or etcd (the traces of etcd's raft)."
+    "FORMAT", "raftproof (see `raftproof docs reference/traces`), or etcd (etcd's raft). Default: detected."
 )
 STRICT = JUDGING.flag("Reject the first deviation that --allow does not name.", "--strict")
 
 
 def trace(
     file: Annotated[str, FILE],
-    format: Annotated[str, FORMAT] = "raftproof",
+    format: Annotated[str | None, FORMAT] = None,
     network: NetworkOption = None,
     allow: AllowOption = None,
     strict: Annotated[bool, STRICT] = False,
@@ -47,12 +47,12 @@ def trace(
 
     Examples:
       raftproof judge trace cluster.jsonl
-      raftproof judge trace etcd.ndjson --format etcd --network unordered
-      raftproof judge trace huge.ndjson.gz --format etcd
+      raftproof judge trace etcd.ndjson --network unordered
+      raftproof judge trace huge.ndjson.gz
     """
     require_writable(json)
     allowed = allowed_guards(allow or ())
-    trace_format = o.one_of("format", format, FORMATS)
+    trace_format = o.one_of("format", format, FORMATS) if format is not None else None
     chosen_network = parse_network(network) if network else None
     with counter_on_stderr("judge trace", "events") as progress:
         judgement = judge_trace(file, trace_format, chosen_network, progress, allow=allowed, strict=strict)

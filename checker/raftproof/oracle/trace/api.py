@@ -10,7 +10,7 @@ from raftproof.lines import open_lines
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.trace.etcd.validator import EtcdTraceValidator
-from raftproof.oracle.trace.formats import FORMATS, FormatName
+from raftproof.oracle.trace.formats import FORMATS, FormatName, detect_format
 from raftproof.oracle.trace.network import network_named
 from raftproof.oracle.trace.validator import TraceValidator, read_header
 from raftproof.saved_files import FileKind, explain_wrong_kind
@@ -23,7 +23,7 @@ Validator = TraceValidator | EtcdTraceValidator
 
 def judge_trace(
     file: str | Path,
-    format: FormatName = "raftproof",
+    format: FormatName | None = None,
     network: Network | str | None = None,
     progress: Callable[[int, float], None] | None = None,
     *,
@@ -37,7 +37,8 @@ def judge_trace(
 
     Args:
         file: The trace, one JSON value a line, perhaps compressed with gzip; "-" for stdin.
-        format: "raftproof" for our own format, "etcd" for the traces of etcd's raft library.
+        format: "raftproof" for our own format, "etcd" for the traces of etcd's raft library. By default, the first
+            line decides.
         network: The faults that messages may have. By default, the network that the trace names, or "duplicating".
         progress: Called regularly with the number of judged events and the seconds.
         allow: The guards that may be false. The name of an action stands for its harmless guards.
@@ -70,17 +71,17 @@ def judge_trace(
         >>> judgement.verdict, judgement.violation.rule
         ('reject', 'Terms Never Go Back')
     """
-    if format not in FORMATS:
+    if format is not None and format not in FORMATS:
         raise unknown_name("format", format, FORMATS)
-    if format == "etcd" and allow:
-        raise UsageError("the format etcd does not support --allow")
     network = network_named(network)
     started = time.monotonic()
     violation = None
     why = ""
     with explain_wrong_kind(file, FileKind.TRACE), open_lines(str(file)) as lines:
         validator: Validator
-        if format == "etcd":
+        if (format or detect_format(lines)) == "etcd":
+            if allow:
+                raise UsageError("the format etcd does not support --allow")
             validator = EtcdTraceValidator(network or Network.DUPLICATING)
         else:
             validator = TraceValidator(read_header(lines), network, allow=allow, strict=strict)
@@ -108,4 +109,5 @@ def judge_trace(
         details=validator.details,
         seconds=time.monotonic() - started,
         deviations=tuple(validator.deviations.values()),
+        gaps=() if violation or why else validator.gaps,
     )

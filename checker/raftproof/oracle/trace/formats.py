@@ -1,9 +1,10 @@
-"""The formats of traces, and a hint for a file that is read in the wrong one."""
+"""The formats of traces, their detection, and a hint for a file that is read in the wrong one."""
 
 import re
 from typing import Literal, get_args
 
 from raftproof.lines import Lines
+from raftproof.saved_files import FileKind, parse_signature
 
 FormatName = Literal["raftproof", "etcd"]
 
@@ -17,6 +18,13 @@ HISTORY_SIGNS = re.compile(
     """,
     re.VERBOSE,
 )
+
+
+def detect_format(lines: Lines) -> FormatName:
+    """Return the format that the first line shows, and leave that line to be read. Raises FormatError without one."""
+    if not (first := lines.peek()):
+        raise lines.error("the trace has no steps", 0)
+    return "etcd" if parse_signature(first).file_kind is FileKind.ETCD_TRACE else "raftproof"
 
 
 def require_no_history(lines: Lines, text: str) -> None:

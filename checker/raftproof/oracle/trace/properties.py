@@ -8,7 +8,7 @@ may undo it.
 """
 
 from collections import OrderedDict
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 import msgspec
@@ -96,6 +96,20 @@ class SafetyProperties:
         self._data = OrderedDict[EntryId, str]()
         self._highest_forgotten = 0
         """The highest index whose data was dropped from `_data`."""
+
+    @property
+    def committed(self) -> SpecLog:
+        return self._committed
+
+    def find_gaps(self, silent_servers: Collection[str], initial_entries: int = 0) -> Iterator[str]:
+        """Yield the reasons why the properties may hold only because the trace shows too little."""
+        if not self._leaders:
+            yield "no leader was elected"
+        elif self._committed.last <= initial_entries:
+            yield "no leader committed an entry"
+        if silent_servers:
+            servers = "servers" if len(silent_servers) > 1 else "server"
+            yield f"nothing was recorded for {servers} {', '.join(sorted(silent_servers))}"
 
     def state_of(self, server: str) -> SafetyMonitorState:
         acknowledged = self._acknowledged.get(server, NOTHING_ACKNOWLEDGED)

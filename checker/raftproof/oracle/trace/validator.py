@@ -99,6 +99,10 @@ class TraceValidator(SafetyValidator):
         return TraceDetails(len(self._servers), actions, self.queue_steps[True], self.queue_steps[False])
 
     @property
+    def gaps(self) -> tuple[str, ...]:
+        return tuple(self._properties.find_gaps(set(self._actions.servers) - self._servers.keys()))
+
+    @property
     def step_deviations(self) -> Sequence[Deviation]:
         return [self._deviation(false_guard) for false_guard in self._false_guards]
 
@@ -307,7 +311,7 @@ def read_header(lines: Lines) -> msg.TraceHeader:
         header = HEADER.decode(text)
     except (msgspec.DecodeError, RecursionError) as error:
         if parse_signature(text).file_kind is FileKind.ETCD_TRACE:
-            raise lines.error("this is a trace of etcd's raft: use --format etcd") from error
+            raise lines.error("this is a trace of etcd's raft: leave out --format raftproof") from error
         require_no_history(lines, text)
         raise lines.error(f"invalid header in format {msg.FORMAT}: {error}") from error
     if header.format != msg.FORMAT:

@@ -76,7 +76,7 @@ def test_the_other_format(format: str, tmp_path: Path, capsys: pytest.CaptureFix
     assert main(["judge", "trace", str(file), "--format", format]) == 2
     told = capsys.readouterr().err
     assert "line 1:" in told
-    assert told.endswith("use --format etcd\n" if other == "etcd" else "leave out --format etcd\n")
+    assert told.endswith(f"leave out --format {'raftproof' if other == 'etcd' else 'etcd'}\n")
 
 
 def test_an_unreadable_file_is_a_usage_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -23,7 +23,7 @@ def test_a_history_is_no_trace(name: str, format: str) -> None:
     ("line", "command"),
     [
         ('{"format": "raftproof/trace/1", "servers": ["a"]}', "judge trace"),
-        ('{"tag":"trace","event":{"name":"InitState","nid":"1"}}', "judge trace --format etcd"),
+        ('{"tag":"trace","event":{"name":"InitState","nid":"1"}}', "judge trace"),
     ],
 )
 def test_a_trace_is_no_history(tmp_path: Path, line: str, command: str) -> None:

@@ -143,8 +143,8 @@ class EtcdEvent(msgspec.Struct, frozen=True):
 class EtcdLogLine(msgspec.Struct, frozen=True):
     """A line of the trace; its other keys belong to the logger."""
 
-    tag: str
     event: EtcdEvent
+    tag: str = "trace"
 
 
 KINDS: dict[str, tuple[str | None, ...]] = {

@@ -2,16 +2,20 @@
 
 An entry of etcd has only the difference, such as "add server 4", and an event has only the voters after it. So the
 configurations are learned from the servers that apply the entries, and all servers must agree on them.
+
+An application may cancel a change, or parts of it, or reject it without telling the library. The last leaves no event,
+but a leader must settle a change before it appends the next one. So the result of every change in a log is known,
+except for the last one, and a server may skip exactly those changes that are known to have no effect.
 """
 
-from functools import partial
 from itertools import product
 
 from msgspec.structs import replace
 
 from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.log import LogEntry, SpecLog
-from raftproof.oracle.server import AppliedConfiguration, SpecServer
+from raftproof.oracle.sequence import ActionSequence
+from raftproof.oracle.server import AppliedConfiguration, SpecServer, TermIndex
 from raftproof.oracle.steps import TraceConfiguration
 from raftproof.oracle.trace.etcd.events import FOLLOWER, NO_VOTE, EtcdEvent, SingleChange
 from raftproof.oracle.trace.etcd.node import Alternative, EtcdServer, StartPhase, apply_to_each
@@ -20,17 +24,26 @@ from raftproof.wording import counted
 from raftspec import properties
 
 
-def leads_to(changes: tuple[SingleChange, ...], one: TraceConfiguration, other: TraceConfiguration) -> bool:
-    """Return whether a membership change may lead to a configuration: directly, or by joint consensus."""
-    if not one.may_lead_to(other):
+def results_in(changes: tuple[SingleChange, ...], before: TraceConfiguration, after: TraceConfiguration) -> bool:
+    """Return whether ApplyConfChange may have this result, directly or by joint consensus.
+
+    Any of the changes may be cancelled. An entry without recorded changes ends joint consensus, or updates a node.
+    """
+    if not before.may_lead_to(after) or (before.outgoing and changes):
         return False
-    if not changes:  # the end of joint consensus
-        return bool(one.outgoing) and other == TraceConfiguration(one.voters)
-    voters = one.voters
-    for change in changes:  # learners do not vote
-        voters = voters | {change.nid} if change.action == "AddNewServer" else voters - {change.nid}
-    is_simple = len(changes) == 1 and other == TraceConfiguration(voters)
-    return not one.outgoing and (is_simple or other == TraceConfiguration(voters, one.voters))
+    added = {change.nid for change in changes if change.action == "AddNewServer"}
+    removed = {change.nid for change in changes if change.action != "AddNewServer"}  # learners do not vote
+    return before.voters - removed <= after.voters <= before.voters | added
+
+
+def leads_to(changes: tuple[SingleChange, ...], before: TraceConfiguration, after: TraceConfiguration) -> bool:
+    """Return whether an entry may have this result, including its rejection by the application."""
+    return before == after or results_in(changes, before, after)
+
+
+def with_voters(voters: frozenset[str], before: TraceConfiguration) -> list[TraceConfiguration]:
+    """Return the possible results of a change: its event does not show whether the old voters stay as outgoing ones."""
+    return list(dict.fromkeys([TraceConfiguration(voters), TraceConfiguration(voters, before.voters)]))
 
 
 class Configurations:
@@ -41,6 +54,10 @@ class Configurations:
         """The members that the bootstrap adds, in order."""
         self._in_force: dict[int, TraceConfiguration] = {}
         """The members after the change at each index; at 0, the initial members."""
+        self.rejected: set[int] = set()
+        """The changes that a leader had not applied when it appended the next one."""
+        self.batch_ends: dict[TermIndex, int] = {}
+        """For a change that was appended together with other entries, the last index at which it may really be."""
 
     def apply(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
         """Put a configuration in force: the event shows the state before, and the voters after.
@@ -49,38 +66,136 @@ class Configurations:
         """
         voters = frozenset(event.prop.cc.newconf)
         match node.phase:
-            case StartPhase.RESTARTING:
+            case StartPhase.RESTARTING | StartPhase.FROM_SNAPSHOT:
                 node.restored = voters
                 return node.alternatives
             case StartPhase.NEW:
                 return self._start_with(event, node, TraceConfiguration(voters))
             case StartPhase.BOOTSTRAP:
                 return [self._bootstrap_member(event, node)]
-        pending = [one.pending for one in node.alternatives if one.pending]
-        snapshots = [each for each in pending if each.message.type == "MsgSnap"]
-        if snapshots and not any(event.conf):  # etcd clears the members before it restores those of a snapshot
-            return apply_to_each(
-                node.matching(event, with_configuration=False),
-                lambda one: one._replace(server=self._of_snapshot(one.server, voters), pending=snapshots[0]),
-            )
-        found = node.matching(event)
-        # The event does not show whether the old voters stay as the outgoing ones of joint consensus.
-        joint = [TraceConfiguration(voters, one.server.configuration.voters) for one in found]
-        results = dict.fromkeys([TraceConfiguration(voters), *joint])
-        return apply_to_each(product(found, results), partial(apply_next_change, node))
+        if not any(event.conf) and (restored := self._restore_snapshot(event, node)):
+            return restored  # etcd clears the members before it restores those of a snapshot
+        may_repeat = node.repeatable_changes > 0
+        node.repeatable_changes = node.repeatable_changes - may_repeat if voters == event.members.voters else 0
 
-    def note_in_force(self, server: SpecServer) -> None:
-        """Record the configuration after each change. It must be the same on all servers.
+        def after(choice: tuple[Alternative, TraceConfiguration]) -> Alternative:
+            alternative, members = choice
+            if may_repeat and members == event.members:
+                return alternative
+            sequence = node.sequence(alternative)
+            self._apply_next(sequence, members)
+            return alternative._replace(server=sequence.now)
 
-        The initial members are excluded: only servers that join later add them one by one.
-        """
-        index = server.applied
-        if index < max(1, len(self._first_members)):
-            return
-        known = self._in_force.setdefault(index, server.configuration)
-        if known != server.configuration:
-            reason = f"the change at {index} leads to {server.configuration}, but led to {known} elsewhere"
+        # The simple result comes last, so that a report explains why that one is impossible.
+        return apply_to_each(product(node.matching(event), reversed(with_voters(voters, event.members))), after)
+
+    @property
+    def bootstrap_length(self) -> int:
+        return len(self._first_members)
+
+    @property
+    def first_voters(self) -> frozenset[str]:
+        return self._in_force.get(0, TraceConfiguration()).voters
+
+    def skip_changes(self, sequence: ActionSequence, *, may_reject: bool = False) -> None:
+        """Pass the committed changes that have no effect; with `may_reject`, also one whose result is still unknown."""
+        members = sequence.now.configuration
+        while 0 < (index := sequence.next_change()) <= sequence.now.commit_index:
+            known = self._known_results(index)
+            if members not in known and (known or not may_reject):
+                return
+            if not known:
+                self.rejected.add(index)
+            sequence.apply_change(index, members)
+
+    def note_in_force(self, alternatives: list[Alternative]) -> None:
+        """Record the result of a server's latest change once all alternatives agree. All servers must have the same."""
+        server = alternatives[0].server
+        result = (server.applied, server.configuration)
+        if server.applied > self.bootstrap_length and all(
+            (one.server.applied, one.server.configuration) == result for one in alternatives
+        ):
+            self._require_agreement(*result)
+            self._in_force[server.applied] = server.configuration
+
+    def with_snapshot_members(self, server: SpecServer, members: TraceConfiguration) -> SpecServer:
+        """Return a server that uses the members of its snapshot, which must be those at its commit index."""
+        index = server.log.last_change(server.commit_index)
+        if members in self._before_batch(server, index):
+            index = server.log.last_change(index - 1)
+        if not index:
+            self._require_first(members)
+        elif known := self._known_results(index):
+            if members not in known:
+                raise StepViolation("Apply", f"the members at {index} were {known[0]}, not {members}")
+        elif not any(leads_to(server.log.change_at(index), old, members) for old in self._before(server.log, index)):
+            raise StepViolation("Apply", f"the change at {index} does not result in {members}")
+        past = (*server.configurations, AppliedConfiguration(index, members))
+        return replace(server, configuration=members, applied=index, configurations=past)
+
+    def _known_results(self, index: int) -> list[TraceConfiguration]:
+        """Return the members after a change, if they are known. Only servers that replay the bootstrap see it grow."""
+        if 0 < index < self.bootstrap_length:
+            return [TraceConfiguration(frozenset(self._first_members[:end])) for end in (None, index)]
+        return [self._in_force[index]] if index in self._in_force else []
+
+    def _before(self, log: SpecLog, index: int) -> list[TraceConfiguration]:
+        return self._known_results(log.last_change(index - 1))
+
+    def _before_batch(self, server: SpecServer, index: int) -> list[TraceConfiguration]:
+        """Return the members before a change if its real position may be beyond the commit index."""
+        end = self.batch_ends.get(TermIndex(server.log.term_at(index), index), 0)
+        return self._before(server.log, index) if server.commit_index < end else []
+
+    def _require_agreement(self, index: int, members: TraceConfiguration) -> None:
+        known = self._known_results(index)
+        if known and members not in known:
+            reason = f"the change at {index} leads to {members}, but a server went on with {known[0]} after it"
             raise violation(properties.STATE_MACHINE_SAFETY, reason)
+
+    def _apply_next(self, sequence: ActionSequence, members: TraceConfiguration) -> None:
+        """Apply the first change that may have this result. The changes before it must have no effect."""
+        before = sequence.now.configuration
+        skipped = sequence.now.applied
+        if skipped in self.rejected and sequence.next_change() > sequence.now.commit_index and members != before:
+            reason = f"it applies the change at {skipped} only after the next change was appended"
+            raise StepViolation("ChangeConfiguration", reason)
+        while index := sequence.next_change():
+            known = self._known_results(index)
+            is_possible = results_in(sequence.now.log.change_at(index), before, members)
+            is_last = index >= sequence.now.log.last_change(sequence.now.commit_index)
+            if before in known and not is_last and not (is_possible and members in known):
+                sequence.apply_change(index, before)
+                continue
+            if not is_possible:
+                raise StepViolation("Apply", f"the change at {index} of {before} does not result in {members}")
+            sequence.apply_change(index, members)
+            self._require_agreement(index, members)
+            return
+        raise StepViolation("Apply", f"no change in its log leads to {members}")
+
+    def _restore_snapshot(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        """Return the alternatives after the installation of a pending snapshot, if there is such a snapshot."""
+        old, pending, _ = node.alternatives[0]
+        if not pending or pending.message.type != "MsgSnap" or event.state.commit == old.commit_index:
+            return []
+        node.repeatable_changes += len(old.log.cut(old.commit_index).changes_after(old.applied))
+        voters = frozenset(event.prop.cc.newconf)
+
+        def choices(server: SpecServer) -> list[TraceConfiguration]:
+            log = server.log
+            index = log.last_change(log.last)
+            possible = self._known_results(index) or [
+                members for before in self._before(log, index) for members in (before, *with_voters(voters, before))
+            ]
+            possible += self._before_batch(server, index)
+            return [members for members in dict.fromkeys(possible) if members.voters == voters]
+
+        found = node.matching(event, with_configuration=False)
+        return apply_to_each(
+            ((one, members) for one in found for members in choices(one.server) or [TraceConfiguration(voters)]),
+            lambda choice: choice[0]._replace(server=self.with_snapshot_members(choice[0].server, choice[1])),
+        )
 
     def _start_with(self, event: EtcdEvent, node: EtcdServer, members: TraceConfiguration) -> list[Alternative]:
         """Give a new server the members on its empty disk: none if it will be bootstrapped, or joins."""
@@ -126,18 +241,10 @@ class Configurations:
             log=SpecLog().followed_by(entries),
             commit_index=count,
             configuration=members,
-            configurations=(AppliedConfiguration(0, TraceConfiguration()), AppliedConfiguration(0, members)),
+            # A server that restarts without a snapshot has no members until it has replayed the bootstrap.
+            configurations=(AppliedConfiguration(0, members), AppliedConfiguration(0, TraceConfiguration())),
         )
         return alternative._replace(server=server)
-
-    def _of_snapshot(self, server: SpecServer, voters: frozenset[str]) -> SpecServer:
-        """Return a server with the configuration of its snapshot: the one that other servers had at that index."""
-        index = server.log.last_change(server.commit_index)
-        members = self._in_force.get(index, TraceConfiguration())
-        if members.voters != voters:
-            raise StepViolation("Apply", f"the members at {index} were {members}, not {sorted(voters)}")
-        past = (*server.configurations, AppliedConfiguration(index, members))
-        return replace(server, configuration=members, applied=index, configurations=past)
 
 
 def bootstrapped_member(event: EtcdEvent, node: EtcdServer) -> str:
@@ -154,14 +261,3 @@ def bootstrapped_member(event: EtcdEvent, node: EtcdServer) -> str:
         )
     (added,) = new - old
     return added
-
-
-def apply_next_change(node: EtcdServer, choice: tuple[Alternative, TraceConfiguration]) -> Alternative:
-    """Return an alternative after it has applied its next change, with these members as the result."""
-    alternative, members = choice
-    sequence = node.sequence(alternative)
-    index = sequence.next_change()
-    if not index:
-        raise StepViolation("Apply", f"no change in its log leads to {members}")
-    sequence.apply_change(index, members)
-    return alternative._replace(server=sequence.now)

@@ -10,6 +10,7 @@ Two things are not in the trace, so every possibility is kept until a later even
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from enum import Enum, auto
+from itertools import product
 from typing import NamedTuple, TypeVar
 
 import msgspec
@@ -19,7 +20,7 @@ from raftproof.oracle.actions import ActionEvaluator, Append, StepViolation
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.log import SpecLog
 from raftproof.oracle.sequence import ActionSequence
-from raftproof.oracle.server import SpecServer
+from raftproof.oracle.server import SpecServer, TermIndex
 from raftproof.oracle.trace.etcd.events import BECOME_FOLLOWER, PRE_CANDIDATE, EtcdEvent, EtcdMessage, SingleChange
 
 T = TypeVar("T")
@@ -92,9 +93,15 @@ class StartPhase(Enum):
     """It is a follower with an empty log. Its next event shows whether it is bootstrapped."""
     BOOTSTRAP = auto()
     """It gets its initial members, one in each event."""
+    FROM_SNAPSHOT = auto()
+    """It has started for the first time, with a snapshot, and has not shown its term and members yet."""
     RESTARTING = auto()
     """It has started after a crash, and has not shown its term and vote yet."""
     RUNNING = auto()
+
+
+LOADING = (StartPhase.RESTARTING, StartPhase.FROM_SNAPSHOT)
+"""The phases in which the events do not show the state of the server yet."""
 
 
 class DiskContent(NamedTuple):
@@ -103,6 +110,13 @@ class DiskContent(NamedTuple):
     term: int
     vote: str | None
     log: SpecLog
+
+
+class Survived(NamedTuple):
+    """The last event that a part of the disk includes completely, and what the server had acknowledged by then."""
+
+    number: int
+    acknowledged: TermIndex
 
 
 INITIAL = Alternative(SpecServer())
@@ -115,7 +129,7 @@ class EtcdServer(msgspec.Struct):
     actions: ActionEvaluator
     alternatives: list[Alternative] = msgspec.field(default_factory=lambda: [INITIAL])
     last_certain: SpecServer = SpecServer()
-    """The latest state without an alternative. The safety properties were checked for it."""
+    """The latest state in which the terms of its entries were certain. The safety properties were checked for it."""
     phase: StartPhase = StartPhase.NEW
     is_pre_candidate: bool = False
     number: int = 0
@@ -135,6 +149,10 @@ class EtcdServer(msgspec.Struct):
     """The initial members that it has got so far."""
     restored: frozenset[str] | None = None
     """The voters after a restart, once an event has shown them."""
+    compacted: int = 0
+    """The index before the first entry on its disk at the latest restart."""
+    repeatable_changes: int = 0
+    """How many old changes it may still apply although its members, from a snapshot or its disk, include them."""
 
     def record(self, alternatives: list[Alternative]) -> None:
         """Record the alternatives after an event; they are a new version if their durable state is new."""
@@ -158,15 +176,41 @@ class EtcdServer(msgspec.Struct):
             self.has_forgotten = True
 
     def on_disk(self, last: int) -> list[Alternative]:
-        """Return the possible states of the disk with a log up to `last`, each with the events lost in the crash."""
-        ends = [version.number - 1 for version in self.versions[1:]] + [self.number]
-        found: list[Alternative] = []
-        for version, end in zip(self.versions, ends, strict=True):
-            lost = LostEvents(after=end, until=self.number)
-            found += [
-                one._replace(lost=(*one.lost, lost)) for one in version.alternatives if one.server.log.last == last
-            ]
+        """Return the possible states of the disk with a log up to `last`, each with the events lost in the crash.
+
+        A write need not be atomic, so the term and vote may be from another version than the log. The state machine
+        has its own storage, so the commit index and the members may be the latest ones.
+        """
+        found = []
+        for latest in self.versions[-1].alternatives:
+            votes, logs = self._written_parts(latest.lost, last)
+            for (term, vote), log in product(votes, logs):
+                end, acknowledged = min(votes[term, vote], logs[log])
+                commit = min(latest.server.commit_index, log.common_with(latest.server.log))
+                server = replace(latest.server, current_term=term, voted_for=vote, log=log, commit_index=commit)
+                lost = (*latest.lost, LostEvents(after=end, until=self.number))
+                found.append(Alternative(replace(server, acknowledged=acknowledged), None, lost))
         return found
+
+    def _written_parts(
+        self, lost: tuple[LostEvents, ...], last: int
+    ) -> tuple[dict[tuple[int, str | None], Survived], dict[SpecLog, Survived]]:
+        """Return the terms with their votes, and the logs up to `last`, that may be on disk after these crashes."""
+        votes = {}
+        logs = {}
+        ends = [version.number - 1 for version in self.versions[1:]] + [self.number]
+        earlier: list[SpecServer] = []
+        for version, end in zip(self.versions, ends, strict=True):
+            servers = [one.server for one in version.alternatives if one.lost == lost]
+            for server in servers:
+                survived = Survived(end, server.acknowledged)
+                votes[server.current_term, server.voted_for] = survived
+                if server.log.last == last:
+                    logs[server.log] = survived
+                elif earlier and max(server.log.common_with(old.log) for old in earlier) <= last < server.log.last:
+                    logs[server.log.cut(last)] = Survived(version.number - 1, earlier[0].acknowledged)  # a torn write
+            earlier = servers
+        return votes, logs
 
     def keep_only(self, remaining: list[Alternative]) -> None:
         """Keep only some alternatives, and the earlier versions that can lead to them."""

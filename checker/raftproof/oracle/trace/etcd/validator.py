@@ -11,7 +11,7 @@ the first deviation from the specification is a violation.
 
 from collections import Counter
 from collections.abc import Callable
-from itertools import combinations
+from itertools import groupby
 
 import msgspec
 from msgspec.structs import replace
@@ -23,7 +23,7 @@ from raftproof.oracle.actions import ActionEvaluator, Append, StepViolation
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.log import LogEntry, SpecLog
 from raftproof.oracle.sequence import ActionSequence
-from raftproof.oracle.server import AppliedConfiguration, SpecServer
+from raftproof.oracle.server import AppliedConfiguration, SpecServer, TermIndex
 from raftproof.oracle.steps import TraceConfiguration
 from raftproof.oracle.trace.details import EtcdTraceDetails
 from raftproof.oracle.trace.etcd.events import (
@@ -40,14 +40,17 @@ from raftproof.oracle.trace.etcd.events import (
 from raftproof.oracle.trace.etcd.membership import Configurations, leads_to
 from raftproof.oracle.trace.etcd.messages import ANSWERED_BY, require_fields, respond, send_request
 from raftproof.oracle.trace.etcd.node import (
+    LOADING,
     Alternative,
     EtcdServer,
     PendingMessage,
     StartPhase,
     Version,
     apply_to_each,
+    distinct,
     require_match,
 )
+from raftproof.oracle.trace.etcd.snapshots import INITIAL_TERM, ApplicationSnapshots, without_snapshot
 from raftproof.oracle.trace.network import NETWORKS
 from raftproof.oracle.trace.properties import SafetyProperties
 from raftproof.wording import counted
@@ -58,12 +61,10 @@ COMPLETE = "the trace has every event that etcd's raft can record; an id always 
 NEEDS_DISK = ("MsgAppResp", "MsgVoteResp")
 """Messages that leave only after the state that they confirm is durable (raft.go, send)."""
 
-MAX_ORDERS = 32
-"""With more possible orders of the entries that a leader appends at once, the answer is inconclusive."""
-
 EVENTS_WHILE_STARTING = {
     StartPhase.NEW: (APPLY_CHANGE, BECOME_FOLLOWER),
     StartPhase.BOOTSTRAP: (APPLY_CHANGE,),
+    StartPhase.FROM_SNAPSHOT: (APPLY_CHANGE, BECOME_FOLLOWER),
     StartPhase.RESTARTING: (APPLY_CHANGE, BECOME_FOLLOWER),
 }
 """The only events that a server may have while it starts."""
@@ -91,12 +92,14 @@ class EtcdTraceValidator:
 
     def __init__(self, network: Network = Network.DUPLICATING) -> None:
         self._network = NETWORKS[network]()
-        self.assumptions = (self._network.meaning, STORAGE, COMPLETE)
         self._actions = ActionEvaluator(leads_to)
         self._properties = SafetyProperties()
         self._nodes: dict[str, EtcdServer] = {}
         self._configurations = Configurations()
+        self._snapshots = ApplicationSnapshots()
         self._has_first_election = False
+        self._unrecorded_proposals = 0
+        self._has_entries_beyond_term = False
         self._kinds: Counter[str] = Counter()
         self.checked = 0
         self.deviations: dict[str, Deviation] = {}  # always empty: a deviation is a violation
@@ -112,7 +115,7 @@ class EtcdTraceValidator:
         node = self._nodes.get(event.nid)
         before = node.alternatives[0].server if node else None
         try:
-            self._judge(event, node)
+            self._judge(self._snapshots.normalize(event), node)
         except StepViolation as violation:
             where = f"event {self.checked + 1:,} (line {lines.number:,})"
             known = before.described() if before else {}
@@ -124,6 +127,27 @@ class EtcdTraceValidator:
     @property
     def details(self) -> EtcdTraceDetails:
         return EtcdTraceDetails(len(self._nodes), dict(sorted(self._kinds.items())))
+
+    @property
+    def assumptions(self) -> tuple[str, ...]:
+        index = self._snapshots.initial.last
+        same = f"all initial snapshots at index {index} are equal; logs show their entries with term {INITIAL_TERM}"
+        return (self._network.meaning, STORAGE, COMPLETE, *([same] if index else []))
+
+    @property
+    def gaps(self) -> tuple[str, ...]:
+        initial_entries = self._snapshots.initial.last or self._configurations.bootstrap_length
+        gaps = list(self._properties.find_gaps(self._configurations.first_voters - self._nodes.keys(), initial_entries))
+        if self._unrecorded_proposals:
+            entries = counted(self._unrecorded_proposals, "entry", "entries")
+            gaps.append(f"ConfChangeUpdateNode is assumed for {entries} without a recorded proposal")
+        if rejected := len(self._configurations.rejected):
+            gaps.append(f"the application is assumed to have rejected {counted(rejected, 'unapplied change')}")
+        if batches := len(self._configurations.batch_ends):
+            gaps.append(f"the position of the membership change is unknown in {counted(batches, 'batch', 'batches')}")
+        if self._has_entries_beyond_term:
+            gaps.append("the proof does not cover a restart with entries that are newer than the stored term")
+        return tuple(gaps)
 
     def _judge(self, event: EtcdEvent, node: EtcdServer | None) -> None:
         if event.name == INIT_STATE:
@@ -142,13 +166,16 @@ class EtcdTraceValidator:
             node.phase = StartPhase.RUNNING
         if event.name not in WHILE_PROPOSED:
             node.changes = ()  # the library has rejected them because its log would become too large
-        alternatives = HANDLERS[event.name](self, event, node)
-        if (
-            len(alternatives) == 1 and node.phase is not StartPhase.RESTARTING
-        ):  # else the state is that before the crash
-            self._properties.check(node.name, node.last_certain, alternatives[0].server)
-            node.last_certain = alternatives[0].server
-            self._configurations.note_in_force(node.last_certain)
+        alternatives = list(distinct(HANDLERS[event.name](self, event, node)))
+        if node.phase in LOADING:
+            return
+        server = alternatives[0].server
+        if all(one.server.log.common_with(server.log) == server.log.last for one in alternatives[1:]):
+            self._properties.check(node.name, node.last_certain, server)
+            node.last_certain = server
+        if server.leader:
+            self._snapshots.note_leader(event, server)
+        self._configurations.note_in_force(alternatives)
         node.record(alternatives)
 
     def _note_role(self, event: EtcdEvent, node: EtcdServer) -> None:
@@ -170,12 +197,13 @@ class EtcdTraceValidator:
             raise StepViolation("Restart", "it has a state before it has read its disk")
         if event.state.commit > event.log:
             raise StepViolation("Restart", f"entry {event.state.commit} is committed, but the log ends at {event.log}")
-        if node is None:
-            if event.log or event.state.commit:
-                raise InconclusiveError(
-                    f"server {event.nid} starts with a log of {counted(event.log, 'entry', 'entries')} of unknown terms"
-                )
-            self._nodes[event.nid] = EtcdServer(event.nid, self._actions)
+        if node is None or node.phase is StartPhase.FROM_SNAPSHOT:
+            node = self._nodes[event.nid] = EtcdServer(event.nid, self._actions)
+            if event.log:
+                is_new = not self._configurations.first_voters
+                log = self._snapshots.first_log(event, self._properties.committed, is_cluster_new=is_new)
+                node.alternatives = [Alternative(SpecServer(log=log, commit_index=log.last))]
+                node.phase = StartPhase.FROM_SNAPSHOT
             return
         on_disk = node.on_disk(event.log)
         if not on_disk and node.has_forgotten:
@@ -191,10 +219,24 @@ class EtcdTraceValidator:
         node.restarts = node.restarts + 1
         node.last_certain = SpecServer()
         node.is_pre_candidate = False
+        node.compacted = event.state.commit
         node.restored = None
         node.proposed = 0
         node.changes = ()
         node.bootstrapped = ()
+
+    def _started_from_snapshot(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        """End the first start of a server with a snapshot. The application chooses its term."""
+        if event.state.vote != NO_VOTE:
+            raise InconclusiveError(f"server {event.nid} has voted before: the beginning of the trace is missing")
+        if node.restored not in (None, event.members.voters):
+            raise StepViolation("Apply", f"it reports {event.members}, but has loaded other voters from its snapshot")
+        self._actions.reached.add(event.state.term)
+        server = replace(node.alternatives[0].server, current_term=event.state.term)
+        node.alternatives = [Alternative(self._configurations.with_snapshot_members(server, event.members))]
+        node.versions = [Version(node.number, tuple(node.alternatives))]
+        node.phase = StartPhase.RUNNING
+        return node.after(event)
 
     def _restarted(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
         """End a restart. The server may begin with any configuration that it has applied before."""
@@ -203,6 +245,8 @@ class EtcdTraceValidator:
             alternative, start = chosen
             sequence = node.sequence(alternative)
             sequence.restart(event.state.commit, start.index, start.members)
+            if not start.index:  # the specification takes the first configuration as that before any change
+                sequence.now = replace(sequence.now, configurations=distinct((start, *sequence.now.configurations)))
             now = require_match(sequence, event, alternative)
             if node.restored not in (None, start.members.voters):
                 raise StepViolation(
@@ -210,9 +254,20 @@ class EtcdTraceValidator:
                 )
             return now
 
-        possible = ((one, past) for one in node.alternatives for past in dict.fromkeys(one.server.configurations))
+        # Of a series of equal configurations, the first is enough, because changes without an effect may be skipped.
+        possible = (
+            (one, next(equal))
+            for one in node.alternatives
+            for _, equal in groupby(one.server.configurations, key=lambda past: past.members)
+        )
         found = list(dict.fromkeys(apply_to_each(possible, after)))
-        node.phase = StartPhase.RUNNING
+        is_empty = event.state.term == event.log == 0
+        node.phase = StartPhase.FRESH if is_empty else StartPhase.RUNNING
+        node.repeatable_changes = max(
+            len(one.server.log.part(node.compacted, one.server.applied).changes) for one in found
+        )
+        if event.log > self._snapshots.initial.last:
+            self._has_entries_beyond_term |= all(one.server.log.term_at(event.log) > event.state.term for one in found)
         node.versions = [Version(node.number, tuple(found))]
         return found
 
@@ -220,11 +275,14 @@ class EtcdTraceValidator:
         """Become a follower: at the start, at the bootstrap, after a newer term, or by stepping down."""
         if node.phase is StartPhase.RESTARTING:
             return self._restarted(event, node)
+        if node.phase is StartPhase.FROM_SNAPSHOT:
+            return self._started_from_snapshot(event, node)
         if node.phase is StartPhase.NEW:
             node.phase = StartPhase.FRESH
             return node.after(event)
         is_new = node.phase is StartPhase.FRESH and node.alternatives[0].server.configuration == TraceConfiguration()
-        if is_new and event.state.term == 1 and not self._has_first_election:  # no election can have led to term 1
+        has_other_cause = self._has_first_election or self._snapshots.initial.last
+        if is_new and event.state.term == 1 and not has_other_cause:
             node.phase = StartPhase.BOOTSTRAP
             self._actions.reached.add(1)
             node.alternatives = [one._replace(server=replace(one.server, current_term=1)) for one in node.alternatives]
@@ -248,7 +306,18 @@ class EtcdTraceValidator:
     def _become_candidate(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
         """Start an election. The trace has the candidate's own vote later, as a message."""
         self._has_first_election |= event.state.term == 1
-        begun = node.after(event, lambda sequence: sequence.take("Timeout"), node.all_stages())
+
+        def campaign(sequence: ActionSequence) -> None:
+            before = sequence.now
+            self._configurations.skip_changes(sequence)
+            if len(unapplied := sequence.now.log.changes_after(sequence.now.applied)) > 1:
+                indexes = ", ".join(map(str, unapplied))
+                raise StepViolation("Timeout", f"it campaigns, but has not applied the membership changes at {indexes}")
+            sequence.time_out()
+            sequence.now = replace(sequence.now, applied=before.applied, configurations=before.configurations)
+
+        # The skipped changes count as unapplied again afterwards, because their events may still follow.
+        begun = node.after(event, campaign, node.all_stages())
         return [one._replace(pending=None, server=replace(one.server, votes_granted=frozenset())) for one in begun]
 
     def _become_leader(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
@@ -286,49 +355,27 @@ class EtcdTraceValidator:
         message = event.msg
         assert message is not None
 
-        def after(chosen: tuple[Alternative, list[LogEntry]]) -> Alternative:
-            alternative, entries = chosen
-            sequence = node.sequence(alternative)
+        old = node.alternatives[0].server
+        entries = proposed_entries(node, old, event.log - old.log.last)
+
+        def append(sequence: ActionSequence) -> None:
             for entry in entries:
+                if entry.change is not None:
+                    self._configurations.skip_changes(sequence, may_reject=True)
                 sequence.append_entry(entry)
             if message.index > sequence.now.log.last:
                 raise StepViolation(
                     "AppendEntries", f"it acknowledges {message.index}, but its log is {sequence.now.log}"
                 )
-            return require_match(sequence, event, alternative)
 
-        possible = (
-            (one, entries)
-            for one in node.alternatives
-            for entries in self._orders(node, one.server, event.log - one.server.log.last)
-        )
-        found = apply_to_each(possible, after)
+        found = node.after(event, append)
+        if 0 < node.proposed < len(entries):
+            self._configurations.batch_ends[TermIndex(old.current_term, old.log.last + 1)] = event.log
+        if not old.configuration.outgoing:
+            self._unrecorded_proposals += sum(entry.change == () for entry in entries)
         node.proposed = 0
         node.changes = ()
         return found
-
-    def _orders(self, node: EtcdServer, server: SpecServer, grown: int) -> list[list[LogEntry]]:
-        """Return the possible orders of the proposed entries in the log."""
-        term = server.current_term
-        changes = [LogEntry(term, change) for change in node.changes]
-        if grown == node.proposed + len(changes) + 1 and server.configuration.outgoing:
-            changes.append(LogEntry(term, ()))  # the end of joint consensus is not recorded
-        proposed = node.proposed + len(changes)
-        if grown != proposed:
-            raise StepViolation(
-                "ClientRequest",
-                f"the log grows by {grown}, but the proposal has {counted(proposed, 'entry', 'entries')}",
-            )
-        places = list(combinations(range(grown), len(changes)))
-        if len(places) > MAX_ORDERS:
-            raise InconclusiveError(f"{len(changes)} membership changes among {grown} entries at once")
-        orders = []
-        for chosen in places:
-            entries = [LogEntry(term)] * grown
-            for place, change in zip(chosen, changes, strict=True):
-                entries[place] = change
-            orders.append(entries)
-        return orders
 
     # Membership
 
@@ -344,7 +391,10 @@ class EtcdTraceValidator:
         found = node.matching(event)
         if message.to != node.name:
             raise StepViolation("Network", f"the message is for {message.to}")
-        sent: SentContents = self._network.receive((message.source, message.to), message)
+        if message.source not in self._nodes and message.source in self._configurations.first_voters:
+            raise InconclusiveError(f"the events of server {message.source} are missing: merge all servers' traces")
+        sent: SentContents = self._network.receive((message.source, message.to), without_snapshot(message))
+        append = self._snapshots.received(message) if message.type == "MsgSnap" else sent.append
         if message.type in NEEDS_DISK:
             self._mark_sender_durable(message, sent)
         received = []
@@ -354,7 +404,7 @@ class EtcdTraceValidator:
                 sequence.count_vote(message.source, message.term)
             if message.type == "MsgAppResp" and not message.reject:
                 sequence.count_acknowledgement(message.source, message.term, message.index)
-            pending = PendingMessage(message, sent.append)
+            pending = PendingMessage(message, append)
             received.append(alternative._replace(server=sequence.now, pending=pending))
         return received
 
@@ -439,7 +489,25 @@ class EtcdTraceValidator:
                 sent = earlier
             elif earlier is not None:
                 sent.numbers = [*earlier.numbers, node.number + 1]
-        self._network.send((message.source, message.to), message, sent)
+        self._network.send((message.source, message.to), without_snapshot(message), sent)
+
+
+def proposed_entries(node: EtcdServer, leader: SpecServer, grown: int) -> list[LogEntry]:
+    """Return the entries by which a leader's log has grown. Raises StepViolation if others were proposed.
+
+    The trace does not show where a change is among other entries. It is put first, because that permits the most.
+    """
+    term = leader.current_term
+    changes = node.changes
+    count = grown - node.proposed
+    if count == len(changes) + 1 and leader.log.term_at(leader.log.last) == term:
+        changes = (*changes, ())  # neither the end of joint consensus nor ConfChangeUpdateNode is recorded
+    elif grown and 0 <= count < len(changes):
+        changes = changes[len(changes) - count :]  # the library has dropped the earlier proposals for their size
+    if count != len(changes):
+        proposed = counted(node.proposed + len(changes), "entry", "entries")
+        raise StepViolation("ClientRequest", f"the log grows by {grown}, but the proposal has {proposed}")
+    return [LogEntry(term, change) for change in changes] + [LogEntry(term)] * node.proposed
 
 
 HANDLERS: dict[str, Callable[[EtcdTraceValidator, EtcdEvent, EtcdServer], list[Alternative]]] = {

@@ -1,0 +1,18 @@
+"""Read and judge the events of etcd's raft as plain dictionaries, so that tests can change them."""
+
+import json
+from pathlib import Path
+
+from raftproof.judgement import Judgement
+from raftproof.oracle.trace.api import judge_trace
+from tests.checker.oracle.trace.shown import Event
+
+
+def parse_events(trace: bytes) -> list[Event]:
+    return [json.loads(line)["event"] for line in trace.splitlines()]
+
+
+def judge_events(events: list[Event], directory: Path) -> Judgement:
+    file = directory / "events.ndjson"
+    file.write_text("\n".join(json.dumps({"event": event}) for event in events))
+    return judge_trace(file)

@@ -1,0 +1,87 @@
+"""Each use of etcd's raft in the table of the trace reference is recorded and accepted; its corruptions are not."""
+
+import random
+import re
+import subprocess
+from collections.abc import Iterator
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+from tests.checker.oracle.trace.corruptions import changed
+from tests.checker.oracle.trace.etcd_events import judge_events, parse_events
+from tests.checker.oracle.trace.shown import Event
+from tests.conftest import ROOT
+
+TABLE = (ROOT / "docs/reference/traces.md").read_text("utf-8").split("### Supported uses")[1]
+USES = re.findall(r"\| `([a-z,-]+)` \|$", TABLE, re.MULTILINE)
+FAULTS = {"elections", "loss", "crashes"}
+
+
+@cache
+def record(program: Path, features: frozenset[str], seed: int, steps: int = 400) -> bytes:
+    command = [str(program), "record", f"-seed={seed}", f"-steps={steps}", f"-with={','.join(features)}"]
+    return subprocess.run(command, capture_output=True, check=True, timeout=120).stdout
+
+
+def record_with_effect(program: Path, use: str) -> list[Event]:
+    """Return the first recording in which the last feature of a use makes a difference."""
+    names = use.split(",")
+    features = frozenset({*FAULTS, *names})
+    for seed in range(1, 30):
+        trace = record(program, features, seed)
+        if trace != record(program, features - {names[-1]}, seed):
+            return parse_events(trace)
+    pytest.fail(f"{use} never makes a difference")
+
+
+def impossible_variants(event: Event) -> Iterator[tuple[str, Event]]:
+    """Yield versions of an event that no correct server could show, each with the kind of its corruption."""
+    name = event["name"]
+    kind = event.get("msg", {}).get("type")
+    if name == "ApplyConfChange" and event["conf"][0]:
+        yield "a voter that nobody proposed", event | {"prop": {"cc": {"newconf": [*event["conf"][0], "9"]}}}
+    if name == "BecomeCandidate" and len(event["conf"][0]) > 1:
+        yield "a leader without votes", event | {"name": "BecomeLeader", "role": "StateLeader"}
+    if name == "Ready" and event["role"] == "StateLeader":
+        yield "a commit without a cause", changed(event, "state", "commit", event["state"]["commit"] + 1)
+    if name == "InitState" and event["log"] > event["state"]["commit"]:
+        yield "a restart with invented entries", event | {"log": event["log"] + 1000}
+    if name.startswith("Receive") and kind == "MsgApp":
+        yield "another previous term", changed(event, "msg", "logTerm", event["msg"]["term"] + 1)
+    if name.startswith("Receive") and kind == "MsgSnap":
+        yield "an uncommitted snapshot", changed(event, "msg", "entries", event["msg"]["entries"] + 1000)
+    if name.startswith("Send") and kind == "MsgAppResp" and not event["msg"]["reject"]:
+        yield "an acknowledgement beyond the log", changed(event, "msg", "index", event["log"] + 1)
+
+
+def check_recording(events: list[Event], directory: Path) -> None:
+    judgement = judge_events(events, directory)
+    assert judgement.is_accepted, str(judgement)
+    places = list(range(7, len(events)))  # the bootstrap of the first server may name any members
+    random.Random(0).shuffle(places)
+    chosen = {kind: (place, wrong) for place in places for kind, wrong in impossible_variants(events[place])}
+    assert chosen
+    for kind, (place, wrong) in chosen.items():
+        judgement = judge_events([*events[:place], wrong], directory)
+        assert (judgement.verdict, judgement.checked) == ("reject", place), kind
+
+
+@pytest.mark.parametrize("use", [pytest.param(use, marks=[pytest.mark.thorough] * (use == "node")) for use in USES])
+def test_a_use_is_accepted_and_its_corruptions_are_rejected(etcd_raft: Path, tmp_path: Path, use: str) -> None:
+    check_recording(record_with_effect(etcd_raft, use), tmp_path)
+
+
+def test_the_table_contains_every_feature_of_the_recorder(etcd_raft: Path) -> None:
+    error = subprocess.run([etcd_raft, "record", "-with=x"], capture_output=True, text=True, check=False).stderr
+    assert set(error.split()[-1].split(",")) == FAULTS.union(*(use.split(",") for use in USES))
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("seed", range(40))
+def test_uses_can_be_combined(etcd_raft: Path, tmp_path: Path, seed: int) -> None:
+    # A server that joins cannot learn the initial members if the application skips the bootstrap.
+    uses = random.Random(seed).sample([use for use in USES if use not in ("node", "skip-bootstrap")], 10)
+    features = frozenset(FAULTS.union(*(use.split(",") for use in uses)))
+    check_recording(parse_events(record(etcd_raft, features, seed, 900)), tmp_path)
