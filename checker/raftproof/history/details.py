@@ -48,7 +48,7 @@ def anomaly_violation(anomaly: Anomaly, consistency: str) -> Violation:
     call = anomaly.last_call
     where = f"line {call.completion_line or call.line}: anomaly {anomaly.name}"
     rule = "linearizability" if consistency == LINEARIZABLE else consistency
-    return Violation(where, call_line(call), rule, anomaly.reason)
+    return Violation(where, call_line(call), anomaly.rule or rule, anomaly.reason)
 
 
 def limit_text(judged: Sequence[PartVerdict], model: Model) -> str:
@@ -149,6 +149,8 @@ class HistoryDetails(Details):
         failed: The operations that had no effect.
         refused: The operations that failed for a reason that shows the state.
         stale_reads: The reads that may return any earlier state.
+        watches: The number of watches.
+        watch_events: The events that all watches together received.
         other_lines: The lines of a log that are not events of clients.
         other_processes: The events of each process that is not a client.
     """
@@ -168,6 +170,8 @@ class HistoryDetails(Details):
     failed: int
     refused: int
     stale_reads: int
+    watches: int
+    watch_events: int
     other_lines: int
     other_processes: Mapping[str, int]
 
@@ -189,6 +193,8 @@ class HistoryDetails(Details):
         unless_zero = {
             "refused for a reason that shows the state, so judged as a result": self.refused,
             "reads that may return any earlier state": self.stale_reads,
+            "watches": self.watches,
+            "watch events": self.watch_events,
             "lines that are not events of clients": self.other_lines,
             **{f"events of {name}, which is not a client": count for name, count in self.other_processes.items()},
             "keys that are inconclusive": self.inconclusive_groups if self.contradiction else 0,
@@ -205,7 +211,7 @@ def details(judgement: HistoryJudgement) -> HistoryDetails:
     return HistoryDetails(
         anomaly=AnomalyDetails(anomaly_lines(anomaly), tuple(cycle_lines(anomaly))) if anomaly else None,
         contradiction=contradiction_details(judgement.explanation) if judgement.explanation else None,
-        operations=len(history.calls) + len(history.failed),
+        operations=history.count(history.calls) + len(history.failed),
         succeeded=history.succeeded.total(),
         keys=len({key for part, _ in parts for key in part.keys} - {None}),
         judged_together=judgement.model.together,
@@ -218,6 +224,8 @@ def details(judgement: HistoryJudgement) -> HistoryDetails:
         failed=len(history.failed),
         refused=history.refused,
         stale_reads=sum(call.is_stale for call in history.calls),
+        watches=len(history.watches),
+        watch_events=sum(len(watch.events) for watch in history.watches),
         other_lines=history.other_lines,
         other_processes=dict(history.other_processes),
     )

@@ -14,6 +14,7 @@ from typing import Any, Literal, NamedTuple, get_args
 from raftproof.errors import FormatError
 from raftproof.history.refusals import refusal_of
 from raftproof.history.values import distinct, same, short_text, text_of
+from raftproof.history.watch_streams import RecordedWatch
 
 EventType = Literal["invoke", "ok", "fail", "info"]
 
@@ -186,6 +187,8 @@ class ClientHistory:
         gaps: What the reader skipped, as clauses for the first line of an accept, such as "2 files were not read".
         times: The time of each event, or None.
         ordered_by: The source of the order of the events.
+        watches: The recorded watches.
+        has_split_reads: Whether each stale read is only the second half of a recorded read at an earlier revision.
     """
 
     name: str
@@ -205,6 +208,16 @@ class ClientHistory:
     gaps: list[str] = field(default_factory=list)
     times: list[Any] = field(default_factory=list)
     ordered_by: Literal["lines", "times"] = "lines"
+    watches: list[RecordedWatch] = field(default_factory=list)
+    has_split_reads: bool = False
+
+    def count(self, calls: Iterable[ClientCall]) -> int:
+        """Return how many recorded operations some of the calls stand for."""
+        return sum(map(self.is_recorded, calls))
+
+    def is_recorded(self, call: ClientCall) -> bool:
+        """Return whether a call counts as an operation of its own."""
+        return not (self.has_split_reads and call.is_stale)
 
     def add(self, invocation: Invocation, completion: ClientEvent | None) -> None:
         """Add an operation. Its completion, if it has one, is the next event."""

@@ -5,6 +5,8 @@ After the history is loaded, three checks follow. The first that fails gives the
 1. The model looks for *anomalies*: violations that need no search for a linearization. They are rejected.
 2. The search looks for a linearization of each group of keys. If there is none, the violation is explained.
 3. The model checks that the history has *evidence*. A dead cluster violates nothing, but is inconclusive.
+
+For a history with watches, `watches.search` performs the first two checks, because the events restrict the order.
 """
 
 import time
@@ -30,13 +32,15 @@ from raftproof.history.explanation import (
     initial_value_advice,
 )
 from raftproof.history.gaps import find_gaps
-from raftproof.history.linearizability import ModelSteps, SearchResult, search_all
+from raftproof.history.linearizability import ModelSteps, SearchResult, search, search_all
 from raftproof.history.loading import load
 from raftproof.history.models.base import FINAL_READS, INVARIANTS, LINEARIZABLE, SEQUENTIAL, Anomaly, Model, StepCounter
+from raftproof.history.models.etcd import Etcd
 from raftproof.history.parts import HistoryPart, parts_of
 from raftproof.history.result import HistoryJudgement, PartVerdict
 from raftproof.history.sequential import SequentialSearch
 from raftproof.history.shrinking import explain
+from raftproof.history.watches.search import WatchSearch
 
 MAX_CONFIGURATIONS = 2_000_000
 """Limit for a search. Most histories need thousands."""
@@ -119,7 +123,8 @@ def judge_history(
     judge = HistoryJudge(Budget(limits, progress), max_configurations, loaded.format.text)
     judgement = judge.decide(blank_judgement(loaded.history, loaded.model, consistency), shrink)
     if judgement.is_accepted:
-        judgement = replace(judgement, gaps=tuple(find_gaps(loaded.history, loaded.model, judgement.consistency)))
+        gaps = find_gaps(loaded.history, loaded.model, judgement.consistency)
+        judgement = replace(judgement, gaps=(*gaps, *judgement.gaps))
     return replace(judgement, details=details(judgement), seconds=time.monotonic() - start)
 
 
@@ -132,7 +137,7 @@ def blank_judgement(history: ClientHistory, model: Model, consistency: str | Non
     aim = AIMS.get(consistency, consistency)
     return HistoryJudgement(
         subject=history.name,
-        checked=len(history.calls),
+        checked=history.count(history.calls),
         unit="operations",
         against=f"the {model.name} model, for {aim}",
         assumptions=(
@@ -180,14 +185,30 @@ class HistoryJudge:
     def _check_all(self, blank: HistoryJudgement, shrink: bool) -> HistoryJudgement:
         model = blank.model
         history = with_stale_reads_moved(blank.history, model)
-        parts = parts_of(model, history.calls)
-        judgement = self._check_anomalies(replace(blank, history=history), parts)
-        if judgement.is_accepted and model.needs_search and judgement.consistency == LINEARIZABLE:
-            judgement = self._check_linearizability(judgement, parts, shrink)
+        blank = replace(blank, history=history)
+        judgement = self._check_with_watches(blank) or self._check_operations(blank, shrink)
         if judgement.is_accepted:
             reason = model.lacks_evidence(history, judgement.consistency)
             if reason:
                 return replace(judgement, checked=0, inconclusive_reason=reason)
+        return judgement
+
+    def _check_with_watches(self, blank: HistoryJudgement) -> HistoryJudgement | None:
+        if not (blank.history.watches and isinstance(blank.model, Etcd) and blank.consistency == LINEARIZABLE):
+            return None
+        return WatchSearch(
+            blank,
+            blank.model,
+            lambda calls, model: search(calls, ModelSteps(model), self.budget, self.max_configurations),
+        ).decide()
+
+    def _check_operations(self, blank: HistoryJudgement, shrink: bool) -> HistoryJudgement:
+        parts = parts_of(blank.model, blank.history.calls)
+        judgement = self._check_anomalies(blank, parts)
+        if judgement.is_accepted and blank.model.needs_search and judgement.consistency == LINEARIZABLE:
+            judgement = self._check_linearizability(judgement, parts, shrink)
+        if judgement.is_accepted and blank.history.watches:
+            return replace(judgement, gaps=("the watches were not checked, which needs the linearizable etcd model",))
         return judgement
 
     def _check_anomalies(self, judgement: HistoryJudgement, parts: Sequence[HistoryPart]) -> HistoryJudgement:
@@ -234,9 +255,12 @@ class HistoryJudge:
         results = self._search(parts, steps, guide=model.guided(judgement.history.calls))
         judged = tuple(map(PartVerdict, parts, results))
         decided = [call for part, found in judged if found.linearizable is not None for call in part.calls]
+        count = judgement.history.count
         rejected = [each for each in judged if each.found.linearizable is False]
         if not rejected:
-            return replace(judgement, parts=judged, checked=len(decided), inconclusive_reason=limit_text(judged, model))
+            return replace(
+                judgement, parts=judged, checked=count(decided), inconclusive_reason=limit_text(judged, model)
+            )
 
         searcher = LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS)
         impossible = [first_impossible(part, found, searcher) for part, found in rejected]
@@ -250,7 +274,7 @@ class HistoryJudge:
         return replace(
             judgement,
             parts=judged,
-            checked=sum(call.completed is not None and call.completed < first.position for call in decided),
+            checked=count(call for call in decided if call.completed is not None and call.completed < first.position),
             violation=search_violation(first, model, advice),
             explanation=first,
         )

@@ -1,22 +1,26 @@
 """The reports of etcd's robustness tests: a folder client-N for each client, with operations.json and watch.json.
 
-Each file has JSON objects one after another, with times on one clock. Two things become serializable reads, which
-show the store at their revision: a read at an earlier revision, and each event of a watch.
+Each file has JSON objects one after another, with times on one clock. A read at an earlier revision becomes a
+serializable read, which shows the store at that revision.
 """
 
 import json
 import re
-from collections.abc import Iterator
+from bisect import bisect_right
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from functools import cache
 from pathlib import Path
-from typing import Any, Literal, NamedTuple, TypeVar
+from typing import Annotated, Any, Literal, NamedTuple, TypeVar
 
 import msgspec
 
 from raftproof.errors import FormatError
 from raftproof.history.events import ClientEvent, ClientHistory, Operation
+from raftproof.history.models.etcd.messages import document_of
 from raftproof.history.values import ResultAtRevision, to_hashable
+from raftproof.history.watch_streams import PreviousValue, RecordedWatch, WatchBatch, WatchEvent
 from raftproof.lines import Lines, open_lines
-from raftproof.wording import counted
 
 T = TypeVar("T")
 
@@ -24,21 +28,19 @@ START_OF_OBJECT = re.compile(r"\S")
 
 ASSUMPTIONS = (
     "a line is one of the client's operations.json, or of its watch.json",
-    "events of watches count as reads",
-    "whether a watch misses, repeats or reorders events is not checked",
-    "no lease has expired",
+    "no lease has expired, unless a watch shows the deletion of its keys",
 )
 
 
-class GoStruct(msgspec.Struct, rename="pascal"):
+class GoStruct(msgspec.Struct, rename="pascal", frozen=True, gc=False):
     """A part of a response. Newer versions of the tests add fields about the servers."""
 
 
-class GoRequest(GoStruct, forbid_unknown_fields=True):
+class GoRequest(GoStruct, forbid_unknown_fields=True, frozen=True):
     """A part of a request. An unknown field could change its meaning."""
 
 
-class ValueOrHash(GoRequest):
+class ValueOrHash(GoRequest, frozen=True):
     """A value; of a long one only the hash."""
 
     value: str = ""
@@ -48,7 +50,7 @@ class ValueOrHash(GoRequest):
         return {"hash": self.hash} if self.hash else self.value
 
 
-class GoRange(GoRequest):
+class GoRange(GoRequest, frozen=True):
     """One key, or those from `start` to before `end`; at a `revision`, unless that is 0."""
 
     start: str = ""
@@ -58,7 +60,7 @@ class GoRange(GoRequest):
     revision: int = 0
 
 
-class GoKey(GoRequest):
+class GoKey(GoRequest, frozen=True):
     """The argument of a put, a deletion, a compaction or an operation on a lease."""
 
     key: str = ""
@@ -67,7 +69,7 @@ class GoKey(GoRequest):
     revision: int = 0
 
 
-class GoCondition(GoRequest):
+class GoCondition(GoRequest, frozen=True):
     """A key must have this version; if that is 0, this mod_revision."""
 
     key: str
@@ -75,7 +77,7 @@ class GoCondition(GoRequest):
     expected_version: int = 0
 
 
-class GoInnerRequest(GoRequest):
+class GoInnerRequest(GoRequest, frozen=True):
     """An operation in a transaction."""
 
     type: Literal["range-operation", "put-operation", "delete-operation"]
@@ -84,7 +86,7 @@ class GoInnerRequest(GoRequest):
     delete: GoKey = msgspec.field(default_factory=GoKey)
 
 
-class GoTransaction(GoRequest):
+class GoTransaction(GoRequest, frozen=True):
     """Each put and each deletion is one, too."""
 
     conditions: list[GoCondition] | None = None
@@ -92,7 +94,7 @@ class GoTransaction(GoRequest):
     operations_on_failure: list[GoInnerRequest] | None = None
 
 
-class GoInput(GoRequest):
+class GoInput(GoRequest, frozen=True):
     """A request. Its type says which field is set."""
 
     type: Literal["range", "txn", "leaseGrant", "leaseRevoke", "defragment", "compact"]
@@ -104,7 +106,7 @@ class GoInput(GoRequest):
     defragment: Any = None
 
 
-class GoRecord(GoStruct):
+class GoRecord(GoStruct, frozen=True):
     """A key and its record."""
 
     key: str = ""
@@ -118,7 +120,7 @@ class GoRecord(GoStruct):
         return {"value": self.value.document(), **{name: number for name, number in numbers.items() if number}}
 
 
-class GoResult(GoStruct):
+class GoResult(GoStruct, frozen=True):
     """The result of a range, or of an operation in a transaction."""
 
     records: list[GoRecord] | None = msgspec.field(default=None, name="KVs")
@@ -126,14 +128,14 @@ class GoResult(GoStruct):
     deleted: int = 0
 
 
-class GoTransactionResult(GoStruct):
+class GoTransactionResult(GoStruct, frozen=True):
     """The results of the branch that was taken."""
 
     failure: bool = False
     results: list[GoResult] | None = None
 
 
-class GoOutput(GoStruct):
+class GoOutput(GoStruct, frozen=True):
     """A response. After an `error`, the outcome is unknown; a `client_error` is a refusal."""
 
     txn: GoTransactionResult | None = None
@@ -145,7 +147,7 @@ class GoOutput(GoStruct):
     partial_response: bool = False
 
 
-class GoOperation(GoStruct):
+class GoOperation(GoStruct, frozen=True):
     """An object of operations.json. Times are in nanoseconds."""
 
     input: GoInput
@@ -154,27 +156,40 @@ class GoOperation(GoStruct):
     return_: int = msgspec.field(name="Return")
 
 
-class GoWatchEvent(GoStruct):
+class GoWatchEvent(GoStruct, frozen=True):
     """A write of one key."""
 
     type: Literal["put-operation", "delete-operation"]
     key: str
-    revision: int
+    revision: Annotated[int, msgspec.Meta(ge=1)]
     value: ValueOrHash = msgspec.field(default_factory=ValueOrHash)
-    is_create: bool = False
+    is_create: bool | None = None
     prev_value: GoRecord | None = None
 
 
-class GoWatchResponse(GoStruct):
-    """Events that have arrived together."""
+class GoWatchResponse(GoStruct, frozen=True):
+    """Events that have arrived together, a progress notification, or neither if the watch was cancelled."""
 
     events: list[GoWatchEvent] | None = None
+    is_progress_notify: bool = False
+    revision: Annotated[int, msgspec.Meta(ge=0)] = 0
     time: int = 0
 
 
-class GoWatch(GoStruct):
+class GoWatchRequest(GoRequest, frozen=True):
+    """The keys and the first revision of a watch."""
+
+    key: str = ""
+    revision: int = 0
+    with_prefix: bool = False
+    with_progress_notify: bool = False
+    with_prev_kv: bool = msgspec.field(default=False, name="WithPrevKV")
+
+
+class GoWatch(GoStruct, frozen=True):
     """An object of watch.json."""
 
+    request: GoWatchRequest
     responses: list[GoWatchResponse] | None = None
 
 
@@ -202,10 +217,9 @@ def read_report(folder: Path, history: ClientHistory) -> Iterator[ClientEvent]:
     history.assumptions += ASSUMPTIONS
     history.ordered_by = "times"
     timed: list[TimedEvents] = []
-    last_revision = 0
+    history.has_split_reads = True
     for file in sorted(folder.glob("client-*/operations.json")):
         for line, operation in objects_in(file, GoOperation):
-            last_revision = max(last_revision, operation.output.revision)
             if operation.input.type == "defragment":
                 history.other_lines += 1
                 continue
@@ -213,32 +227,42 @@ def read_report(folder: Path, history: ClientHistory) -> Iterator[ClientEvent]:
                 timed += events_of(file.parent.name, line, operation)
             except ValueError as error:
                 raise FormatError(str(file), line, f"invalid operation: {error}") from error
-    timed += watched_events(folder, last_revision, history)
-    for each in sorted(timed, key=lambda each: each[:2]):
-        yield from each.events
+    timed.sort(key=lambda group: group[:2])
+    history.watches += read_watches(folder, [group.time for group in timed for _ in group.events])
+    for group in timed:
+        yield from group.events
 
 
-def watched_events(folder: Path, last_revision: int, history: ClientHistory) -> Iterator[TimedEvents]:
-    """Many clients watch the same keys. The first arrival of an event says the most.
+def read_watches(folder: Path, times: Sequence[int]) -> Iterator[RecordedWatch]:
+    """Yield the watches of all clients. `times` contains the time of each event of the history."""
+    files = sorted(folder.glob("client-*/watch.json"))
+    watches = [(file.parent.name, line, watch) for file in files for line, watch in objects_in(file, GoWatch)]
+    # Old reports never have IsCreate, whereas new ones omit it if it is false.
+    responses = (response for *_, watch in watches for response in watch.responses or ())
+    marks_creation = any(event.is_create is not None for response in responses for event in response.events or ())
 
-    Events after the last revision of any response are left out: a test that is aborted does not record its last writes.
-    """
-    first: dict[bytes, tuple[int, str, int, GoWatchEvent]] = {}
-    for file in sorted(folder.glob("client-*/watch.json")):
-        for line, watch in objects_in(file, GoWatch):
-            for response in watch.responses or ():
-                for event in response.events or ():
-                    key = msgspec.json.encode(event)
-                    if key not in first or response.time < first[key][0]:
-                        first[key] = response.time, f"{file.parent.name} watch", line, event
-    kept = [each for each in first.values() if each[-1].revision <= last_revision]
-    if len(kept) < len(first):
-        left_out = counted(len(first) - len(kept), "event")
-        history.assumptions.append(
-            f"the test ended at revision {last_revision}, which leaves out {left_out} of watches"
-        )
-    for time, process, line, event in kept:
-        yield from (TimedEvents(time, True, serializable_read(process, line, *read)) for read in reads_in(event))
+    @cache
+    def text(value: ValueOrHash) -> str:
+        return document_of(value.document())
+
+    @cache  # many watches receive the same event
+    def convert(event: GoWatchEvent) -> WatchEvent:
+        is_put, old = event.type == "put-operation", event.prev_value
+        existed = not event.is_create if marks_creation or not is_put else None
+        previous = PreviousValue(text(old.value), old.mod_revision or None, old.version or None) if old else None
+        return WatchEvent(event.revision, event.key, text(event.value) if is_put else None, existed, previous)
+
+    for client, line, watch in watches:
+        batches = []
+        for response in watch.responses or ():
+            position = bisect_right(times, response.time) if response.time else len(times)
+            if response.events:
+                batches.append(WatchBatch(tuple(map(convert, response.events)), response.events[-1].revision, position))
+            if response.is_progress_notify:
+                batches.append(WatchBatch((), response.revision, position))
+        request = watch.request
+        start = max(0, request.revision)
+        yield RecordedWatch(client, request.key, request.with_prefix, start, batches, request.with_prev_kv, line)
 
 
 def objects_in(file: Path, kind: type[T]) -> Iterator[tuple[int, T]]:
@@ -250,6 +274,10 @@ def objects_in(file: Path, kind: type[T]) -> Iterator[tuple[int, T]]:
     while found := START_OF_OBJECT.search(text, end):
         line += text.count("\n", start, found.start())
         start = found.start()
+        end = text.find("\n{", start) + 1 or len(text)
+        with suppress(ValueError, RecursionError):  # the slow decoder below handles any other layout
+            yield line, msgspec.json.decode(text[start:end], type=kind)
+            continue
         try:
             item, end = decoder.raw_decode(text, start)
             yield line, msgspec.convert(item, kind)
@@ -370,20 +398,6 @@ def response_of(inner: dict[str, Any], found: GoResult) -> Any:
     if inner["f"] == "get":
         return record_of(inner["key"], found)
     return {"deleted": found.deleted} if inner["f"] == "delete" else None
-
-
-def reads_in(event: GoWatchEvent) -> Iterator[tuple[Operation, Any, int]]:
-    """Yield the reads that an event stands for: of its key, before and after its revision."""
-    get = Operation("get", event.key)
-    if event.prev_value:
-        yield get, event.prev_value.fields(), event.revision - 1
-    elif event.is_create:
-        yield get, None, event.revision - 1
-    elif event.type == "delete-operation":
-        exists = Operation("range", event.key, to_hashable({"end": f"{event.key}\0"}))
-        yield exists, {"records": [{"key": event.key}]}, event.revision - 1
-    is_put = event.type == "put-operation"
-    yield get, GoRecord(event.key, event.value, event.revision).fields() if is_put else None, event.revision
 
 
 def serializable_read(process: str, line: int, read: Operation, result: Any, revision: int) -> tuple[ClientEvent, ...]:

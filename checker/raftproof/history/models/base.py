@@ -70,6 +70,8 @@ class Anomaly(NamedTuple):
 
     Only transactions have `cycles`. Several are alternatives: each possible order of the writes leads to one of them,
     or, with `has_more_cycles`, to one that is left out.
+
+    Only anomalies of watches name their `culprit` (the wrong response), and a `rule` other than the consistency.
     """
 
     name: str
@@ -77,11 +79,13 @@ class Anomaly(NamedTuple):
     calls: tuple[ClientCall, ...]
     cycles: tuple[DependencyCycle, ...] = ()
     has_more_cycles: bool = False
+    culprit: ClientCall | None = None
+    rule: str = ""
 
     @property
     def last_call(self) -> ClientCall:
         """The operation whose response completes the anomaly."""
-        return max(self.calls, key=lambda call: call.completed or 0)
+        return self.culprit or max(self.calls, key=lambda call: call.completed or 0)
 
 
 def require(is_valid: object, expected: str, value: Any) -> None:

@@ -30,7 +30,7 @@ class PictureContent:
         headline: The verdict.
         subtitle: The file, and the place of the fault in it.
         reason: Why the history is rejected or inconclusive.
-        total: The number of operations in the history.
+        recorded: The numbers of all operations in the history. Watch events may be drawn, but are not operations.
         context: The operations to draw if there is no violation.
         order: A possible order in which operations took effect; for a violation, of those before the fault.
         marked: The operations that contradict each other, by their letters. They are always drawn.
@@ -42,7 +42,7 @@ class PictureContent:
     headline: str
     subtitle: str
     reason: str
-    total: int
+    recorded: frozenset[int]
     context: Sequence[ClientCall] = ()
     order: Sequence[ClientCall] = ()
     marked: Mapping[ClientCall, str] = field(default_factory=dict)
@@ -52,7 +52,7 @@ class PictureContent:
 
 
 def headline(judgement: HistoryJudgement) -> str:
-    level = judgement.consistency
+    level = (judgement.anomaly and judgement.anomaly.rule) or judgement.consistency
     is_adjective = level.endswith("able")
     match judgement.verdict:
         case "accept":
@@ -64,13 +64,14 @@ def headline(judgement: HistoryJudgement) -> str:
 
 def content_of(judgement: HistoryJudgement) -> PictureContent:
     calls = judgement.history.calls
+    recorded = frozenset(call.number for call in calls if judgement.history.is_recorded(call))
     violation = judgement.violation
     impossible = judgement.impossible
     if not (violation and impossible):
         # The orders of several keys are independent: their numbers would look like one order.
         order = judgement.parts[0].found.order if len(judgement.parts) == 1 else ()
         reason = f"but {'; '.join(judgement.gaps)}" if judgement.gaps else judgement.inconclusive_reason
-        return PictureContent(headline(judgement), judgement.subject, reason, len(calls), calls[:MAX_DRAWN], order)
+        return PictureContent(headline(judgement), judgement.subject, reason, recorded, calls[:MAX_DRAWN], order)
 
     arrows: Sequence[Precedence] = ()
     if judgement.explanation:
@@ -105,7 +106,7 @@ def content_of(judgement: HistoryJudgement) -> PictureContent:
         headline=headline(judgement),
         subtitle=f"{judgement.subject}, {violation.where}",
         reason=reason,
-        total=len(calls),
+        recorded=recorded,
         order=order,
         marked=marked,
         impossible=impossible,

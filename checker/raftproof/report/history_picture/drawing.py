@@ -290,9 +290,9 @@ def legend(content: PictureContent, layout: Layout) -> Iterator[str]:
     remarks = ["Time is not to scale; a torn band stands for many events." if layout.gaps else "Time is not to scale."]
     if content.order and layout.has_room_between_lanes:
         remarks.append("Points: a possible order of the effects.")
-    left_out = content.total - len(layout.bars)
+    left_out = len(content.recorded.difference(call.number for call in layout.bars))
     if left_out:
-        remarks.append(f"{left_out:,} of {content.total:,} operations are not drawn.")
+        remarks.append(f"{left_out:,} of {len(content.recorded):,} operations are not drawn.")
     yield " ".join(remarks)
 
 

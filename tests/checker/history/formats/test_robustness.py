@@ -88,7 +88,8 @@ def event(key: str, value: str, revision: int, **more: Any) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("events", "verdict"),
     [
-        ([event("b", "2", 3, IsCreate=True), event("c", "3", 4)], "accept"),
+        ([event("b", "2", 3), event("c", "3", 4)], "accept"),
+        ([event("b", "2", 3, IsCreate=True), event("c", "3", 4)], "reject"),
         ([event("c", "3", 3)], "reject"),
         ([event("d", "after the end of the test", 6)], "accept"),
         ([event("c", "never written", 4)], "reject"),

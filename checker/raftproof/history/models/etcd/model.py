@@ -1,7 +1,7 @@
 """The model `etcd`: it executes a request, and compares the answers with the recorded result."""
 
 from bisect import bisect_left
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate
 from typing import Any
 
@@ -62,7 +62,7 @@ class Etcd(Model):
         initial: EtcdStore | None = None,
         likely_changes: Changes | None = None,
     ) -> None:
-        self._messages = EtcdMessages()
+        self.messages = EtcdMessages()
         self._likely_changes = likely_changes
         recorded = frozenset(numbers)
         self._numbers = [name for name in NUMBERS if name in recorded]
@@ -77,8 +77,8 @@ class Etcd(Model):
     def is_read(self, operation: Operation, result: Any) -> bool:
         if operation.function != "txn":
             return operation.function in ("get", "list", "range", "has_revision", "grant")
-        request = self._messages.request(operation)
-        response = self._messages.response(operation, result)
+        request = self.messages.request(operation)
+        response = self.messages.response(operation, result)
         branches = (request.success, request.failure)
         possible = branches if response is None else [branches[not response.succeeded]]
         return all(isinstance(each, spec.GetDocument) for branch in possible for each in branch)
@@ -86,13 +86,13 @@ class Etcd(Model):
     def observes(self, call: ClientCall) -> bool:
         if call.is_stale or isinstance(call.result, ResultAtRevision):
             return super().observes(call)
-        request = self._messages.request(call.operation)
-        response: Any = self._messages.response(call.operation, call.result)
+        request = self.messages.request(call.operation)
+        response: Any = self.messages.response(call.operation, call.result)
         return bool(request.compare) or any(map(shows_state, request.success, response.results or ()))
 
     def key_access(self, call: ClientCall) -> KeyAccess:
-        request = self._messages.request(call.operation)
-        response: Any = self._messages.response(call.operation, call.result)
+        request = self.messages.request(call.operation)
+        response: Any = self.messages.response(call.operation, call.result)
         branch = request.success if response.succeeded else request.failure
         steps = zip(branch, response.results or [None] * len(branch), strict=False)
         shown: list[Any] = [*request.compare, *(wanted for wanted, recorded in steps if shows_state(wanted, recorded))]
@@ -104,8 +104,8 @@ class Etcd(Model):
 
     def check(self, operation: Operation, result: Any) -> None:
         try:
-            request = self._messages.request(operation)
-            response = self._messages.response(operation, result)
+            request = self.messages.request(operation)
+            response = self.messages.response(operation, result)
             if operation.function == "txn" and response and response.results:
                 require_own_fields(request.success if response.succeeded else request.failure, response.results)
         except ValueError as error:
@@ -114,7 +114,7 @@ class Etcd(Model):
 
     def keys(self, operation: Operation) -> Iterable[Hashable] | None:
         """Return the keys of an operation; None for all keys if revisions are recorded."""
-        request = self._messages.request(operation)
+        request = self.messages.request(operation)
         parts: list[Any] = [*request.success, *request.failure, *request.compare]
         if self._counts_revisions or any(isinstance(part, KeyRange | Maintenance) for part in parts):
             return None
@@ -124,42 +124,51 @@ class Etcd(Model):
         """Return the model with the numbers that a history records."""
         numbers: set[str] = set()
         for call in history.calls:
-            numbers |= {compare.target for compare in self._messages.request(call.operation).compare} - {"value"}
-            response = self._messages.response(call.operation, call.result)
+            numbers |= {compare.target for compare in self.messages.request(call.operation).compare} - {"value"}
+            response = self.messages.response(call.operation, call.result)
             if call.operation.function in ("compact", "has_revision") or (response and response.revision is not None):
                 numbers.add("revision")
             for record in records_in(response.results or ()) if response else ():
                 numbers.update(name for name in NUMBERS if getattr(record, name, UNSET) is not UNSET)
+        for watch in history.watches:
+            numbers |= {"revision", "mod_revision"}
+            if "version" not in numbers and any(event.previous and event.previous.version for event in watch.events):
+                numbers.add("version")
         fitted = Etcd(numbers, None, self._likely_changes)
         if history.initial is not UNKNOWN:
             fitted = Etcd(numbers, fitted._store_of(history.initial), self._likely_changes)
         if not fitted.together and any(call.operation.function in ("list", "range") for call in history.calls):
             fitted.together = "keys are listed, which reads all of them"
         # The converted messages go with the history, so that this model can be used for many.
-        fitted._messages, self._messages = self._messages, EtcdMessages()
+        fitted.messages, self.messages = self.messages, EtcdMessages()
         return fitted
 
     def anomalies(self, calls: Sequence[ClientCall], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
         if self._counts_revisions and consistency == LINEARIZABLE:
-            yield from filter(None, [first_anomaly(self._timelines(calls))])
+            yield from filter(None, [first_anomaly(self.timelines(calls))])
 
     def hints(self, calls: Sequence[ClientCall]) -> SearchHints | None:
         if not self._counts_revisions or all(call.completed is not None for call in calls):
             return None
-        return RevisionHints(self._timelines(calls), self.execute)
+        return RevisionHints(self.timelines(calls), self.execute)
 
-    def _timelines(self, calls: Sequence[ClientCall]) -> Timelines:
-        return Timelines(Facts(calls, self._messages), self.initial())
+    def timelines(self, calls: Sequence[ClientCall]) -> Timelines:
+        return Timelines(Facts(calls, self.messages), self.initial())
 
     def guided(self, calls: Sequence[ClientCall]) -> Model | None:
-        return EtcdGuide(self, self._likely_changes) if self._likely_changes and self._counts_revisions else None
+        return EtcdGuide(self, self._is_likely) if self._likely_changes and self._counts_revisions else None
+
+    def _is_likely(self, execution: EtcdExecution) -> bool:
+        changed = {key: new and new.document for key, new in execution.writes.items()}
+        expected = (self._likely_changes or {}).get(execution.store.revision + 1, {})
+        return changed == {key: None if value is None else document_of(value) for key, value in expected.items()}
 
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
         """The only put of a document precedes the first get that sees it. Unseen documents are all alike."""
         if all(call.completed for call in calls):
             return calls
-        requests = [self._messages.request(call.operation) for call in calls]
-        responses = ((self._messages.response(call.operation, call.result), call) for call in calls)
+        requests = [self.messages.request(call.operation) for call in calls]
+        responses = ((self.messages.response(call.operation, call.result), call) for call in calls)
         seen = [(record.value, call) for each, call in responses if each for record in records_in(each.results or ())]
         documents = {document for document, _ in seen}
         documents |= {compare.value for request in requests for compare in request.compare}
@@ -212,10 +221,10 @@ class Etcd(Model):
         return EtcdStore(0).after(records, store.revision if self._counts_revisions else 0)
 
     def execute(self, store: EtcdStore, operation: Operation) -> EtcdExecution:
-        return EtcdExecution(store, self._numbers).run(self._messages.request(operation))
+        return EtcdExecution(store, self._numbers).run(self.messages.request(operation))
 
     def step(self, state: Any, operation: Operation, result: Any) -> EtcdStore | None:
-        response = self._messages.response(operation, result)
+        response = self.messages.response(operation, result)
         revision = response and response.revision
         if revision is not None and revision - state.revision not in (0, 1):
             return None
@@ -249,11 +258,11 @@ class Etcd(Model):
 
 
 class EtcdGuide(Model):
-    """A store in which each revision makes the known changes."""
+    """A store in which each revision must make changes for which `is_expected` is true."""
 
-    def __init__(self, store: Etcd, changes: Changes) -> None:
+    def __init__(self, store: Etcd, is_expected: Callable[[EtcdExecution], bool]) -> None:
         self._store = store
-        self._changes = changes
+        self._is_expected = is_expected
 
     def initial(self) -> State:
         return self._store.initial()
@@ -268,10 +277,7 @@ class EtcdGuide(Model):
         after = self._store.step(state, operation, result)
         if after is None or after.revision == state.revision:
             return after
-        changed = {key: new and new.document for key, new in self._store.execute(state, operation).writes.items()}
-        expected = self._changes.get(after.revision, {})
-        is_expected = changed == {key: None if value is None else document_of(value) for key, value in expected.items()}
-        return after if is_expected else None
+        return after if self._is_expected(self._store.execute(state, operation)) else None
 
 
 def matches(store: EtcdStore, wanted: EtcdOperation, answer: Any, recorded: Any) -> bool:
