@@ -7,40 +7,40 @@ pytest.importorskip("sortedcontainers")
 
 from raftimpl.store.requests import DeleteRange, Put, Txn
 from raftimpl.store.store import Store
-from raftproof.torture.simulated.watches import KeyChange, store_changes, watch_differences
+from raftproof.history.watch_streams import PreviousValue, WatchBatch, WatchEvent
+from raftproof.torture.simulated.watches import watch_violations
 
-PUT = KeyChange(2, b"a", b"x")
-OTHER = KeyChange(2, b"b", b"y")
-DELETION = KeyChange(3, b"a", None)
-SEEN = [PUT, OTHER, DELETION]
+PUT = WatchEvent(2, "a", "b'x'", existed=False)
+OTHER = WatchEvent(2, "b", "b'y'", existed=False)
+DELETION = WatchEvent(3, "a", None, existed=True, previous=PreviousValue("b'x'", 2, 1))
 
 
-def test_the_history_of_a_store() -> None:
+def problems(responses: list[list[WatchEvent]]) -> list[str]:
     store = Store()
-    assert store_changes(store) == []
     store.apply(Txn(success=(Put(b"a", b"x"), Put(b"b", b"y"))))
     store.apply(DeleteRange(b"a"))
-    assert store_changes(store) == SEEN
+    batches = [WatchBatch(tuple(events), events[-1].revision) for events in responses]
+    return [violation.text for violation in watch_violations("s0", batches, store)]
 
 
-def test_all_of_it_is_right() -> None:
-    assert watch_differences("s0", SEEN, SEEN) == []
+def test_a_complete_watch_is_correct() -> None:
+    assert problems([[PUT, OTHER], [DELETION]]) == []
 
 
 @pytest.mark.parametrize(
-    ("received", "number"),
+    ("responses", "words"),
     [
-        ([], 1),
-        ([PUT, OTHER], 3),
-        ([PUT, DELETION], 2),
-        ([PUT, PUT, OTHER, DELETION], 2),
-        ([*SEEN, DELETION], 4),
-        ([OTHER, PUT, DELETION], 1),
-        ([PUT, OTHER, KeyChange(3, b"a", b"")], 3),
+        ([], 'never received put "a"'),
+        ([[PUT, OTHER]], 'never received delete "a" at revision 3'),
+        ([[PUT, DELETION]], 'skipped put "b"'),
+        ([[PUT], [OTHER, DELETION]], '"atomic"'),
+        ([[PUT, PUT, OTHER, DELETION]], '"unique"'),
+        ([[PUT, OTHER, DELETION], [DELETION]], '"unique"'),
+        ([[OTHER, PUT, DELETION]], '"ordered"'),
+        ([[PUT, OTHER, WatchEvent(3, "a", "b''")]], '"written"'),
+        ([[PUT, OTHER, WatchEvent(3, "a", None, existed=False)]], '"previous-value"'),
     ],
-    ids=["nothing", "late", "lost", "twice", "twice at the end", "another order", "a put for a deletion"],
 )
-def test_the_first_wrong_event_of_a_watch_is_reported(received: list[KeyChange], number: int) -> None:
-    [violation] = watch_differences("s0", received, SEEN)
-    assert violation.check == "watches"
-    assert violation.text.startswith(f"event {number} of a watch of s0 is ")
+def test_the_first_wrong_event_of_a_watch_is_reported(responses: list[list[WatchEvent]], words: str) -> None:
+    [problem] = problems(responses)
+    assert words in problem
