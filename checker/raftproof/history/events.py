@@ -233,10 +233,12 @@ class ClientHistory:
             completion_line=completion.line if completion else 0,
             is_stale=request.is_stale,
         )
-        self.attempted[request.function] += 1
+        if self.is_recorded(call):
+            self.attempted[request.function] += 1
         if completion and completion.type == "ok":
             is_mismatch = request.function == "cas" and completion.result is False
-            self.succeeded[request.function] += not (is_mismatch or (completion.error and refusal_of(completion.error)))
+            is_refused = is_mismatch or (completion.error and refusal_of(completion.error))
+            self.succeeded[request.function] += self.is_recorded(call) and not is_refused
             call.result = completion.result
             call.completed = self.events
             call.is_final = request.is_final or completion.is_final

@@ -38,10 +38,17 @@ def success_gaps(attempted: Mapping[str, int], succeeded: Mapping[str, int]) -> 
         yield f"no {listed_briefly(never, 'or')} succeeded"
 
 
+def last_watch_events(history: ClientHistory) -> dict[Hashable, int]:
+    """Return the position of the last watch event of each key. An event shows a write just as a read does."""
+    batches = sorted((batch for watch in history.watches for batch in watch.batches), key=lambda batch: batch.position)
+    positions = {event.key: batch.position for batch in batches for event in batch.events}
+    return {distinct(key): position for key, position in positions.items()}
+
+
 def unread_writes(history: ClientHistory, model: Model) -> Iterator[str]:
     """Yield the gaps about acknowledged writes that no read follows, because the store could have lost them."""
     answered = [call for call in history.calls if call.completed is not None]
-    last_reads: dict[Hashable, int] = {}
+    last_reads = last_watch_events(history)
     last_span_reads: dict[KeySpan, int] = {}
     writes: dict[Hashable, tuple[Any, list[int]]] = {}
     for call in sorted(answered, key=lambda call: call.end):

@@ -118,12 +118,12 @@ def test_the_first_line_names_what_was_not_checked(recorded: Json, gap: str, tmp
 
 
 def test_a_weaker_consistency_says_that_it_ignores_watches(tmp_path: Path) -> None:
-    assert "watches were not checked" in judge(tmp_path, watch(2, batch(3)), consistency="sequential").gaps[0]
+    assert "watches were not checked" in judge(tmp_path, watch(2, batch(3)), consistency="sequential").gaps[-1]
 
 
 def test_a_compaction_explains_a_missing_previous_value(tmp_path: Path) -> None:
     operations = [*OPERATIONS, ({"Type": "compact", "Compact": {"Revision": 6}}, {"Revision": -1})]
-    judgement = judge(tmp_path, watch(6, altered(6, PrevValue=None)), operations=operations)
+    judgement = judge(tmp_path, watch(2, batch(2, 3, 4, 5), altered(6, PrevValue=None)), operations=operations)
     assert (judgement.verdict, judgement.gaps) == ("accept", ())
 
 
@@ -150,7 +150,8 @@ def test_the_end_of_a_lease_deletes_all_its_keys(
 
 def test_a_read_at_an_earlier_revision_is_one_operation(tmp_path: Path) -> None:
     read = {"Type": "range", "Range": {"Start": "z", "Revision": 2}}, {"Range": {}, "Revision": 6}
-    assert judge(tmp_path, operations=[*OPERATIONS, read]).checked == 6
+    judgement = judge(tmp_path, operations=[*OPERATIONS, read])
+    assert judgement.checked == judgement.history.succeeded.total() == 6
 
 
 @pytest.mark.parametrize("invalid", [{}, watch(2, WithFilterPut=True), watch(2, altered(2, Revision=0))])
