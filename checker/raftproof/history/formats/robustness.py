@@ -21,6 +21,7 @@ from raftproof.history.models.etcd.messages import document_of
 from raftproof.history.values import ResultAtRevision, to_hashable
 from raftproof.history.watch_streams import PreviousValue, RecordedWatch, WatchBatch, WatchEvent
 from raftproof.lines import Lines, open_lines
+from raftproof.wording import counted
 
 T = TypeVar("T")
 
@@ -227,6 +228,8 @@ def read_report(folder: Path, history: ClientHistory) -> Iterator[ClientEvent]:
                 timed += events_of(file.parent.name, line, operation)
             except ValueError as error:
                 raise FormatError(str(file), line, f"invalid operation: {error}") from error
+    if history.other_lines:
+        history.gaps.append(f"{counted(history.other_lines, 'defragmentation was', 'defragmentations were')} skipped")
     timed.sort(key=lambda group: group[:2])
     history.watches += read_watches(folder, [group.time for group in timed for _ in group.events])
     for group in timed:

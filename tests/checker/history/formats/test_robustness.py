@@ -81,6 +81,11 @@ def test_a_report(operations: list[Recorded], verdict: str, indent: int | None, 
     assert judge_history(report(tmp_path, WRITES + operations, indent=indent)).verdict == verdict
 
 
+def test_a_defragmentation_is_a_gap(tmp_path: Path) -> None:
+    folder = report(tmp_path, [*WRITES, ({"Type": "defragment", "Defragment": {}}, {"Revision": -1})])
+    assert "1 defragmentation was skipped" in judge_history(folder).gaps
+
+
 def event(key: str, value: str, revision: int, **more: Any) -> dict[str, Any]:
     return {"Type": "put-operation", "Key": key, "Value": {"Value": value}, "Revision": revision, **more}
 
