@@ -64,6 +64,7 @@ nav:
       - Change Raft, and prove it: guides/change-raft.md
       - Check your etcd cluster: guides/inventory.md
       - How many servers, and where?: guides/placement.md
+      - Run a plan on etcd: guides/run-a-plan.md
       - Prove a quorum rule: guides/quorums.md
       - Find the bugs of another Raft: guides/adapter.md
       - Find the races of a Go Raft: guides/threads.md

@@ -53,6 +53,12 @@ QUESTIONS = {
         ("--zones 2,2,1 --down z0,s4", 1, ["✗ Without s0, s1 and s4, it has no quorum"]),
         ("--zones 2,2,1 --down z0 --replace s0 --replace s1", 0, ["1. remove s0", "2. remove s1"]),
     ],
+    "Will etcd accept the plan?": [
+        ("--servers 5 --replace s0 --down s0,s1", 0, ["PROVED for etcd 3.5.30", "older etcd would refuse every safe"]),
+        ("--servers 5 --replace s0 --down s0", 0, ["PROVED: ", "refuses to add s5 while s0 is down"]),
+        ("--servers 4 --learner s3 --replace s0", 0, ["other than etcd", "every safe plan", "learner besides s3"]),
+        ("--servers 3 --down s0 --to 4 --learner s3", 0, ["other than etcd", "etcd refuses to add s3 while s0"]),
+    ],
     "No order works?": [
         ("--zones 2,2,1 --replace s0 --no-joint --survive zone", 0, ["1. add temp0 in z2", "4. remove temp0"]),
         ("--zones 2,2,1 --replace s0 --no-joint --survive zone --temporary none", 1, ["may use: none"]),
@@ -280,13 +286,16 @@ def test_the_printed_command_shows_the_harm(
         ("--servers 4 --learner s3 --promote s3", ["promote s3"]),
         ("--servers 4 --learner s3 --to s0,s1,s2,x", ["remove s3", "add x", "promote x"]),
         ("--servers 4 --learner s3 --down s3 --replace s3", ["remove s3", "add s4"]),
+        ("--servers 4 --learner s3 --promote s3 --to x,s0,s1,s2,s3", ["promote s3", "add x", "promote x"]),
+        ("--servers 5 --down s1 --to s2,s3,s4,x", ["remove s1", "add x", "promote x", "remove s0"]),
+        ("--servers 4 --learner s3 --replace s0", None),
         ("--zones 1,1,1 --replace s0", None),
         ("--weights 2,1,1,1 --replace s3", None),
     ],
 )
 def test_the_commands_of_a_plan(options: str, commands: list[str] | None, capsys: pytest.CaptureFixture[str]) -> None:
     script = json.loads(run(f"{options} --json -", capsys)[1])["commands"]
-    found = script and re.findall(r'member (add|remove|promote) (?:"\$\(id_of )?(\w+)', "\n".join(script))
+    found = script and re.findall(r"^(add|remove|promote)\w* (\w+)", "\n".join(script), re.M)
     assert (found and [" ".join(each) for each in found]) == commands
 
 

@@ -10,7 +10,7 @@ from raftproof.cli.prove.report import SYMBOLS, ProofReport, proof_document
 from raftproof.cli.prove_quorum.headline import deployment_headline, describe_limit, of_losses
 from raftproof.prove import Deployment, DeploymentResult, PlanResult, RuleResult, SmallestResult, TheoremResult
 from raftproof.prove.quorum.domains import Failure, Loss
-from raftproof.prove.quorum.etcdctl import etcdctl_commands
+from raftproof.prove.quorum.etcdctl import NEWER_ETCD, etcdctl_script
 from raftproof.prove.quorum.plans import JOINT, TEMPORARY, ChangePlan
 from raftproof.prove.quorum.rule_tolerance import Tolerance
 from raftproof.prove.quorum.rules import DisjointQuorums
@@ -284,14 +284,27 @@ def cause_document(cause: Failure | SplitQuorums | None) -> dict[str, Any] | Non
 
 def plan_report(result: PlanResult, weaker: PlanResult | None = None) -> ProofReport:
     """Report the plans; after a refutation also a `weaker` result, which requires less."""
-    lines = [wrapped(plan_headline(result), hang=0), "", *deployment_lines(result.start), *plans_lines(result)]
+    lines = [wrapped(plan_headline(result), hang=0), *refusal_lines(result), ""]
+    lines += [*deployment_lines(result.start), *plans_lines(result)]
     more = plans_document(result) | {"weaker": weaker and plans_document(weaker)}
     if weaker:
-        lines += ["", wrapped(f"If you require less, {plan_claim(weaker)}.", hang=0), *plans_lines(weaker)]
+        lines += ["", wrapped(f"If you require less, {plan_claim(weaker)}.", hang=0)]
+        lines += [*refusal_lines(weaker), *plans_lines(weaker)]
     lines += command_lines(weaker or result)
     lines += assumption_lines(result.assumptions)
     lines += [f"\n{wrapped(each, hang=0)}" for each in advice(result, has_plan=bool((weaker or result).plan))]
     return ProofReport(result.verdict, proof_document("plan", result.verdict, (), **more), "\n".join(lines))
+
+
+def refusal_lines(result: PlanResult) -> Iterator[str]:
+    if refusal := result.etcd_refusal(result.plan):
+        subject = "An older etcd" if refusal.only_older_versions else "With its default settings, etcd"
+        plans = "every safe plan" if result.etcd_refuses_all else "this plan"
+        yield wrapped(f"{subject} would refuse {plans}: {refusal.reason}. {refusal.remedy}", hang=0)
+
+
+def etcdctl_commands(result: PlanResult) -> list[str] | None:
+    return etcdctl_script(result.etcd_requests(result.plan), result.start, result.end)
 
 
 def advice(result: PlanResult, has_plan: bool) -> Iterator[str]:
@@ -314,6 +327,7 @@ def plans_document(result: PlanResult) -> dict[str, Any]:
             "name": plan.name,
             "stages": [{"step": step, **deployment_document(deployment)} for step, deployment in plan.stages],
             "flaw": plan.flaw and {"text": plan.flaw.text, "cause": cause_document(plan.flaw.cause)},
+            "etcd_refusal": refusal._asdict() if (refusal := result.etcd_refusal(plan)) else None,
         }
         for plan in result.plans
     ]
@@ -321,6 +335,7 @@ def plans_document(result: PlanResult) -> dict[str, Any]:
         "survive": [loss._asdict() for loss in result.survive],
         "plans": plans,
         "no_order_of_single_changes": result.has_no_order,
+        "etcd_refuses_all": result.etcd_refuses_all,
         "commands": etcdctl_commands(result),
         "assumptions": result.assumptions,
     }
@@ -330,11 +345,11 @@ def plans_lines(result: PlanResult) -> Iterator[str]:
     yield from risk_lines(result)
     later = [plan for plan in result.plans if plan.name in (JOINT, TEMPORARY)]
     for plan in result.plans[: len(result.plans) - len(later)]:
-        yield from plan_lines(plan)
+        yield from plan_lines(plan, result)
     if result.has_no_order:
         yield "\n✗ every other order of single changes"
     for plan in later:
-        yield from plan_lines(plan)
+        yield from plan_lines(plan, result)
     if result.has_no_order and result.verdict == "refuted" and result.temporary:
         yield "\n✗ every order with temporary servers"
 
@@ -343,10 +358,12 @@ def command_lines(result: PlanResult) -> list[str]:
     """Commands are not wrapped: they get copied."""
     commands = etcdctl_commands(result)
     if result.plan and commands:
-        title = f"\nThe commands for '{result.plan.name}'; put in your own peer URLs:"
+        title = f"\nThe commands for '{result.plan.name}'; save them as a script, with your own peer URLs:"
         return [title, *(f"  {each}" for each in commands)]
     if result.plan and result.plan.name == JOINT:
         return ["\netcdctl changes one server at a time. For such a plan and its commands, give --no-joint."]
+    if result.plan and not result.etcd_requests(result.plan):
+        return ["\netcdctl cannot run this plan: it adds, promotes or removes one server, with majority quorums."]
     return []
 
 
@@ -367,7 +384,10 @@ def risk_lines(result: PlanResult) -> Iterator[str]:
 
 def plan_headline(result: PlanResult) -> str:
     if result.plan:
-        return f"PROVED: if {down_text(result.start)}, {plan_claim(result)}."
+        scope = ""
+        if refusal := result.etcd_refusal(result.plan):
+            scope = f" for etcd {NEWER_ETCD}" if refusal.only_older_versions else " for systems other than etcd"
+        return f"PROVED{scope}: if {down_text(result.start)}, {plan_claim(result)}."
     if result.verdict == "inconclusive":
         return f"INCONCLUSIVE: no plan was found, but there may be one: {result.inconclusive_reason}."
     return f"REFUTED: if {down_text(result.start)}, there is no safe plan that {plan_goal(result)} at every step."
@@ -377,7 +397,7 @@ def losses_text(losses: Sequence[Loss]) -> str:
     return f"the loss {of_losses(losses)}"
 
 
-def plan_lines(plan: ChangePlan) -> Iterator[str]:
+def plan_lines(plan: ChangePlan, result: PlanResult) -> Iterator[str]:
     yield f"\n{'✗' if plan.flaw else '✓'} {plan.name}"
     for number, (step, deployment) in enumerate(plan.stages, 1):
         first, *others = dict.fromkeys(map(str, deployment.quorums.values()))
@@ -385,6 +405,8 @@ def plan_lines(plan: ChangePlan) -> Iterator[str]:
         yield wrapped(f"{number}. {step}: {quorums}", 2, 3)
     if plan.flaw:
         yield wrapped(sentence(plan.flaw.text), 5, 0)
+    elif refusal := result.etcd_refusal(plan):
+        yield wrapped(f"This order is safe, but {refusal.reason}.", 5, 0)
 
 
 # The smallest deployment

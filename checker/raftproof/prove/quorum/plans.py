@@ -5,6 +5,8 @@ While a step is not committed, either configuration may be in force: their quoru
 
 While a voter is down, a step must not make the quorum depend on a server that it adds. If that one failed, too, no
 quorum would be left to undo the step (etcd's FAQ: "Should I add a member before removing an unhealthy member?").
+
+Among the safe orders, the planner prefers an order that passes etcd's own reconfiguration checks.
 """
 
 import re
@@ -17,6 +19,7 @@ from typing import Any, NamedTuple
 from raftproof.errors import UsageError
 from raftproof.prove.quorum.deployments import MAX_SERVERS, PATH, Deployment, Rule, names_servers
 from raftproof.prove.quorum.domains import Failure, Loss
+from raftproof.prove.quorum.etcdctl import EtcdRefusal, MemberRequest, find_refusal, member_requests, refusal_to_add
 from raftproof.prove.quorum.overlaps import QuorumKind, across_a_change
 from raftproof.prove.quorum.search import QuorumSearch, SearchLimitError
 from raftproof.prove.quorum.survival import (
@@ -77,6 +80,7 @@ class PlanResult:
         has_no_order: Whether all orders of single changes were tried, and none works.
         inconclusive_reason: For "inconclusive", the reason why other plans were not tried.
         temporary: A zone for each temporary server that a plan may use.
+        etcd_refuses_all: Whether there are safe orders, but each fails a reconfiguration check of some etcd version.
     """
 
     verdict: Verdict
@@ -87,11 +91,22 @@ class PlanResult:
     has_no_order: bool = False
     inconclusive_reason: str = ""
     temporary: tuple[str, ...] = ()
+    etcd_refuses_all: bool = False
 
     @property
     def plan(self) -> ChangePlan | None:
         """The simplest plan without a flaw."""
         return next((plan for plan in self.plans if plan.flaw is None), None)
+
+    def etcd_requests(self, plan: ChangePlan | None) -> list[MemberRequest]:
+        """Return the requests that carry out a safe plan; none if etcd's API cannot express the plan."""
+        if plan is None or plan.flaw:
+            return []
+        return member_requests(self.start, [stage.deployment for stage in plan.stages], self.end)
+
+    def etcd_refusal(self, plan: ChangePlan | None) -> EtcdRefusal | None:
+        """Return why etcd would refuse a request of a safe plan."""
+        return find_refusal(self.etcd_requests(plan), self.start)
 
     @property
     def assumptions(self) -> list[str]:
@@ -161,9 +176,25 @@ def plan_change(
     verdict: Verdict = "proved" if is_found else "inconclusive" if planner.inconclusive_reason else "refuted"
     reason = planner.inconclusive_reason
     result = PlanResult(verdict, start, end, planner.losses, tuple(plans), planner.has_no_order, reason, zones)
+    if result.etcd_refusal(result.plan):
+        result = replan_for_etcd(result)
     if result.plan:
         record_plan(start, result.plan, result.survive)
     return result
+
+
+def replan_for_etcd(result: PlanResult) -> PlanResult:
+    """Search for a safe order that etcd accepts. If there is none, keep the plan, which other systems can run."""
+    planner = Planner(result.start, result.end, result.temporary, obeys_etcd=True)
+    planner.require(result.survive)
+    try:
+        plans = tuple(planner.plans(joint=False))
+    except SearchLimitError:
+        return result
+    other = replace(result, plans=plans, has_no_order=planner.has_no_order)
+    if other.plan and not other.etcd_refusal(other.plan):
+        return other
+    return replace(result, etcd_refuses_all=not planner.inconclusive_reason)
 
 
 def record_plan(start: Deployment, plan: ChangePlan, losses: Sequence[Loss]) -> None:
@@ -183,9 +214,9 @@ def record_plan(start: Deployment, plan: ChangePlan, losses: Sequence[Loss]) -> 
 
 
 class Planner:
-    """Checks the stages between two deployments."""
+    """Checks the stages between two deployments. With `obeys_etcd`, a step that etcd refuses is a flaw."""
 
-    def __init__(self, start: Deployment, end: Deployment, temporary: Sequence[str]) -> None:
+    def __init__(self, start: Deployment, end: Deployment, temporary: Sequence[str], obeys_etcd: bool = False) -> None:
         self.losses: tuple[Loss, ...] = ()
         self.has_no_order = False
         self.inconclusive_reason = ""
@@ -194,6 +225,9 @@ class Planner:
         self._search = QuorumSearch()
         self._added = [server for server in end.voters if server not in start.voters]
         self._removed = [server for server in start.voters if server not in end.voters]
+        self._added.sort(key=lambda server: server not in start.learners)  # etcd allows one learner at a time
+        self._failed = [server for server in self._removed if server in start.down]
+        self._obeys_etcd = obeys_etcd
         self._flaws: dict[object, Flaw | None] = {}
         self._rules = common_rules(start, end)
         self._temporary = temporary
@@ -248,11 +282,14 @@ class Planner:
         if self._rules is None:
             self.inconclusive_reason = NO_RULE_BETWEEN
             return
-        removed = sorted(self._removed, key=lambda server: server not in self._start.down)
+        running = [server for server in self._removed if server not in self._failed]
+        removed = self._failed + running
         orders = {"add first": self._added + removed, "remove first": removed + self._added}
         if not (self._added and removed):
             orders = {"one at a time" if self._added or removed else "change only learners": self._added + removed}
-        elif removed[0] in self._start.down:
+        elif self._failed and running:
+            orders = {"remove failed servers first": self._failed + self._added + running}
+        elif self._failed:
             orders = dict(reversed(orders.items()))
         plans = [self._checked(name, self._stages(order)) for name, order in orders.items()]
         yield from plans
@@ -349,17 +386,29 @@ class Planner:
         """Return the servers that change, in groups of equals. The search keeps the order within a group."""
         everyone = self._with_voters({*self._start.voters, *self._end.voters})
         groups: dict[object, list[str]] = {}
-        for server in self._added + self._removed:
-            roles = (server in servers for servers in (everyone.witnesses, everyone.down, self._added))
+        for server in dict.fromkeys(self._failed + self._added + self._removed):
+            roles = (
+                server in servers for servers in (everyone.witnesses, everyone.down, self._added, self._start.learners)
+            )
             groups.setdefault((everyone.zone_of(server), everyone.weights[server], *roles), []).append(server)
         return groups.values()
 
     def _flaw_of_step(self, before: Deployment, after: Deployment) -> Flaw | None:
-        if flaw := self._flaw_of(after) or self._dependence(before, after):
+        if flaw := self._flaw_of(after) or self._dependence(before, after) or self._refusal(before, after):
             return flaw
         for overlap in across_a_change(overlaps_of(before, after)):
             if split := split_quorums(self._search, overlap, before, after):
                 return Flaw(f"before and after it, {split}", split)
+        return None
+
+    def _refusal(self, before: Deployment, after: Deployment) -> Flaw | None:
+        if not self._obeys_etcd:
+            return None
+        waiting = {*self._end.servers} - {*before.voters}
+        learners = [server for server in self._start.learners if server in waiting]
+        for server in {*after.voters} - {*before.voters, *learners}:
+            if refusal := refusal_to_add(server, before.voters, learners, self._start):
+                return Flaw(f"this step is safe, but {refusal.reason}", Failure())
         return None
 
     def _dependence(self, before: Deployment, after: Deployment) -> Flaw | None:

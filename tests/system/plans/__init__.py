@@ -1,0 +1,1 @@
+"""The scripts that `raftproof prove quorum` prints, run against a fake etcdctl and against real clusters."""
