@@ -68,6 +68,7 @@ def node(name: str, labels: dict[str, str], role: str = "control-plane", ready: 
         ("--servers members-unstarted.json --zones nodes.json", 0, f"zone unknown {CP_D_ID} (learner) (down)"),
         ("--servers members-learner.json --promote 127.0.8.4", 0, "1. add cp-d"),
         ("--servers members.json,nodes.json,health.json --replace cp-c", 0, "2. add s0 in eu-1c"),
+        ("--servers members.json,nodes.json --replace cp-c", 1, "If you require less, the plan 'add first'"),
         ("--servers missing.json", 2, "cannot read missing.json: No such file"),
         ("--servers some/members", 2, "cannot read some/members"),
         ("--zones nodes.yaml", 2, "cannot read nodes.yaml"),

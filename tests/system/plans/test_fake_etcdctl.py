@@ -1,5 +1,6 @@
 """A plan's script retries a bounded number of times, repeats no change, and stops at the first error."""
 
+import json
 import re
 from pathlib import Path
 from typing import NamedTuple
@@ -74,6 +75,23 @@ def test_a_plan_for_other_members_changes_nothing(servers: str, tmp_path: Path) 
     done = run(tmp_path, f"--servers {servers} --to 5")
     assert not done.requests
     assert "other voters than the plan" in done.stop
+
+
+@pytest.mark.parametrize("name", ["10e1", "fd00::2", "[fd00::2]:2380", "http://s2:2379"])
+def test_members_are_found_by_id_or_address(name: str, tmp_path: Path) -> None:
+    (tmp_path / "f:2380").touch()  # the name in brackets would match this file if it were not quoted
+    done = run(tmp_path, f"--servers 10.0.0.1,10.0.0.11,{name} --to 10.0.0.11")
+    assert (done.stop, done.names) == ("", ["s1"])
+
+
+@pytest.mark.parametrize(("first_id", "requests"), [(0x1E2, CHANGES), (0xBAD, [])])
+def test_a_plan_from_a_member_list_needs_the_same_ids(first_id: int, requests: list[str], tmp_path: Path) -> None:
+    ids = {"s0": first_id, "s1": 0x100, "s2": 0x10E1}
+    members = [{"ID": ids[name], "name": name, "peerURLs": [f"http://{name}:2380"]} for name in ids]
+    (tmp_path / "list.json").write_text(json.dumps({"members": members}))
+    done = run(tmp_path, f"--servers {tmp_path}/list.json --replace s0")
+    assert done.requests == requests
+    assert done.stop or "s3=http://s3:2380" in done.settings
 
 
 def test_an_unexpected_failure_changes_nothing(tmp_path: Path) -> None:

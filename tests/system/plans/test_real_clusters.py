@@ -32,6 +32,7 @@ class PlannedCluster:
     def __init__(self, system: str, directory: Path, stack: ExitStack) -> None:
         self.directory = directory
         self.stack = stack
+        self.pids: dict[str, int] = {}
         self.variables = {"ETCDCTL_API": "3"}
         if system == "installed":
             self.program = ["etcd"]
@@ -52,9 +53,9 @@ class PlannedCluster:
         first = min((member for member in members if member.name not in down), key=lambda member: member.name)
         self.client(members[0].name).call("maintenance/transfer-leadership", {"targetID": str(first.id)})
         self.variables["ETCDCTL_ENDPOINTS"] = first.client
-        for member in members:
-            if member.name in down:
-                os.kill(member.pid, signal.SIGKILL)
+        self.pids = {member.name: member.pid for member in members}
+        for name in down:
+            os.kill(self.pids[name], signal.SIGKILL)
 
     def client(self, name: str) -> Client:
         return Client(f"http://{self.clients[name]}")
@@ -62,7 +63,7 @@ class PlannedCluster:
     def run_plan(self, options: str) -> subprocess.CompletedProcess[str]:
         """Fill in the peer URLs and the start commands, as an operator would, and run the script."""
         script = printed_script(options)
-        script = re.sub(r"https://(\w+):2380", lambda found: f"http://{self.peers[found[1]]} >settings", script)
+        script = re.sub(r"https?://(\w+):2380", lambda found: f"http://{self.peers[found[1]]} >settings", script)
         script = re.sub(r"# Start (\w+).*", lambda found: self.start_command(found[1]), script)
         return run_script(script, self.directory, **self.variables)
 
@@ -110,6 +111,19 @@ def test_a_plan_ends_with_the_planned_members(cluster: PlannedCluster, plan: str
     cluster.assert_voters(voters)
     if plan == "replace":
         assert "Leadership transferred" in done.stdout
+
+
+def test_a_plan_from_the_real_member_list(cluster: PlannedCluster, tmp_path: Path) -> None:
+    """The cluster has a dead voter, and a learner that never started and therefore has no name."""
+    cluster.start(3, [])
+    aborted = run_script(printed_script("--servers 3 --to 4"), tmp_path, **cluster.variables, JOIN_ATTEMPTS="1")
+    assert "s3 has not started" in aborted.stderr
+    os.kill(cluster.pids["s2"], signal.SIGKILL)
+    inventory = "etcdctl member list -w json >members.json; etcdctl endpoint health --cluster -w json >health.json"
+    run_script(inventory, tmp_path, **cluster.variables)
+    done = cluster.run_plan(f"--servers {tmp_path}/members.json --down {tmp_path}/health.json --to s0,s1,s4")
+    assert done.returncode == 0, done.stderr
+    cluster.assert_voters("s0 s1 s4")
 
 
 def test_only_an_older_etcd_refuses_to_add_while_a_voter_is_down(cluster: PlannedCluster) -> None:

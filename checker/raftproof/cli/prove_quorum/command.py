@@ -217,12 +217,13 @@ def answer_change(start: Deployment, end: Deployment, options: Mapping[str, Any]
         temporary = [] if options["temporary"] == "none" else names_in(options["temporary"])
     if temporary and not start.zones:
         raise UsageError("invalid --temporary: without zones, a plan may use one server; expected none")
-    plan = partial(plan_change, start, end, joint="no_joint" not in options, temporary=temporary)
+    joint = "no_joint" not in options and not start.members  # a member list comes from etcd, whose API lacks it
+    plan = partial(plan_change, start, end, joint=joint, temporary=temporary)
     result = plan(options.get("survive"))
-    # An operator with a failed server must act, even if no plan is as good as asked.
+    # An operator with a failed server or a real cluster must act, even if no plan is as good as asked.
     weaker = None
-    if start.down and result.verdict == "refuted":
-        weaker = next((each for each in map(plan, (None, ())) if each.plan), None)
+    if (start.down or start.members) and result.verdict == "refuted":
+        weaker = next((each for each in map(plan, (None, ["server"], ())) if each.plan), None)
     if "picture" in options:
         write_file(options["picture"], plan_picture(weaker or result))
     return plan_report(result, weaker)

@@ -8,7 +8,7 @@ less than five seconds. Its shell functions are in etcdctl.sh.
 
 import re
 import shlex
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from importlib.resources import files
 from itertools import pairwise
 from typing import Literal, NamedTuple
@@ -119,45 +119,48 @@ def etcdctl_script(requests: Sequence[MemberRequest], start: Deployment, end: De
         *files(__package__).joinpath("etcdctl.sh").read_text(encoding="utf-8").splitlines(),
         "# ---- The plan ----",
         *([f"# Note: {refusal.reason}."] if refusal else []),
-        *membership_checks(start),
+        *membership_checks(start, {name: member.id for name, member in start.members.items()}),
         shlex.join(["check_running", *(voter for voter in start.voters if voter not in start.down)]),
-        *request_lines(requests, start.down),
-        *membership_checks(end),
+        *request_lines(requests, start),
+        *membership_checks(end, {}),
     ]
 
 
-def membership_checks(deployment: Deployment) -> Iterator[str]:
-    yield shlex.join(["check_members", "voters", *deployment.voters])
-    yield shlex.join(["check_members", "learners", *deployment.learners])
+def membership_checks(deployment: Deployment, ids: Mapping[str, str]) -> Iterator[str]:
+    """Yield the checks. Unlike names, the `ids` also detect another cluster, or a member that was replaced since."""
+    for role, servers in (("voters", deployment.voters), ("learners", deployment.learners)):
+        yield shlex.join(["check_members", role, *(ids.get(server, server) for server in servers)])
 
 
-def request_lines(requests: Sequence[MemberRequest], down: Collection[str]) -> Iterator[str]:
+def request_lines(requests: Sequence[MemberRequest], start: Deployment) -> Iterator[str]:
     """Yield the commands. They go to the running voter that stays longest, which is never the one being removed."""
     endpoint = None
+    urls = [url for member in start.members.values() for url in member.peer_urls]
+    scheme = urls[0].partition(":")[0] if urls else "https"
     for position, (action, server, zone, voters, _) in enumerate(requests):
         if endpoint in (None, server):
             leaving = [request.server for request in requests[position:] if request.action == "remove"]
-            running = (voter for voter in voters if voter not in down)
+            running = (voter for voter in voters if voter not in start.down)
             endpoint = max(running, key=lambda voter: [*leaving, voter].index(voter))
             yield shlex.join(["connect", endpoint])
         if action == "add":
-            yield shlex.join(["add_learner", server, peer_url(server)])
+            yield shlex.join(["add_learner", server, peer_url(server, scheme)])
             yield f"# Start {server}{zone and f' in {zone}'}, without data, with the settings that this has printed."
             yield shlex.join(["wait_for", server])
             continue
-        if server in voters and server not in down:
+        if server in voters and server not in start.down:
             yield shlex.join(["hand_over", server, str(endpoint)])
         yield shlex.join([action, server])
 
 
-def peer_url(server: str) -> str:
+def peer_url(server: str, scheme: str) -> str:
     """Guess the peer URL of a new server from its name, which may be an address.
 
-    >>> [peer_url(name) for name in ("s3", "10.0.0.4:7001", "fd00::4")]
+    >>> [peer_url(name, "https") for name in ("s3", "10.0.0.4:7001", "fd00::4")]
     ['https://s3:2380', 'https://10.0.0.4:7001', 'https://[fd00::4]:2380']
     """
     if "://" in server:
         return server
     if server.count(":") > 1 and "[" not in server:
         server = f"[{server}]"
-    return f"https://{server}" if re.search(r":\d+$", server) else f"https://{server}:2380"
+    return f"{scheme}://{server}" if re.search(r":\d+$", server) else f"{scheme}://{server}:2380"

@@ -20,10 +20,12 @@ retry() {  # ATTEMPTS COMMAND...: only errors that may go away are retried
 # The health check is a linearizable read, without which etcd 3.4 may list outdated members.
 list() { etcdctl endpoint health >&2 && etcdctl member list; }
 refresh() { retry "$ATTEMPTS" list; members=$(echo "$output" | grep 'started, '); }
-field() {  # MEMBER COLUMN: finds a member by its id, name, URL or address
-  echo "$members" | awk -F', ' -v m="$1" -v c="$2" '{ u = "," $4 "," $5 "," }
-    $1 == m "" || $3 == m "" || index(u, "," m ",") || index(u, "/" m ",") ||
-    index(u, "/" m ":") || index(u, "[" m "]") { print $c }'
+field() {  # MEMBER COLUMN: finds a member by its id or name, or else by its URL or address
+  echo "$members" | awk -F', ' -v m="$1" -v c="$2" '{ urls = "," $4 "," $5 "," }
+    $1 == m "" || $3 == m "" { print $c; named = 1 }
+    index(urls, "," m ",") || index(urls, "/" m ",") || index(urls, "/" m ":") ||
+      index(urls, "[" m "]") { found = found $c "\n" }
+    END { if (!named) printf "%s", found }'
 }
 is() { members=$(list 2>/dev/null) && [ "$(field "$1" "$2")" = "$3" ]; }
 begin() { step=$*; echo "== $step" >&2; refresh; id=$(field "$2" 1); }
@@ -33,7 +35,10 @@ check_members() {  # voters|learners MEMBER...
   planned=$(for name; do field "$name" 1 | paste -s - | grep . || echo missing; done | sort)
   [ "$found" = "$planned" ] || stop "the cluster has other $role than the plan"
 }
-connect() { step="connect $1"; export ETCDCTL_ENDPOINTS="$(field "$1" 5)"; refresh; }
+connect() {
+  begin connect "$1"; export ETCDCTL_ENDPOINTS="$(field "$1" 5)"; refresh
+  [ "$(field "$1" 1)" = "$id" ] || stop "$ETCDCTL_ENDPOINTS leads to another cluster"
+}
 is_running() { ETCDCTL_ENDPOINTS=$(field "$1" 5) etcdctl endpoint health; }
 check_running() {
   for name; do step="check that $name is running"; retry "$ATTEMPTS" is_running "$name"; done
