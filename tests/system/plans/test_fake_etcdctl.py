@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 import pytest
 
+from raftproof.cli.main import main
 from tests.system.plans.scripts import printed_script, run_script
 
 FAKE = Path(__file__).with_name("fake_etcdctl.sh").read_text()
@@ -92,6 +93,15 @@ def test_a_plan_from_a_member_list_needs_the_same_ids(first_id: int, requests: l
     done = run(tmp_path, f"--servers {tmp_path}/list.json --replace s0")
     assert done.requests == requests
     assert done.stop or "s3=http://s3:2380" in done.settings
+
+
+def test_a_change_that_etcd_must_refuse_is_refuted(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    members = [{"ID": n, "name": f"s{n}", "peerURLs": [f"http://s{n}:2380"], "isLearner": n == 4} for n in (1, 2, 3, 4)]
+    (tmp_path / "list.json").write_text(json.dumps({"members": members}))
+    assert main(["prove", "quorum", "--servers", str(tmp_path / "list.json"), "--replace", "s1"]) == 1
+    report = capsys.readouterr().out
+    assert "etcd refuses every safe plan" in report.splitlines()[0]
+    assert "The commands" not in report
 
 
 def test_an_unexpected_failure_changes_nothing(tmp_path: Path) -> None:

@@ -223,7 +223,7 @@ def answer_change(start: Deployment, end: Deployment, options: Mapping[str, Any]
     # An operator with a failed server or a real cluster must act, even if no plan is as good as asked.
     weaker = None
     if (start.down or start.members) and result.verdict == "refuted":
-        weaker = next((each for each in map(plan, (None, ["server"], ())) if each.plan), None)
+        weaker = next((each for each in map(plan, (None, ["server"], ())) if each.verdict == "proved"), None)
     if "picture" in options:
         write_file(options["picture"], plan_picture(weaker or result))
     return plan_report(result, weaker)

@@ -300,6 +300,7 @@ def refusal_lines(result: PlanResult) -> Iterator[str]:
     if refusal := result.etcd_refusal(result.plan):
         subject = "An older etcd" if refusal.only_older_versions else "With its default settings, etcd"
         plans = "every safe plan" if result.etcd_refuses_all else "this plan"
+        yield ""
         yield wrapped(f"{subject} would refuse {plans}: {refusal.reason}. {refusal.remedy}", hang=0)
 
 
@@ -383,6 +384,8 @@ def risk_lines(result: PlanResult) -> Iterator[str]:
 
 
 def plan_headline(result: PlanResult) -> str:
+    if result.plan and result.verdict == "refuted":
+        return f"REFUTED: if {down_text(result.start)}, etcd refuses every safe plan for this change."
     if result.plan:
         scope = ""
         if refusal := result.etcd_refusal(result.plan):

@@ -74,7 +74,8 @@ class PlanResult:
     """The result of `plan_change`.
 
     Attributes:
-        verdict: "proved" if a plan has no flaw, "refuted" if there is no such plan, or "inconclusive".
+        verdict: "proved" if a plan has no flaw, "refuted" if there is no such plan, or "inconclusive". A change
+            that starts from etcd's member list is also refuted if etcd refuses every safe plan.
         survive: The losses that every stage must survive.
         plans: Those that were tried, the simplest first. If the first or the last deployment has a flaw, only that one.
         has_no_order: Whether all orders of single changes were tried, and none works.
@@ -194,7 +195,11 @@ def replan_for_etcd(result: PlanResult) -> PlanResult:
     other = replace(result, plans=plans, has_no_order=planner.has_no_order)
     if other.plan and not other.etcd_refusal(other.plan):
         return other
-    return replace(result, etcd_refuses_all=not planner.inconclusive_reason)
+    if planner.inconclusive_reason:
+        return result
+    refusal = result.etcd_refusal(result.plan)
+    is_impossible = result.start.members and refusal and not refusal.only_older_versions
+    return replace(result, etcd_refuses_all=True, verdict="refuted" if is_impossible else "proved")
 
 
 def record_plan(start: Deployment, plan: ChangePlan, losses: Sequence[Loss]) -> None:
