@@ -73,7 +73,7 @@ ZONE_FAILURE = FAILURES.option(
 )
 SMALLEST = FAILURES.flag("Find the smallest deployment for --survive.", "--smallest")
 MAX_ZONES = FAILURES.option("N", "The zones that --smallest may use. [default: 5]")
-REPLACE = CHANGE.option("SERVER", "Put a new server in the place of this one (repeatable).", "--replace")
+REPLACE = CHANGE.option("SERVER", "Replace this server; OLD=NEW names the new server (repeatable).", "--replace")
 TO = CHANGE.option("ZONES", "The zones afterwards. A zone with a number keeps its first running servers.")
 TO_RULE = CHANGE.option("RULE", "The rule for elections and commits afterwards.")
 PROMOTE = CHANGE.option("SERVER", "Make this learner a voter (repeatable).")
@@ -278,7 +278,7 @@ def changed(start: Deployment, options: Mapping[str, Any]) -> Deployment:
     if "replace" in options:
         if {"to", "to_rule", "promote"} & options.keys():
             raise UsageError("--replace cannot be combined with another change: name the new servers in --to")
-        return start.with_replaced(options["replace"])
+        return start.with_replaced(options["replace"], options["successors"])
     promoted = options.get("promote", ())
     for server in promoted:
         if server not in start.learners:

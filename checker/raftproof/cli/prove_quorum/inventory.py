@@ -17,6 +17,7 @@ ETCD_ROLES = (("etcd",), ("control-plane", "controlplane", "master"))
 """The roles of the nodes that run etcd, by priority: k3s and RKE can run etcd apart from the control plane."""
 
 UNKNOWN_ZONE = "unknown"
+DEFAULT_CLIENT_PORT = 2379
 
 
 class HostAndPort(NamedTuple):
@@ -62,8 +63,10 @@ class InventoryServer:
 
     def may_listen_at(self, address: HostAndPort) -> bool:
         """Return whether the host matches, and the port does not belong to another server on that host."""
-        urls = self.member.client_urls if self.member else (self.name,)
-        ports = {parse_address(url).port for url in urls} - {None}
+        if self.member:
+            ports = {parse_address(url).port for url in self.member.client_urls} or {DEFAULT_CLIENT_PORT}
+        else:
+            ports = {parse_address(self.name).port} - {None}
         return address.host in self.hosts and (not ports or address.port in {None, *ports})
 
     @property

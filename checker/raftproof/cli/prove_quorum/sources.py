@@ -59,6 +59,7 @@ def read_sources(options: Mapping[str, Any]) -> dict[str, Any]:
     Returns:
         The options, in which either "servers" or "zones" is now a `Zones`. The learners and failed servers of the
         files are added to "learner" and "down". Files also add "members", "notes" and "unchecked".
+        The new names in --replace are moved to "successors".
 
     Raises:
         UsageError: A value or a file is invalid.
@@ -79,8 +80,13 @@ def read_sources(options: Mapping[str, Any]) -> dict[str, Any]:
         parsed["servers"] = in_one_zone("--servers", ",".join(typed["servers"]), {})
     if typed["zones"]:
         parsed["zones"] = zones_in(",".join(typed["zones"]), {})
+    replacements = [text.partition("=") for text in options.get("replace", ())]
+    if replacements:
+        parsed["replace"] = [old for old, _, _ in replacements]
     if files:
         add_inventory(parsed, read_documents(files))
+    replaced = zip(parsed.get("replace", ()), replacements, strict=True)  # ids and addresses have become names
+    parsed["successors"] = {server: new for server, (_, _, new) in replaced if new}
     return parsed
 
 

@@ -208,12 +208,23 @@ class Deployment:
             (self.weights.get(server, 1), server) for server in self.servers_of(name) if server not in self.learners
         ]
 
-    def with_replaced(self, servers: Sequence[str]) -> "Deployment":
-        """Return the deployment with a new server in the place of each of these. Raises UsageError."""
+    def with_replaced(self, servers: Sequence[str], successors: Mapping[str, str] | None = None) -> "Deployment":
+        """Return the deployment with a new server in the place of each of `servers`.
+
+        `successors` maps old servers to the names of their replacements. The other new servers are numbered.
+        Raises UsageError.
+        """
+        successors = successors or {}
+        used = set(self.domains_by_name)
+        for name in successors.values():
+            if name in used:
+                raise UsageError(f"invalid replacement: the name {name} is in use; expected a new name")
+            used.add(name)
         for server in servers:
             if server not in self.servers:
                 raise unknown_name("server", server, self.servers)
-        names = dict(zip(dict.fromkeys(servers), new_names(self.domains_by_name), strict=False))
+        numbered = new_names(used)
+        names = {server: successors.get(server) or next(numbered) for server in dict.fromkeys(servers)}
 
         def renamed(old: Collection[str]) -> Servers:
             return tuple(names.get(server, server) for server in old)
