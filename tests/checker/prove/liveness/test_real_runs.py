@@ -50,6 +50,7 @@ async def leader_fails(world: Nodes, recording: RecordedRun) -> None:
     """Messages get lost, and a follower misses entries that are compacted. Then the leader fails."""
     world.network.conditions = MessageConditions(loss=0.1, duplication=0.1)
     follower = (await world.follower()).state.id
+    await recording.wait(0.05)  # for its fsync: the recording cannot take back a step that a crash undoes
     await world.crash(follower)
     await use(world, recording, seconds=2)
     recording.restart(follower)

@@ -114,8 +114,8 @@ class Nodes:
 
     async def follower(self) -> StoreDriver:
         """Wait for a follower that knows the leader; return it."""
-        leader = await self.leader()
         while True:
+            leader = await self.leader()  # the first leader may be deposed before any follower hears it
             for node in self.up.values():
                 if node is not leader and node.state.leader_id == leader.state.id:
                     return node
