@@ -138,6 +138,19 @@ def test_members_with_an_alarm_still_vote(prove: Prove) -> None:
     code, text = prove("--servers -", checks)
     assert code == 0
     assert "NOSPACE" in text
+    assert text.startswith("PROVED: if etcd's alarm is disarmed, 3 servers")
+
+
+def test_the_verdict_says_that_a_hexadecimal_list_may_hide_a_learner(prove: Prove) -> None:
+    listing = {"members": [{"ID": name, "name": name} for name in "abc"]}
+    assert prove("--servers -", listing)[1].startswith("PROVED: if --hex has not hidden a learner, 3 servers")
+    checks = [{"endpoint": name, "health": True} for name in "abc"]
+    assert prove("--servers -", listing, checks)[1].startswith("PROVED: 3 servers")
+
+
+def test_the_verdict_names_a_node_that_runs_several_voters(prove: Prove) -> None:
+    _, text = prove("--servers a:1,a:2,b:1 --zones -", node("a", {}), node("b", {}))
+    assert text.startswith("PROVED: if the servers on a do not fail together, 3 servers")
 
 
 def test_nodes_match_by_name_address_or_short_name(prove: Prove) -> None:

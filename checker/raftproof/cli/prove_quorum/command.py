@@ -208,7 +208,7 @@ def answer_deployment(start: Deployment, options: Mapping[str, Any]) -> ProofRep
     result = check_deployment(start, options.get("survive", ["server"] if has_quorums else []), of_servers, of_zones)
     if "picture" in options:
         write_file(options["picture"], deployment_picture(result))
-    return deployment_report(result, options.get("unchecked", ()))
+    return deployment_report(result, options.get("conditions", ()))
 
 
 def answer_change(start: Deployment, end: Deployment, options: Mapping[str, Any]) -> ProofReport:

@@ -12,8 +12,8 @@ from raftproof.prove.quorum.survival import down_text
 from raftproof.wording import counted, listed, sentence
 
 
-def deployment_headline(result: DeploymentResult, unchecked: Sequence[str] = ()) -> str:
-    """Return the verdict. `unchecked` lists the voters that the user's health check has left out."""
+def deployment_headline(result: DeploymentResult, conditions: Sequence[str] = ()) -> str:
+    """Return the verdict. `conditions` are clauses that a guarantee needs, but that the input does not establish."""
     if result.counterexample:
         return f"REFUTED: {result.counterexample}."
     if result.verdict == "inconclusive":
@@ -22,7 +22,7 @@ def deployment_headline(result: DeploymentResult, unchecked: Sequence[str] = ())
         return "VACUOUS: the quorums overlap, but even all servers together lack one: it is safe, but useless."
     if result.verdict == "refuted":
         return f"REFUTED: {describe_refutation(result)}"
-    condition = f"if {listed(unchecked)} {'is' if len(unchecked) == 1 else 'are'} running, " if unchecked else ""
+    condition = f"if {' and if '.join(conditions)}, " if conditions else ""
     if not result.tolerated_failures:
         claim = f"the quorums overlap, and the running servers form a quorum{describe_quorum(result.deployment)}"
         return f"PROVED: {condition}{claim}."

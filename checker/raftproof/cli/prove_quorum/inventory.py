@@ -192,6 +192,25 @@ class Inventory:
         voters = [server.name for server in self.servers if server.is_running_voter and not server.checks]
         return voters if self._documents.health else []
 
+    @property
+    def _may_hide_learners(self) -> bool:
+        """Whether the list was printed with --hex, and the health checks do not show the role of every member."""
+        members = self._documents.members
+        is_hex = bool(members) and all(isinstance(member.id, str) and not member.is_learner for member in members)
+        return is_hex and not all(any(check.is_running for check in server.checks) for server in self.servers)
+
+    def conditions(self, down: Sequence[str]) -> Iterator[str]:
+        """Yield the clauses without which a guarantee may be false for this cluster."""
+        if unchecked := [name for name in self.unchecked if name not in down]:
+            yield f"{listed(unchecked)} {'is' if len(unchecked) == 1 else 'are'} running"
+        if self._may_hide_learners:
+            yield "--hex has not hidden a learner"
+        if any(check.has_alarm for check in self._documents.health.values()):
+            yield "etcd's alarm is disarmed"
+        nodes = Counter(server.node.metadata.name for server in self.servers if server.node and server.is_running_voter)
+        if shared := [printable(node) for node, count in nodes.items() if count > 1]:
+            yield f"the servers on {listed(shared)} do not fail together"
+
     def notes(self) -> Iterator[str]:
         """Yield sentences that say how the input was interpreted, and what it leaves open."""
         yield from self._notes
@@ -205,8 +224,7 @@ class Inventory:
             yield "Without a quorum, running members fail the health check too, so fewer servers may be down."
         for alarm in sorted({check.error.strip() for check in checks if check.has_alarm}):
             yield f"etcd reports '{alarm}'. The members still vote, but refuse writes until the alarm is disarmed."
-        members = self._documents.members
-        if members and all(isinstance(member.id, str) and not member.is_learner for member in members):
+        if self._may_hide_learners:
             yield "With --hex, some versions of etcdctl do not mark learners. If there are learners, omit --hex."
         for node, count in Counter(server.node.metadata.name for server in self.servers if server.node).items():
             if count > 1:

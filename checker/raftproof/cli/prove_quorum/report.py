@@ -163,7 +163,7 @@ def fraction_text(number: Fraction) -> str:
     return f"{Decimal(number.numerator)}/{Decimal(number.denominator)}".removesuffix("/1")
 
 
-def deployment_report(result: DeploymentResult, unchecked: Sequence[str] = ()) -> ProofReport:
+def deployment_report(result: DeploymentResult, conditions: Sequence[str] = ()) -> ProofReport:
     split = result.counterexample
     breaks_raft = split is not None and split.overlap.first == "election"
     shown = demonstration_of_deployment(result)
@@ -183,7 +183,7 @@ def deployment_report(result: DeploymentResult, unchecked: Sequence[str] = ()) -
         assumptions=result.assumptions,
         demonstration=shown and shown.command,
     )
-    headline = wrapped(deployment_headline(result, unchecked), hang=0)
+    headline = wrapped(deployment_headline(result, conditions), hang=0)
     lines = [headline, *dict.fromkeys(outcome_lines(result.outcomes)), ""]
     if limit := describe_limit(result):
         lines += [wrapped(limit, hang=0), ""]

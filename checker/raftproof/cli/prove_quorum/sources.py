@@ -58,7 +58,7 @@ def read_sources(options: Mapping[str, Any]) -> dict[str, Any]:
 
     Returns:
         The options, in which either "servers" or "zones" is now a `Zones`. The learners and failed servers of the
-        files are added to "learner" and "down". Files also add "members", "notes" and "unchecked".
+        files are added to "learner" and "down". Files also add "members", "notes" and "conditions".
         The new names in --replace are moved to "successors".
 
     Raises:
@@ -121,5 +121,5 @@ def add_inventory(options: dict[str, Any], documents: ClusterDocuments) -> None:
     options["down"] += [server.name for server in servers if server.failure]
     options["members"] = {server.name: server.member for server in servers if server.member}
     options["notes"] = list(map(printable, inventory.notes()))
-    options["unchecked"] = [name for name in inventory.unchecked if name not in options["down"]]
+    options["conditions"] = list(inventory.conditions(options["down"]))
     options["no_joint"] = True  # these files describe etcd, whose API changes one member at a time
