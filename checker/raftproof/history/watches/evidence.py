@@ -17,7 +17,7 @@ from raftproof.history.models.etcd.messages import FIRST_REVISION, LeasedPut
 from raftproof.history.models.etcd.store import EtcdExecution
 from raftproof.history.models.etcd.timelines import Timelines
 from raftproof.history.values import ResultAtRevision, to_hashable
-from raftproof.history.watch_streams import PreviousValue, WatchDelivery, WatchEvent
+from raftproof.history.watch_streams import PreviousValue, RecordedWatch, WatchDelivery, WatchEvent
 from raftproof.history.watches.guarantees import ChangeLog, StoreChange, WatchViolation, last_delivery
 from raftproof.wording import counted
 
@@ -42,7 +42,12 @@ class WatchEvidence:
             for call in history.calls
             if isinstance(call.result, ResultAtRevision) and not call.is_stale
         ]
-        self._acknowledged = {revision: call for call, revision in self._answered if self._writes_of(call)}
+        self._acknowledged: dict[int, ClientCall] = {}
+        self._last_writes: dict[str, int] = {}
+        for call, revision in self._answered:
+            for write in self._writes_of(call):
+                self._acknowledged[revision] = call
+                self._last_writes[write.key] = max(revision, self._last_writes.get(write.key, 0))
         last = max((revision for _, revision in self._answered), default=0)
         self.recorded = range(model.initial().revision + 1, last + 1)
         self._unacknowledged = self._find_unacknowledged()
@@ -162,11 +167,20 @@ class WatchEvidence:
                     return WatchViolation("real-time", reason, batch.revision, delivery, (found_by[found],))
         return None
 
+    def _ends_early(self, watch: RecordedWatch) -> bool:
+        """Return whether an acknowledged write follows the last response: the watch was closed, or lost its events."""
+        end = max(watch.start, watch.revisions.stop)
+        if not watch.is_prefix:
+            return 0 < end <= self._last_writes.get(watch.key, 0)
+        return any(0 < end <= revision and watch.covers(key) for key, revision in reversed(self._last_writes.items()))
+
     def gaps(self, order: Iterable[ClientCall]) -> Iterator[str]:
         """Yield what could not be checked, for the first line of an accept."""
         watches = self._history.watches
         if not any(watch.events for watch in watches):
             yield "no watch received an event"
+        elif early := sum(map(self._ends_early, watches)):
+            yield f"{counted(early, 'watch', 'watches')} ended before the last write of a watched key"
         if unrecorded := sum(revision not in self.recorded for revision, _ in self._watched_changes()):
             yield f"{counted(unrecorded, 'watch event')} beyond the recorded revisions could not be matched with writes"
         bookmarks = (batch.revision for watch in watches for batch in watch.batches if not batch.events)
@@ -175,7 +189,8 @@ class WatchEvidence:
         if unanchored := sum(not watch.start for watch in watches if watch.batches):
             yield f"the start of {counted(unanchored, 'watch', 'watches')} from revision 0 could not be checked"
         # etcd omits a previous value that is compacted, and it may compact without the request of a recorded client.
-        requested: Any = (call.operation.value for call in self._history.calls if call.operation.function == "compact")
+        compactions = (call for call in self._history.calls if call.operation.function == "compact")
+        requested: Any = (call.operation.value for call in compactions if call.result != "future")
         compacted = max(requested, default=0)
         events = (event for watch in watches if watch.wants_previous for event in watch.events if not event.previous)
         if lacking := sum(event.revision > compacted for event in events if event.existed):

@@ -108,6 +108,8 @@ def test_a_violation_shows_the_event_and_the_write(
         (watch(6, batch(6), altered(2, Revision=7)), "1 watch event beyond the recorded revisions"),
         (watch(6, batch(6), progress(9), prefix="b"), "1 progress notification beyond the recorded revisions"),
         (watch(6, altered(6, PrevValue=None)), "no recorded compaction explains 1 missing previous value"),
+        (watch(2, batch(2, 3, 4, 5)), "1 watch ended before the last write"),
+        (watch(2, batch(2), prefix="a", WithPrefix=False), "1 watch ended before the last write"),
         (watch(2), "no watch received an event"),
     ],
 )
@@ -125,6 +127,13 @@ def test_a_compaction_explains_a_missing_previous_value(tmp_path: Path) -> None:
     operations = [*OPERATIONS, ({"Type": "compact", "Compact": {"Revision": 6}}, {"Revision": -1})]
     judgement = judge(tmp_path, watch(2, batch(2, 3, 4, 5), altered(6, PrevValue=None)), operations=operations)
     assert (judgement.verdict, judgement.gaps) == ("accept", ())
+
+
+def test_a_refused_compaction_does_not_explain_a_missing_previous_value(tmp_path: Path) -> None:
+    refusal = {"ClientError": "mvcc: required revision is a future revision"}
+    operations = [*OPERATIONS, ({"Type": "compact", "Compact": {"Revision": 9}}, refusal)]
+    judgement = judge(tmp_path, watch(6, altered(6, PrevValue=None)), operations=operations)
+    assert "no recorded compaction explains 1 missing previous value" in judgement.gaps
 
 
 def test_watches_must_agree_beyond_the_recorded_writes(tmp_path: Path) -> None:
