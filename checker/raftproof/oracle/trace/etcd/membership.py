@@ -97,12 +97,12 @@ class Configurations:
     def first_voters(self) -> frozenset[str]:
         return self._in_force.get(0, TraceConfiguration()).voters
 
-    def skip_changes(self, sequence: ActionSequence, *, may_reject: bool = False) -> None:
-        """Pass the committed changes that have no effect; with `may_reject`, also one whose result is still unknown."""
+    def skip_changes(self, sequence: ActionSequence, *, rejectable_until: int = 0) -> None:
+        """Pass the committed changes that have no effect; up to `rejectable_until`, also one of unknown result."""
         members = sequence.now.configuration
         while 0 < (index := sequence.next_change()) <= sequence.now.commit_index:
             known = self._known_results(index)
-            if members not in known and (known or not may_reject):
+            if members not in known and (known or index > rejectable_until):
                 return
             if not known:
                 self.rejected.add(index)

@@ -151,6 +151,8 @@ class EtcdServer(msgspec.Struct):
     """The voters after a restart, once an event has shown them."""
     compacted: int = 0
     """The index before the first entry on its disk at the latest restart."""
+    delivered: int = 0
+    """The highest commit index at a Ready or a restart. The application cannot have seen any later entry."""
     repeatable_changes: int = 0
     """How many old changes it may still apply although its members, from a snapshot or its disk, include them."""
 

@@ -261,6 +261,7 @@ class EtcdTraceValidator:
             for _, equal in groupby(one.server.configurations, key=lambda past: past.members)
         )
         found = list(dict.fromkeys(apply_to_each(possible, after)))
+        node.delivered = max(node.delivered, event.state.commit)
         is_empty = event.state.term == event.log == 0
         node.phase = StartPhase.FRESH if is_empty else StartPhase.RUNNING
         node.repeatable_changes = max(
@@ -361,7 +362,7 @@ class EtcdTraceValidator:
         def append(sequence: ActionSequence) -> None:
             for entry in entries:
                 if entry.change is not None:
-                    self._configurations.skip_changes(sequence, may_reject=True)
+                    self._configurations.skip_changes(sequence, rejectable_until=node.delivered)
                 sequence.append_entry(entry)
             if message.index > sequence.now.log.last:
                 raise StepViolation(
@@ -378,6 +379,11 @@ class EtcdTraceValidator:
         return found
 
     # Membership
+
+    def _ready(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        """Hand the committed entries to the application. The state does not change."""
+        node.delivered = max(node.delivered, event.state.commit)
+        return node.matching(event)
 
     def _apply_change(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
         return self._configurations.apply(event, node)
@@ -521,7 +527,7 @@ HANDLERS: dict[str, Callable[[EtcdTraceValidator, EtcdEvent, EtcdServer], list[A
     "Replicate": EtcdTraceValidator._propose,
     "ChangeConf": EtcdTraceValidator._propose,
     "ApplyConfChange": EtcdTraceValidator._apply_change,
-    "Ready": lambda validator, event, node: node.matching(event),  # it only shows the state
+    "Ready": EtcdTraceValidator._ready,
     "SendAppendEntriesRequest": EtcdTraceValidator._send,
     "SendAppendEntriesResponse": EtcdTraceValidator._send,
     "SendRequestVoteRequest": EtcdTraceValidator._send,
