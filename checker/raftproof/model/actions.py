@@ -111,20 +111,21 @@ def shared_variables(
     actions: Mapping[str, Action],
     fairness: Fairness | Mapping[str | tuple[str, ...], Fairness] = "weak",
 ) -> System:
-    """Return the system in which, again and again, any enabled action changes the state in one atomic step.
+    """Return a TLA+-style system, in which each step applies one enabled action atomically to a shared state.
 
-    A predicate of a property gets the state. As in TLA+, a step that changes nothing does not count, and a behaviour
-    may stop wherever fairness allows that.
+    Property predicates receive the shared state. As in TLA+, stuttering steps (which change nothing) do not count, and
+    a behaviour may stop wherever fairness allows.
 
     Args:
-        initial: The first state; immutable, such as a NamedTuple with a field for each variable. For several, give a
-            list, a set, a range or a generator. A tuple or a frozenset is one state.
-        actions: By name, functions that get a state and return the next one, or None if they are not enabled. An
-            action with a choice yields each possible next state.
-        fairness: For liveness. A "weak" action happens if it stays enabled (WF), a "strong" one if it is enabled again
-            and again (SF), and one with "none" need never happen. One word is for each action. In a dict by name,
-            the missing actions have "none"; a tuple of names is their disjunction, so `{tuple(actions): "weak"}` is
-            `WF(Next)`. Fairness never says which of an action's successors follows.
+        initial: The initial state, which must be immutable, such as a NamedTuple with a field for each variable. For
+            several initial states, pass a list, set, range or generator. A tuple or frozenset counts as one state.
+        actions: Maps each action's name to a function that takes a state and returns the next state, or None if the
+            action is not enabled. A nondeterministic action yields each possible next state.
+        fairness: The fairness that liveness properties assume. A "weak" action eventually happens if it stays enabled
+            (WF), a "strong" action eventually happens if it is enabled infinitely often (SF), and a "none" action need
+            never happen. Pass one of these words to apply it to every action, or a dict keyed by action name, in which
+            omitted actions default to "none". A tuple of names stands for their disjunction, so
+            `{tuple(actions): "weak"}` is `WF(Next)`. Fairness never constrains which successor an action chooses.
 
     Returns:
         The system, for `check`, `simulate` or `explorer`.

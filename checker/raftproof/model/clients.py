@@ -37,7 +37,7 @@ __all__ = [
 
 
 class Invoke(Struct, frozen=True):
-    """The output of a step in which a client begins an operation. An earlier one without a result stays open."""
+    """A step output that marks the start of a client operation. Any earlier unanswered operation stays pending."""
 
     function: str
     value: Hashable = None
@@ -45,13 +45,13 @@ class Invoke(Struct, frozen=True):
 
 
 class Return(Struct, frozen=True):
-    """The output of a step in which a client gets the result of its last operation."""
+    """A step output that records the result of the client's most recent operation."""
 
     result: Hashable = None
 
 
 class Request(Struct, frozen=True, order=True, repr_omit_defaults=True):
-    """The message of a `Client` to a server: its pid, the number of its operation from 0, and the operation."""
+    """A `Client`'s message to a server: the client's pid, a sequence number starting at 0, and the operation."""
 
     client: int
     number: int
@@ -60,7 +60,7 @@ class Request(Struct, frozen=True, order=True, repr_omit_defaults=True):
     key: Hashable = None
 
     def answer(self, result: Hashable = None) -> Send:
-        """Return the response, which any server may send."""
+        """Return the response to this request. Any server may send it."""
         return Send(self.client, Response(self.number, result))
 
 
@@ -82,8 +82,9 @@ class ClientState(Struct, frozen=True):
 class Client:
     """A process that performs operations one after another: `Client((0, "write", "A"), (1, "read"))`.
 
-    An operation has the pid of a server, a function, and optionally a value and a key. The client may pause before each
-    one. An `eager` client never pauses, as in Stateright. That saves states, but hides a stale read that begins late.
+    Each operation is a tuple of a server's pid, a function name, and optionally a value and a key. The client may pause
+    before each operation, unless it is `eager`, like Stateright's clients. Eager clients reduce the number of states,
+    but hide stale reads that begin late.
     """
 
     def __init__(self, *operations: tuple[Any, ...], eager: bool = False) -> None:
@@ -151,7 +152,7 @@ class CallHistory(NamedTuple):
 
 
 class RecordCalls(LabelledConstraint):
-    """The constraint that records the outputs `Invoke` and `Return`. `inner` is a constraint of your own, if any."""
+    """A constraint that records `Invoke` and `Return` outputs. To add your own constraint, pass it as `inner`."""
 
     def __init__(self, inner: ActionConstraint | None = None) -> None:
         self._inner = None if inner is None else labelled(inner)
@@ -284,8 +285,8 @@ def has_anomaly(model: Model, calls: Sequence[ClientCall]) -> bool:
 def linearizable(model: Model, name: str = "Linearizable") -> Property:
     """Return the invariant that the recorded operations are linearizable.
 
-    `model` is sequential, such as `Register()`. For transactions, this is strict serializability. Raises ModelError for
-    a model without `initial` or `step`.
+    `model` is the sequential specification, such as `Register()`. With a transactional model, the invariant is strict
+    serializability. Raises ModelError if the model does not define both `initial` and `step`.
     """
     if not isinstance(model, Model):
         raise ModelError(f"invalid model {model!r}: expected an object such as Register() or KeyValue()")
@@ -307,7 +308,7 @@ def linearizable(model: Model, name: str = "Linearizable") -> Property:
 
 
 def answered(function: str | None = None) -> Property:
-    """Return the property that an operation, with this function or any, is sometimes answered."""
+    """Return the property that some operation gets an answer. If `function` is given, only its operations count."""
 
     def holds(_: Any, calls: tuple[RecordedCall, ...]) -> bool:
         return any(function in (None, call.operation.function) and call.result is not UNKNOWN for call in calls)

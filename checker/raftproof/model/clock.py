@@ -27,17 +27,17 @@ class Voting:
     """
 
     vote_of: Callable[[Any], int | None]
-    """Returns the pid for which a state has voted in its round, or None. A vote must not change within the round."""
+    """Returns the pid that a process voted for in its current round, or None. A vote must not change within a round."""
 
     leads: Callable[[Any], bool]
-    """Returns whether a state has won its round."""
+    """Returns whether a process in the given state has won its current round."""
 
     quorum: int | None = None
-    """The number of votes that usually win, including the winner's own vote. None if the number varies."""
+    """The number of votes usually needed to win, including the winner's own vote, or None if the number varies."""
 
     is_evidence: Callable[[Any], bool] = _everything
-    """Returns whether safety relies on a message to the winner, as it does on an acknowledgement. The search
-    saves time by delivering the other messages, such as refusals, also in states in which nobody has sent them."""
+    """Returns whether safety depends on a given message to the winner, such as an acknowledgement. To save time, the
+    search delivers other messages, such as refusals, even in states in which nobody has sent them."""
 
     def __post_init__(self) -> None:
         if self.quorum is not None and (type(self.quorum) is not int or self.quorum < 1):
@@ -63,12 +63,14 @@ class Clock:
     voting: Voting | None = None
 
     remembered: Callable[[Any], Hashable] = _nothing
-    """Returns further facts about a state that the next rounds need, beyond its abstraction key and the views of the
-    properties. States of earlier rounds that agree on all these may be confused, which can cause a false alarm."""
+    """Returns the facts about a state that later rounds need in addition to its abstraction key and the properties'
+    views. States from earlier rounds that agree on all of these may be treated as equal, which can cause a false
+    alarm."""
 
     audits_a_sample: bool = False
-    """Whether the audits of determinism and symmetry, and coverage, repeat only a sample of cross-round deliveries.
-    Unlike the other fields, this can hide a mistake, so set it only for code that has passed the full audits."""
+    """Whether the determinism and symmetry audits and the coverage measurement replay only a sample of cross-round
+    deliveries. Unlike the other fields, this can hide a mistake, so set it only for code that has passed the full
+    audits."""
 
     def __post_init__(self) -> None:
         if not callable(self.round_of):

@@ -85,7 +85,7 @@ class Process(Protocol):
     """
 
     def initial(self, pid: int) -> Value:
-        """Return the initial state of the process `pid`; or a Step, to send messages at the start."""
+        """Return the initial state of process `pid`, or a Step if the process sends messages at startup."""
 
     def inputs(self, state: Any) -> Iterable[Value]:
         """Return the possible inputs of a process in this state, except for deliveries."""

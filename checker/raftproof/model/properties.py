@@ -31,7 +31,7 @@ class PropertyKind(enum.Enum):
 
     @property
     def needs_all_states(self) -> bool:
-        """Whether only a search of all states and transitions can decide it."""
+        """Whether deciding this kind of property requires a search of all states and transitions."""
         return self not in (PropertyKind.ALWAYS, PropertyKind.SOMETIMES)
 
 
@@ -41,7 +41,7 @@ RAISED = "No Exception"
 
 @dataclass(frozen=True)
 class Property:
-    """A named predicate, and where it must be true. Use the functions of this module to create one."""
+    """A named predicate, and where it must hold. Create one with a function such as `always` or `eventually`."""
 
     name: str
     kind: PropertyKind
@@ -51,7 +51,7 @@ class Property:
     - "process": one process's state.
     - "pair": the states of two different processes, in both orders.
     - "cluster": the tuple of all states by pid, and the ghost.
-    - "step": a process's state before, the input, and the Step.
+    - "step": a process's state before the step, the input, and the resulting Step.
     """
 
     function: Predicate
@@ -64,25 +64,25 @@ class Property:
     """Applied to each process state before the predicate. Engines evaluate the predicate once per distinct view."""
 
     ghost_view: View | None = None
-    """The same for the ghost."""
+    """Applied to the ghost before it is passed to the predicate."""
 
     symmetric: bool = False
     """Whether the predicate is independent of process names, so that a search need not try all their permutations."""
 
     explain: Explanation | None = None
-    """Takes the arguments of the predicate, and returns in words why they violate the property."""
+    """Takes the same arguments as the predicate, and returns a description of the violation."""
 
     trigger: Predicate | None = None
-    """See `leads_to`."""
+    """For `leads_to`: the condition after which the goal must eventually hold."""
 
     unfair: Predicate | None = None
-    """See `eventually`."""
+    """Selects the inputs and deliveries that are exempt from fairness; see `eventually`."""
 
     stays: bool = False
     """Whether the goal must remain true: see `eventually_always`."""
 
     reachability: "Property | None" = None
-    """A reachability property without which this one says nothing; `check` checks it too."""
+    """A reachability property that must hold for this property not to be vacuous. `check` checks both."""
 
     def __post_init__(self) -> None:
         if not isinstance(self.name, str) or not self.name.strip() or self.name == RAISED:
@@ -99,27 +99,30 @@ class Property:
 
     @property
     def goal_scope(self) -> str | None:
-        """Who must reach the goal, if one process or pair is enough; users may expect all."""
+        """The text "some process" or "some pair" if only one needs to reach the goal; otherwise None.
+
+        This is spelled out because users may expect a goal to apply to all processes.
+        """
         is_goal = self.kind is PropertyKind.RECOVERABLE or (self.kind is PropertyKind.LIVENESS and self.trigger is None)
         return f"some {self.over}" if is_goal and self.over != "cluster" else None
 
     def predicate(self, *arguments: Any) -> bool:
-        """Return the result for states (and ghost) or a step; views are applied first."""
+        """Evaluate the predicate on process states (and the ghost) or on a step, after applying the views."""
         if self.view is None and self.ghost_view is None:
             return self.says(*arguments)
         return self.says(*self.viewed(*arguments))
 
     def viewed(self, *arguments: Any) -> tuple[Any, ...]:
-        """Return the arguments of the predicate after the views were applied."""
+        """Apply the views to the arguments, and return the values that the predicate receives."""
         if self.over != "cluster":
             return tuple(map(self._seen, arguments))
         states, ghost = arguments
         return tuple(map(self._seen, states)), self.ghost_view(ghost) if self.ghost_view else ghost
 
     def says(self, *seen: Any) -> bool:
-        """Return the predicate's result for arguments to which the views were applied already.
+        """Evaluate the predicate on arguments to which the views have already been applied.
 
-        Raises ModelError if it raises, or if its result is not a truth value.
+        Raises ModelError if the predicate raises an exception or does not return a truth value.
         """
         if self.over == "step":
             seen = (seen[0], as_named(seen[1]), seen[2])
@@ -172,20 +175,22 @@ def always(
     """Return an invariant: the predicate is true in every reachable state.
 
     Args:
-        name: The name in results; unique within a check.
-        predicate: Returns True or False.
-        over: Its arguments. "process": the state of each process. "pair": the states of each two processes, in both
-            orders. "cluster": the tuple of all states by pid, and the ghost.
+        name: The name shown in results. It must be unique within a check.
+        predicate: Returns True if the invariant holds for its arguments, and False otherwise.
+        over: What the predicate receives. With "process", it is called with each process's state; with "pair", with the
+            states of every two processes, in both orders; and with "cluster", with the tuple of all states (indexed by
+            pid) and the ghost.
         source: Where the property comes from, such as a section of a paper.
-        view: Reduces a process state to the part that the predicate gets. Fewer distinct views make a faster check.
-        ghost_view: The same for the ghost.
-        explain: Takes the arguments of the predicate, and returns in words why they violate the property.
+        view: Reduces a process state to the part that the predicate receives. The fewer distinct views there are, the
+            faster the check runs.
+        ghost_view: Reduces the ghost to the part that the predicate receives.
+        explain: Takes the same arguments as the predicate, and returns a description of the violation.
 
     Returns:
         The property, for `check` or `simulate`.
 
     Raises:
-        ValueError: The name is empty, or the arguments do not fit together.
+        ValueError: The name is empty, or the arguments are incompatible.
 
     Examples:
         >>> exclusive = always("One Holder", lambda a, b: not (a == b == "holding"), over="pair")
@@ -205,20 +210,21 @@ def always_step(
 ) -> Property:
     """Return the property that `predicate(before, input, step)` is true of every step of any process.
 
-    If a process starts with messages or outputs, that is a step too: its input is START, `before` is its first state.
+    If a process produces messages or outputs at startup, that counts as a step too: `input` is START, and `before` is
+    the process's initial state.
 
     Args:
-        name: The name in results; unique within a check.
-        predicate: Gets the state of a process, an input, and the Step that the process returns.
+        name: The name shown in results. It must be unique within a check.
+        predicate: Receives a process's state, an input, and the Step that the process returned for that input.
         source: Where the property comes from, such as a section of a paper.
-        symmetric: Whether the predicate is independent of process names. That saves work with symmetry.
-        explain: Takes the same arguments, and returns in words why they violate the property.
+        symmetric: Whether the predicate is independent of process names, which saves work under symmetry reduction.
+        explain: Takes the same arguments as the predicate, and returns a description of the violation.
 
     Returns:
         The property, for `check` or `simulate`.
 
     Raises:
-        ValueError: The name is empty, or the arguments do not fit together.
+        ValueError: The name is empty, or the arguments are incompatible.
 
     Examples:
         >>> from raftproof import Step
@@ -239,24 +245,25 @@ def sometimes(
     ghost_view: View | None = None,
     symmetric: bool = False,
 ) -> Property:
-    """Return a reachability property: the predicate is true somewhere. If it never is, the verdict is "vacuous".
+    """Return a reachability property: the predicate is true in at least one reachable state or step.
 
-    Use it to show that a model reaches the situations that its invariants are about.
+    Use it to show that a model reaches the situations that its invariants are about. If the predicate is never true,
+    the verdict is "vacuous".
 
     Args:
-        name: The name in results; unique within a check.
-        predicate: Returns True or False.
-        over: Its arguments; see `always`. With "step", see `always_step`.
+        name: The name shown in results. It must be unique within a check.
+        predicate: Returns True in the situation that should be reachable, and False otherwise.
+        over: What the predicate receives; see `always`, or `always_step` for "step".
         source: Where the property comes from, such as a section of a paper.
-        view: See `always`.
-        ghost_view: See `always`.
-        symmetric: See `always_step`.
+        view: Reduces a process state to the part that the predicate receives.
+        ghost_view: Reduces the ghost to the part that the predicate receives.
+        symmetric: Whether the predicate is independent of process names; see `always_step`.
 
     Returns:
         The property, for `check` or `simulate`.
 
     Raises:
-        ValueError: The name is empty, or the arguments do not fit together.
+        ValueError: The name is empty, or the arguments are incompatible.
 
     Examples:
         >>> sometimes("The lock is taken", lambda state: state == "holding").predicate("holding")
@@ -268,22 +275,22 @@ def sometimes(
 def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: str = "") -> Property:
     """Return the property that a goal state remains reachable from every reachable state (AG EF goal).
 
-    If the network may lose messages, the goal must be reachable even if all messages in it are lost now. On UNORDERED
-    and FIFO networks, losses are events, so AG EF already includes them. On DUPLICATING networks, messages are
-    never removed. There, the goal must be reachable from every reachable vector of local states and ghost with
-    an empty network. Messages that are sent later may arrive.
+    If the network may lose messages, the goal must remain reachable even if every message in flight is lost. On
+    UNORDERED and FIFO networks, losses are events, so AG EF already covers them. A DUPLICATING network never removes
+    messages, so the goal must instead be reachable from every reachable combination of local states and ghost, starting
+    with an empty network. Messages sent after that point may still arrive.
 
     Args:
-        name: The name in results; unique within a check.
-        goal: Returns True or False. Over "process" and "pair", it is enough that it is true of one.
-        over: The arguments of the goal; see `always`.
+        name: The name shown in results. It must be unique within a check.
+        goal: Returns whether the goal is reached. With "process" or "pair", one process or pair is enough.
+        over: What `goal` receives; see `always`.
         source: Where the property comes from, such as a section of a paper.
 
     Returns:
         The property, for `check`.
 
     Raises:
-        ValueError: The name is empty, or the arguments do not fit together.
+        ValueError: The name is empty, or the arguments are incompatible.
 
     Examples:
         >>> recoverable("Can Finish", lambda state: state == "done").goal_scope
@@ -295,19 +302,21 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
 def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over: Scope = "process") -> Property:
     """Return the property that in every reachable state, some event changes the state.
 
-    A DUPLICATING network can still deliver each message once for each time it was sent: a state that needs a duplicate
-    is a deadlock. `recoverable` finds the states that are stuck after a loss.
+    Even on a DUPLICATING network, this property counts only one delivery for each time a message was sent, so a state
+    that needs a duplicate to make progress is a deadlock. Use `recoverable` to find states that are stuck after a
+    message is lost.
 
     Args:
-        name: The name in results; unique within a check.
-        unless: A state in which this is true of all processes (pairs, the cluster) is a proper end.
-        over: The arguments of `unless`; see `always`.
+        name: The name shown in results. It must be unique within a check.
+        unless: Recognises normal termination. A state is not a deadlock if this predicate is true of every process (or
+            of every pair, or of the cluster, depending on `over`).
+        over: What `unless` receives; see `always`.
 
     Returns:
         The property, for `check`.
 
     Raises:
-        ValueError: The name is empty, or the arguments do not fit together.
+        ValueError: The name is empty, or the arguments are incompatible.
 
     Examples:
         >>> no_deadlock(unless=lambda state: state == "done").name
@@ -319,25 +328,26 @@ def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over
 def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None) -> Property:
     """Return the property that every fair behaviour reaches the goal (TLA+: <>goal).
 
-    For `shared_variables`, the system has the fairness. Otherwise it is weak: a process that can always take an input
-    eventually takes one, and a message that stays deliverable is eventually delivered.
-    So a DUPLICATING network loses no message here; other lossy networks may
-    lose all. A duplicate may come, but need not.
+    A `shared_variables` system declares its own fairness. Other systems are weakly fair: a process that can always take
+    an input eventually takes one, and a message that stays deliverable is eventually delivered. For this property, a
+    DUPLICATING network therefore loses no messages, whereas other lossy networks may lose them all. Duplicates may be
+    delivered, but need not be.
 
-    On a DUPLICATING network, an input that only sends messages again eventually happens if it stays possible. A
-    process cannot avoid its other inputs that way: declare those inputs unfair.
+    On a DUPLICATING network, an input that only resends messages eventually happens if it stays enabled. However, a
+    process cannot avoid its other inputs by resending forever; if they need never happen, declare them `unfair`.
 
     Args:
-        name: The name in results; unique within a check.
-        goal: Returns True or False. Over "process" and "pair", it is enough that it is true of one.
-        over: The arguments of the goal; see `always`. For a goal of all processes, use "cluster".
-        unfair: An input or Deliver for which this is true need never happen. Use it for crashes.
+        name: The name shown in results. It must be unique within a check.
+        goal: Returns whether the goal is reached. With "process" or "pair", one process or pair is enough.
+        over: What `goal` receives; see `always`. Use "cluster" for a goal that all processes must reach.
+        unfair: Returns True for an input or Deliver that is exempt from fairness and so need never happen, such as a
+            crash.
 
     Returns:
         The property, for `check`.
 
     Raises:
-        ValueError: The name is empty, or the arguments do not fit together.
+        ValueError: The name is empty, or the arguments are incompatible.
 
     Examples:
         >>> eventually("Finishes", lambda state: state == "done", unfair=lambda input: input == "crash").goal_scope
@@ -351,19 +361,19 @@ def eventually_always(
 ) -> Property:
     """Return the property that in every fair behaviour, the goal is true from some time on (TLA+: <>[]goal).
 
-    For the weaker property that it is true again and again ([]<>goal), use `leads_to(name, lambda _: True, goal)`.
+    For the weaker property that the goal holds infinitely often ([]<>goal), use `leads_to(name, lambda _: True, goal)`.
 
     Args:
-        name: The name in results; unique within a check.
-        goal: Returns True or False. Over "process" and "pair", it is enough that it is true of one in each state.
-        over: The arguments of the goal; see `always`.
-        unfair: See `eventually`, which has the same fairness.
+        name: The name shown in results. It must be unique within a check.
+        goal: Returns whether the goal holds. With "process" or "pair", one process or pair in each state is enough.
+        over: What `goal` receives; see `always`.
+        unfair: Returns True for an input or Deliver that need never happen. Fairness works as in `eventually`.
 
     Returns:
         The property, for `check`.
 
     Raises:
-        ValueError: The name is empty, or the arguments do not fit together.
+        ValueError: The name is empty, or the arguments are incompatible.
 
     Examples:
         >>> from raftproof import check, shared_variables
@@ -380,17 +390,17 @@ def leads_to(
     """Return the property that whenever the trigger is true, the goal is true then or later (TLA+: trigger ~> goal).
 
     Args:
-        name: The name in results; unique within a check.
-        trigger: Returns True or False. If it is never true, the verdict is "vacuous".
-        goal: Returns True or False, for the same process or pair.
-        over: The arguments of both; see `always`.
-        unfair: See `eventually`, which has the same fairness.
+        name: The name shown in results. It must be unique within a check.
+        trigger: Returns whether the triggering condition holds. If it never does, the verdict is "vacuous".
+        goal: Returns whether the goal holds for the process or pair that satisfied the trigger.
+        over: What `trigger` and `goal` receive; see `always`.
+        unfair: Returns True for an input or Deliver that need never happen. Fairness works as in `eventually`.
 
     Returns:
         The property, for `check`.
 
     Raises:
-        ValueError: The name is empty, or the arguments do not fit together.
+        ValueError: The name is empty, or the arguments are incompatible.
 
     Examples:
         >>> leads_to("Served", lambda state: state == "waiting", lambda state: state == "done").reachability.name

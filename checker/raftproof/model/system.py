@@ -73,39 +73,39 @@ FORBID: Final = Prohibition.FORBID
 
 
 class ActionConstraint(Protocol):
-    """An action constraint with history variables: it sees all steps, and may forbid them. It is deterministic.
+    """An action constraint with history variables, which observes every step and may forbid it.
 
-    The history variables are one value, the *ghost*, which is part of the global state. Use it for budgets (at most two
-    crashes) and for history (all acknowledged writes).
+    The history variables form a single value, the *ghost*, which is part of the global state. Use the ghost for budgets
+    (at most two crashes) and for history (all acknowledged writes). A constraint must be deterministic.
 
     Forbidding a step excludes every behaviour that contains it, as an ACTION_CONSTRAINT does in TLC. A message whose
     delivery is forbidden stays in the network; on a FIFO network it also blocks all messages behind it. To let a
     process ignore a message, return None from `Process.step`.
 
-    If the process raises, there is no step. The exception is a violation, unless `observe` returns FORBID before it
-    reads its argument `step`.
+    If a process raises an exception, there is no step to observe. The exception counts as a violation, unless `observe`
+    returns FORBID without reading its `step` argument.
     """
 
     @property
     def initial(self) -> Value:
-        """Return the ghost before the first step; not None."""
+        """Return the initial value of the ghost, which must not be None."""
 
     def observe(self, ghost: Any, pid: int, before: Any, input: Any, step: Step) -> Value:
         """Return the ghost after the step, or FORBID to exclude the step."""
 
 
 class LabelledConstraint(ABC):
-    """An action constraint in two parts, which explorers can call much less often than `observe`.
+    """An action constraint split into two methods, which a search can call much less often than `observe`.
 
-    `label` returns the *action label* of a step: its relevant facts, whatever the ghost is. `update` applies a label
-    to a ghost.
+    `label` returns a step's *action label*: the facts about the step that matter to the constraint, independent of the
+    ghost. `update` applies a label to a ghost.
     """
 
     initial: Value
 
     @abstractmethod
     def label(self, pid: int, before: Any, input: Any, step: Step) -> Value | None:
-        """Return the facts for `update`; None if the step is always allowed and changes no ghost."""
+        """Return the facts that `update` needs, or None if the step is always allowed and never changes the ghost."""
 
     @abstractmethod
     def update(self, ghost: Any, label: Any) -> Value:
@@ -117,9 +117,10 @@ class LabelledConstraint(ABC):
         return ghost if label is None else self.update(ghost, label)
 
     def forbids(self, ghost: Any, pid: int, before: Any, input: Any) -> bool:
-        """Return whether an input is forbidden, whatever its step is. It is asked only if the process raises.
+        """Return whether an input is forbidden regardless of the step that it produces.
 
-        Override this if `label` reads the step even for an input that is forbidden anyway.
+        This method is called only when the process raises an exception. Override it if `label` reads the step even for
+        inputs that are forbidden anyway.
         """
         try:
             return self.observe(ghost, pid, before, input, UnknownStep(before)) is FORBID
@@ -166,10 +167,10 @@ def labelled(constraint: ActionConstraint) -> LabelledConstraint:
 
 @dataclass(frozen=True)
 class System:
-    """A closed system of processes. Raises ModelError if a part is invalid."""
+    """A closed system of processes that communicate over a network. Raises ModelError if a field is invalid."""
 
     processes: Sequence[Process]
-    """The pid of a process is its position. One object may serve several pids."""
+    """The processes, indexed by pid. The same object may be used for several pids."""
 
     network: Network = Network.DUPLICATING
 
@@ -187,10 +188,10 @@ class System:
     """
 
     abstraction_key: Callable[[Any, Any], Value] | None = None
-    """For abstraction mode: `abstraction_key(key, state)` returns the key of a process that has entered a state.
+    """For abstraction mode: `abstraction_key(key, state)` returns a process's new key after it enters `state`.
 
-    At the start, `key` is None. States with equal keys are explored together. A poor key costs time, but cannot
-    cause a wrong verdict. `permute` must permute keys too.
+    `key` is the previous key, or None at the start. States with equal keys are explored together. A poor choice of key
+    costs time, but cannot cause a wrong verdict. `permute` must accept keys too.
     """
 
     audit: bool = True
@@ -203,21 +204,23 @@ class System:
     repeats_calls: bool = True
     """Whether an exploration ends by calling the processes again, to verify that they are deterministic.
 
-    Turn it off only for processes that remember their own results, and test them in another way.
+    Turn this check off only for processes that cache their own results, and test their determinism in another way.
     """
 
     fair_inputs: bool = False
-    """For liveness: whether each input that stays possible eventually happens, and not only some input of a process."""
+    """Whether liveness checks assume that every input that stays enabled eventually happens. By default, they assume
+    only that the process eventually takes one of its inputs."""
 
     permute_outputs: Callable[[Any, tuple[int, ...]], Any] | None = None
     """Like `permute`, for the tuple of a step's outputs. It may leave out details that no property reads.
 
-    It saves time in abstraction mode: symmetric properties need not see a step whose permutation they have seen.
+    Providing it saves time in abstraction mode, because symmetric properties can skip permutations of steps that they
+    have already checked.
     """
 
     clock: Clock | None = None
-    """For abstraction mode: the round of each state. With it, `abstraction_key` needs only the facts that later rounds
-    rely on, such as a log or an accepted value."""
+    """Tells abstraction mode which round each state belongs to. With a clock, `abstraction_key` needs to include only
+    the facts that later rounds rely on, such as a log or an accepted value."""
 
     @property
     def loses_messages(self) -> bool:
