@@ -63,25 +63,28 @@ def check(
     Args:
         system: The model.
         properties: The properties to check. Their names must differ.
-        mode: The engine. By default, `raftproof.engine.modes` chooses; the result names the mode that decided.
-            "variables" is the default for a model of `shared_variables`, and accepts no other model.
+        mode: The search engine. By default, `raftproof.engine.modes` chooses one, and `Result.mode` reports which
+            engine reached the verdict. "variables" is the default for `shared_variables` models, and accepts no other
+            model.
             "reference" visits every state in plain Python, without symmetry, and finds shortest counterexamples.
             "bfs" does the same in compiled code, on all cores. Both decide all kinds of properties.
             "subsumption" keeps only maximal networks, which is exact for safety on a DUPLICATING network.
-            "abstraction" explores states with equal `System.abstraction_key` as one, and reaches furthest.
-            If an abstract state violates a property, "subsumption" decides.
+            "abstraction" merges states with equal `System.abstraction_key`, and scales to the largest models. If an
+            abstract state violates a property, "subsumption" decides whether the violation is real.
             Only "variables" and "reference" accept several initial states.
-        symmetry: Explore states that differ only in process names once, if the system has a `permute`.
-        max_states: The limit of distinct states.
-        max_depth: The limit of steps from the initial state.
-        max_seconds: The time limit. The time for compiling does not count.
-        max_memory: The limit for the whole Python process, in bytes.
-        workers: Threads of the modes "subsumption" and "bfs". The default is one per core.
-        progress: Called a few times per second.
+        symmetry: Whether to treat states that differ only in process names as one state. This has no effect unless the
+            system defines `permute`.
+        max_states: The maximum number of distinct states to explore.
+        max_depth: The maximum number of steps from the initial state.
+        max_seconds: The time limit, excluding compilation time.
+        max_memory: The memory limit for the whole Python process, in bytes.
+        workers: The number of threads in "subsumption" and "bfs" modes. The default is one per core.
+        progress: Called with a `SearchProgress` a few times per second.
         bounds: A description of the model's own limits, which is copied to the result.
 
     Returns:
-        The verdict and the statistics. After a limit, Ctrl-C or a lack of memory, the verdict is "inconclusive".
+        The verdict and the statistics. The verdict is "inconclusive" if the search reaches a limit, runs out of memory,
+        or is interrupted with Ctrl-C.
 
     Raises:
         UsageError: An argument is invalid, or the mode cannot decide one of the properties.

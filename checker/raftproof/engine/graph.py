@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 class TooManyStatesError(UsageError):
-    """The graph would have more states than allowed; `states` were found so far."""
+    """The state graph would exceed `max_states`. The `states` attribute is the number of states found so far."""
 
     def __init__(self, states: int, most: int) -> None:
         super().__init__(
@@ -52,26 +52,26 @@ def state_graph(
     - `state`: a GlobalState.
     - `depth`: steps from the nearest initial state.
     - `initial`: whether it is an initial state.
-    - `violates`: names of the violated `properties`, and "No Exception" if a possible step raises. Only `always`
-      properties of states are checked, and a violation ends nothing.
+    - `violates`: the names of the violated `properties`, plus "No Exception" if an enabled step raises an exception.
+      Only state invariants (`always`) are checked, and a violation does not stop the exploration.
 
-    An edge is a transition. Its attribute `event` is the event; its key is its number, counted from 0 in the order of
-    the sources. Events that change nothing and steps that raise have no edge. So if no step raises, the numbers of
-    nodes and edges equal `.states` and `.transitions` of `check(system, [], mode="bfs")`.
+    An edge is a transition, labelled by its `event` attribute. Edge keys are numbered from 0, in the order of their
+    source nodes. Events that change nothing and steps that raise an exception have no edge. If no step raises, the
+    numbers of nodes and edges therefore equal `.states` and `.transitions` of `check(system, [], mode="bfs")`.
 
-    With `symmetry`, if the system has a `permute`, the graph is the quotient: a node is an orbit, that is, a state and
-    all its permutations. It shows the state found first. An event may lead to a permutation of the state that its
-    target shows, except along the first edge to each node.
+    If `symmetry` is true and the system defines `permute`, the result is the quotient graph. Each node is then an orbit
+    (a state and all its permutations), represented by the state that was found first. The first edge to a node leads to
+    exactly that state, but other edges may lead to a permutation of it.
 
-    Attributes of the graph: `symmetry` (whether it is a quotient), `all_states` (number of states including
-    permutations), `network` (its kind, as text).
+    The graph itself has the attributes `symmetry` (whether it is a quotient), `all_states` (the number of states
+    including permutations) and `network` (the kind of network, as a string).
 
     Args:
         system: The model.
-        properties: The properties by which to mark states.
-        symmetry: Whether to return the quotient, if the system has a `permute`.
-        max_states: The greatest number of nodes; None is no limit.
-        progress: Called a few times per second.
+        properties: The properties whose violations are recorded in each node's `violates` attribute.
+        symmetry: Whether to return the quotient graph, if the system defines `permute`.
+        max_states: The maximum number of nodes, or None for no limit.
+        progress: Called with a `SearchProgress` a few times per second.
 
     Returns:
         A networkx graph. It is never truncated.

@@ -21,11 +21,11 @@ class GlobalState(NamedTuple):
     """The state of each process, by pid."""
 
     network: frozenset[Any]
-    """For DUPLICATING, envelopes. For UNORDERED, (envelope, count). For FIFO, ((to, sender), messages in order) of each
-    queue that is not empty."""
+    """The messages in flight: envelopes on a DUPLICATING network, (envelope, count) pairs on an UNORDERED network, and
+    a ((to, sender), messages in order) pair for each non-empty queue on a FIFO network."""
 
     ghost: Value
-    """The state of the constraint; None without one."""
+    """The constraint's history variables, or None if the system has no constraint."""
 
     @property
     def vector(self) -> tuple[tuple[Value, ...], Value]:
@@ -50,7 +50,7 @@ class Event(NamedTuple):
 
     @property
     def envelope(self) -> Envelope | None:
-        """The message that is delivered or lost, None for an input."""
+        """The message that this event delivers or loses, or None for any other input."""
         return Envelope(self.pid, self.input.sender, self.input.message) if isinstance(self.input, Deliver) else None
 
 
@@ -59,23 +59,24 @@ class Counterexample:
     """A behaviour that violates a property."""
 
     violated: str
-    """The name of the property."""
+    """The name of the violated property."""
 
     states: tuple[GlobalState, ...]
-    """The initial state, and the state after each event. There is none after a step that raised."""
+    """The initial state, followed by the state after each event. A step that raised an exception adds no state."""
 
     events: tuple[Event, ...]
     steps: tuple[Step | None, ...]
-    """The step of each event; None for a loss, or if the process raised."""
+    """The Step that each event produced, or None if a message was lost or the process raised an exception."""
 
     error: str | None = None
-    """The exception of the last step, as "ValueError: its text"."""
+    """The exception raised by the last step, if any, in the form "ValueError: message"."""
 
     explanation: str | None = None
     """The property's own explanation of the violation, if it has one."""
 
     loop_start: int | None = None
-    """A violation of liveness is a lasso: `events[loop_start:]` repeat forever. Without any, the last state stays."""
+    """For a liveness violation, the index at which the cycle starts: `events[loop_start:]` repeat forever. If that
+    slice is empty, the system stays in the last state."""
 
     error_location: str | None = field(default=None, compare=False)
     """Where the exception was raised, as "file:line"."""
@@ -97,7 +98,7 @@ class PropertyResult:
 
     source: str = ""
     witness_depth: int | None = None
-    """For a `sometimes` property that holds: the depth at which the search met it."""
+    """For a `sometimes` property that holds, the depth at which the search found a witness."""
 
     goal_scope: str | None = None
     """For a goal that one process or pair can reach alone: "some process" or "some pair"."""
@@ -118,7 +119,7 @@ class Result:
 
     verdict: Verdict
     mode: str
-    """The engine that decided: a `Mode`, or "tour"."""
+    """The engine that reached the verdict: a `Mode`, or "tour"."""
 
     complete: bool
     """Whether every reachable state was visited."""
@@ -127,33 +128,33 @@ class Result:
     """The limit that ended the search."""
 
     states: int
-    """Distinct global states in modes "reference" and "bfs" (with symmetry: up to permutation), kept ones in mode
-    "subsumption", abstract ones in mode "abstraction"."""
+    """The number of states explored. Modes "reference" and "bfs" count distinct global states (up to permutation, if
+    symmetry is used), "subsumption" counts the states that it kept, and "abstraction" counts abstract states."""
 
     all_states: int | None
-    """States including permutations, as any exact checker without symmetry counts them. None in modes "subsumption" and
-    "abstraction"."""
+    """The number of states including permutations, as an exact checker without symmetry reduction would count them.
+    None in modes "subsumption" and "abstraction"."""
 
     transitions: int
-    """Enabled inputs, deliveries and losses of all expanded states, without those that change nothing."""
+    """The number of enabled inputs, deliveries and losses in all expanded states, excluding no-ops."""
 
     depth: int
     """The greatest distance from the initial state; after a violation, the length of the counterexample. Mode
     "subsumption" does not count steps that only send."""
 
     local_states: int
-    """Distinct process states."""
+    """The number of distinct process states."""
 
     local_transitions: int
-    """Distinct pairs of a process state and an input that were executed."""
+    """The number of distinct (process state, input) pairs that were executed."""
 
     local_vectors: int | None
-    """Distinct vectors of local states and ghost, including permutations. The same in every mode, but None in
-    mode "abstraction"."""
+    """The number of distinct combinations of process states and ghost, including permutations. All modes report the
+    same number, except "abstraction", which reports None."""
 
     seconds: float
     peak_memory: int
-    """The memory of the Python process, in bytes; 0 on a system that cannot measure it."""
+    """The peak memory use of the Python process in bytes, or 0 if the platform cannot measure it."""
 
     symmetry: bool
     """Whether symmetry was used."""
@@ -168,10 +169,10 @@ class Result:
     """The model's own limits, as given to `check`."""
 
     deviation: Counterexample | None = None
-    """For a model with a specification: a behaviour that leaves it, if no `counterexample` was found."""
+    """A behaviour that deviates from the model's specification, if it has one and no `counterexample` was found."""
 
     stuck: int | None = None
-    """Visited states in which no process can do anything. None in mode "abstraction", or if not `complete`."""
+    """The number of visited states in which no process can act. None in mode "abstraction", or if not `complete`."""
 
     warning: str | None = None
     """A likely mistake in the model."""
@@ -180,41 +181,41 @@ class Result:
     """Whether no event changes the initial state. The verdict is then "vacuous"."""
 
     fairness: str = ""
-    """What liveness assumes, in words."""
+    """A description of the fairness that liveness properties assume."""
 
     cases: int = 1
-    """Parts that were explored separately. With several, the numbers of states and transitions are sums, in which
-    shared ones count repeatedly, and `peak_memory` is that of the largest."""
+    """The number of cases that were explored separately. If there are several, the state and transition counts are
+    sums, so anything shared between cases is counted more than once, and `peak_memory` is the highest of any case."""
 
     fingerprints: bytes = field(default=b"", repr=False)
-    """On request: a hash and the number of permutations of each vector, 8 bytes each. They serve to count
-    `local_vectors` over cases; no verdict depends on them."""
+    """If requested, each local vector's hash and number of permutations, 8 bytes each. They are used to count
+    `local_vectors` across cases; no verdict depends on them."""
 
     covered: Covered = field(default=frozenset(), repr=False)
-    """On request: the coverage of a complete exploration."""
+    """The coverage of a complete exploration, if it was requested."""
 
     unused: tuple[Unused, ...] | None = None
-    """The inputs and messages without any effect. None if not `complete`, or without `System.audit`."""
+    """The inputs and messages that never had an effect. None if the search is incomplete or `System.audit` is off."""
 
     has_tour: bool = False
-    """Whether a part of the search followed a tour, instead of all behaviours."""
+    """Whether part of the search followed a tour instead of exploring all behaviours."""
 
     by_rounds: bool = False
     """Whether the result comes from a search that used `System.clock`."""
 
     clock_failure: str | None = None
-    """Why the search with the clock gave up, so that another search had to decide."""
+    """Why the search that used `System.clock` gave up and fell back to another search, if it did."""
 
     counts: dict[str, int] = field(default_factory=dict)
-    """Statistics of a property that makes searches of its own. They are summed over cases."""
+    """Statistics from properties that run their own searches, summed over all cases."""
 
     @property
     def arcs(self) -> frozenset[Arc]:
-        """The code of the model that a complete exploration has executed, if that was measured."""
+        """The arcs in the model's code that a complete exploration executed, if coverage was measured."""
         return frozenset(each for each in self.covered if not isinstance(each, str))
 
     def has_reached(self, kind: LimitKind) -> bool:
-        """Return whether a limit of this kind has ended the search."""
+        """Return whether the search was stopped by a limit of this kind."""
         return self.limit is not None and self.limit.kind is kind
 
 

@@ -54,10 +54,10 @@ class WalkStatistic(NamedTuple):
 
 @dataclass(frozen=True)
 class SimulatedProperty:
-    """Result for one property.
+    """The simulation result for one property.
 
-    verdict: "violated" or "not violated" for an `always` property, "met" or "never met" for a `sometimes` property.
-    `walks` is the number of walks that met it.
+    `verdict` is "violated" or "not violated" for an `always` property, and "met" or "never met" for a `sometimes`
+    property. `walks` is the number of walks in which the property was met.
     """
 
     name: str
@@ -72,44 +72,44 @@ class Simulation:
     """The result of a simulation."""
 
     verdict: Verdict
-    """The verdict "not violated" is no proof. It is "inconclusive" if the walks were interrupted, or if a limit left no
-    time for a single step."""
+    """The outcome of the simulation. "not violated" is not a proof. The verdict is "inconclusive" if the walks were
+    interrupted, or if a limit was reached before the first step."""
 
     seed: int
     steps_per_walk: int
     walks: int
-    """Walks that were begun."""
+    """The number of walks started."""
 
     ended_early: int
-    """Walks that reached a state where nothing new could happen."""
+    """The number of walks that reached a state where nothing new could happen."""
 
     steps: int
-    """Events of all walks."""
+    """The total number of events in all walks."""
 
     changes: int
-    """Events that changed anything."""
+    """The number of events that changed the state."""
 
     limit: Limit | None
     seconds: float
     peak_memory: int
     statistics: Mapping[str, WalkStatistic]
-    """The results of `measure`."""
+    """The statistics computed by the `measure` argument of `simulate`."""
 
     properties: tuple[SimulatedProperty, ...]
     counterexample: Counterexample | None = None
     """The shrunk walk that violates a property; None after an early Ctrl-C."""
 
     deviation: Counterexample | None = None
-    """See `Result.deviation`."""
+    """A behaviour that deviates from the model's specification; see `Result.deviation`."""
 
     walk: int | None = None
-    """The number of that walk, from 1."""
+    """The number of the walk that found the violation, counting from 1."""
 
     walk_seed: int | None = None
-    """The seed that makes it the first walk."""
+    """The seed that reproduces the violating walk as the first walk of a simulation."""
 
     found_after: int | None = None
-    """Its number of events before shrinking."""
+    """The number of events in the violating walk before it was shrunk."""
 
     bounds: dict[str, Any] = field(default_factory=dict)
 
@@ -134,30 +134,30 @@ def simulate(
     bounds: dict[str, Any] | None = None,
     record: Record | None = None,
 ) -> Simulation:
-    """Walk through a system at random until the first violation; check every state and step.
+    """Run random walks through a system, checking every state and step, and stop at the first violation.
 
     Args:
         system: The model.
-        properties: `always` and `sometimes` properties.
-        seed: The same seed gives the same walks.
-        steps: The greatest number of events in one walk.
+        properties: The properties to check. Only `always` and `sometimes` properties are supported.
+        seed: The random seed. The same seed produces the same walks.
+        steps: The maximum number of events in one walk.
         walks: The number of walks. Each starts in an initial state.
-        faults: The greatest rates of network faults.
-        rates: How often each kind of input is drawn, relative to others; the default is 1. The kind of an input is
-            its type, the kind of the first item of a tuple, or a string itself.
+        faults: The maximum rates of network faults.
+        rates: The relative frequency of each kind of input, 1 by default. An input's kind is its type, except that a
+            string is its own kind and a tuple takes the kind of its first item.
         measure: Computes statistics of a walk from its last state.
         max_seconds: The time limit for the walks, but not for shrinking a violation.
-        progress: Called a few times per second. `states` counts steps so far, `depth` those of the current walk,
-            `frontier` the remaining walks.
+        progress: Called with a `SearchProgress` a few times per second. Its `states` field counts the steps so far,
+            `depth` counts the steps in the current walk, and `frontier` counts the remaining walks.
         bounds: A description of the model's own limits, which is copied to the result.
         record: Called for each step of the first walk.
 
     Returns:
-        The verdict and the statistics. Ctrl-C ends the walks with the verdict "inconclusive"; while a violation is
-        being shrunk, it returns the shortest one so far.
+        The verdict and the statistics. Ctrl-C during the walks gives the verdict "inconclusive". Ctrl-C during
+        shrinking returns the shortest counterexample found so far.
 
     Raises:
-        UsageError: An argument is invalid, or a property needs all states.
+        UsageError: An argument is invalid, or a property can only be checked by exploring all states.
         ModelError: The model returns invalid values, or was found not to be deterministic.
 
     Examples:
