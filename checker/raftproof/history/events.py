@@ -40,10 +40,10 @@ SILENT = frozenset({"write", "put", "append", "delete", "add", "acquire", "relea
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """A request of a client.
+    """A client's request.
 
     Attributes:
-        function: Such as "read" or "put".
+        function: The operation's name, such as "read" or "put".
         key: The key, if the store has keys.
         value: The argument, such as the value to write.
 
@@ -67,16 +67,16 @@ class ClientEvent:
     Attributes:
         type: "invoke" for a request. A completion is "ok" (it took effect), "fail" (it did not) or "info" (unknown: it
             may take effect at any later time, or never).
-        process: The client. It has one open operation at a time.
-        function: Such as "read" or "put".
+        process: The client, which may have only one operation pending at a time.
+        function: The operation's name, such as "read" or "put".
         key: The key, if the store has keys. A completion may repeat it.
         value: The argument. A completion may repeat it.
-        result: The response of an "ok".
-        time: In any unit. It only matters if it goes back.
-        line: The line in the file; 0 without a file.
-        is_stale: In an invocation: the read may return old data, like etcd's serializable reads.
-        error: The reason of a "fail". It counts if it shows the state of the store, like "key-does-not-exist".
-        is_final: The read came after the store had time to converge, as Maelstrom marks it.
+        result: The response, for an "ok" event.
+        time: The event's timestamp, in any unit. Timestamps matter only if they contradict the order of the events.
+        line: The event's line number, or 0 if the history was not read from a file.
+        is_stale: For an invocation, whether the read may return stale data, like etcd's serializable reads.
+        error: The reason for a "fail". It is checked only if it reveals the store's state, like "key-does-not-exist".
+        is_final: Whether this is a final read, as Maelstrom marks reads issued after the store had time to converge.
     """
 
     type: EventType
@@ -97,16 +97,16 @@ class ClientCall:
     """An operation from its invocation to its completion. Positions count the events of the history from 0.
 
     Attributes:
-        number: Its index in `ClientHistory.calls`.
+        number: The call's index in `ClientHistory.calls`.
         process: The client.
         operation: The request.
         result: The response, or UNKNOWN.
-        invoked: The position of the invocation. For a stale read, the judge moves it back, even below 0.
+        invoked: The position of the invocation. For a stale read, the checker moves it earlier, possibly below 0.
         completed: The position of the completion; None if the result is unknown.
-        line: The line of the invocation; 0 without a file.
-        completion_line: The line of the completion; 0 without one.
-        is_stale: Whether it is a read that may return old data.
-        is_final: Whether it is a final read with a result.
+        line: The invocation's line number, or 0 if the history was not read from a file.
+        completion_line: The completion's line number, or 0 if there is none.
+        is_stale: Whether the call is a read that may return stale data.
+        is_final: Whether the call is a final read that returned a result.
     """
 
     number: int
@@ -125,13 +125,13 @@ class ClientCall:
 
     @property
     def end(self) -> int:
-        """The position of the completion, of an operation that is known to have one."""
+        """The position of the completion. Use this only for a call that is known to have completed."""
         assert self.completed is not None
         return self.completed
 
     @property
     def positions(self) -> tuple[int, ...]:
-        """The position of the invocation, and that of the completion if the result is known."""
+        """The position of the invocation, followed by the position of the completion if the result is known."""
         return (self.invoked,) if self.completed is None else (self.invoked, self.completed)
 
     @property
@@ -172,21 +172,22 @@ class ClientHistory:
     Attributes:
         name: The name of the file, for reports.
         calls: The operations that have a result or may have taken effect, in the order of their invocations.
-        failed: The operations that had no effect and show nothing.
+        failed: The operations that had no effect and reveal nothing about the store.
         attempted: The number of operations with each function.
         succeeded: The number of operations with each function that were neither refused nor failed nor timed out.
         unanswered_final_reads: How many reads are marked as final, but have no result.
-        refused: How many of the `calls` have the reason of a failure as their result.
+        refused: How many of the `calls` were refused by the store, and so have the reason as their result.
         unfinished: How many operations have no completion.
         events: The number of events.
-        other_lines: How many lines of a log are not events of clients.
+        other_lines: The number of log lines that are not client events.
         other_processes: The number of events of each process that is not a client, such as :nemesis.
         initial: The initial value of the store in the form of its model, or UNKNOWN.
         independent: Whether Jepsen's values are pairs [key value]; None lets the reader decide.
         assumptions: What the reader had to guess.
-        gaps: What the reader skipped, as clauses for the first line of an accept, such as "2 files were not read".
+        gaps: What the reader skipped, as clauses such as "2 files were not read". If the history is accepted, they
+            appear in the report's first line.
         times: The time of each event, or None.
-        ordered_by: The source of the order of the events.
+        ordered_by: Whether the events are ordered by line number or by timestamp.
         watches: The recorded watches.
         has_split_reads: Whether each stale read is only the second half of a recorded read at an earlier revision.
     """
@@ -212,11 +213,11 @@ class ClientHistory:
     has_split_reads: bool = False
 
     def count(self, calls: Iterable[ClientCall]) -> int:
-        """Return how many recorded operations some of the calls stand for."""
+        """Return the number of recorded operations that the given calls represent."""
         return sum(map(self.is_recorded, calls))
 
     def is_recorded(self, call: ClientCall) -> bool:
-        """Return whether a call counts as an operation of its own."""
+        """Return whether a call counts as a recorded operation, rather than as the second half of a split read."""
         return not (self.has_split_reads and call.is_stale)
 
     def add(self, invocation: Invocation, completion: ClientEvent | None) -> None:

@@ -75,31 +75,32 @@ def judge_history(
     max_memory: int | None = None,
     progress: Callable[[SearchProgress], None] | None = None,
 ) -> HistoryJudgement:
-    """Judge whether a history is linearizable (Herlihy & Wing 1990), or has another of its model's `consistencies`.
+    """Check whether a history is linearizable (Herlihy & Wing 1990), or satisfies another consistency level.
 
     Args:
-        source: A file (maybe with gzip; "-" is stdin), the directory of a Jepsen test or of a report of etcd's
-            robustness tests, or the events themselves.
-        format: The name of one of the `FORMATS`. By default, the first line decides.
-        model: The name of one of the `MODELS`, or a `Model` of your own. By default, that of the format, or else
-            the only one that fits.
-        consistency: One of the model's `consistencies`. By default, the strongest.
+        source: The history to check: a file (optionally gzipped, or "-" for stdin), a Jepsen test directory, a report
+            directory from etcd's robustness tests, or an iterable of events.
+        format: The name of one of the `FORMATS`. By default, the format is detected from the first line.
+        model: The name of one of the `MODELS`, or a user-defined `Model`. The default is the model that the format
+            implies, or else the only model that fits the history.
+        consistency: The consistency level to check, one of the model's `consistencies`. Defaults to the strongest.
         initial: The initial value of the store, or of each key.
-        independent: Whether Jepsen's values are pairs [key value]. By default, the history shows it.
+        independent: Whether Jepsen's values are [key value] pairs. By default, this is inferred from the history.
         shrink: Whether to find a minimal set of contradicting operations that explains a violation.
-        max_configurations: The limit of the search's size; None for no limit.
-        max_seconds: The limit of its time.
-        max_memory: The limit of the whole process, in bytes.
+        max_configurations: The maximum number of configurations that the search may visit, or None for no limit.
+        max_seconds: The time limit for the search.
+        max_memory: The memory limit for the whole process, in bytes.
         progress: Called regularly during a long search.
 
     Returns:
-        The verdict "accept", "reject" or "inconclusive", with its reasons. It is inconclusive at a limit, and if the
-        history has no evidence, as when all operations timed out. The `gaps` of an accept say what it does not cover.
+        A judgement with the verdict "accept", "reject" or "inconclusive", and the reasons for it. The verdict is
+        inconclusive if a limit is reached or if the history contains no evidence, for example because every operation
+        timed out. For an accepted history, `gaps` lists what the verdict does not cover.
 
     Raises:
-        FormatError: The history cannot be read, is invalid, or has operations of another model.
+        FormatError: The history cannot be read, is invalid, or contains operations that the model does not support.
         UsageError: The format, model or consistency is unknown, or a limit is invalid.
-        ModelError: A model of your own has a state that is not hashable, or a read that changes the state.
+        ModelError: A user-defined model has an unhashable state, or one of its reads changes the state.
 
     Examples:
         >>> events = [

@@ -27,7 +27,9 @@ class PartVerdict(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class HistoryJudgement(Judgement):
-    """The answer about a history. `str()` gives the report. A violation has either an `explanation` or an `anomaly`.
+    """The result of `judge_history`. `str()` returns the report.
+
+    A violation comes with either an `explanation` or an `anomaly`.
 
     Attributes:
         model: The model, with the initial value of this history.

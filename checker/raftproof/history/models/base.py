@@ -138,8 +138,8 @@ class KeyAccess(NamedTuple):
 class Model:
     """The sequential behaviour of a store. Derive your own models from this class.
 
-    A model needs `functions`, `initial` and `step`. The other methods check the input, or make the search faster. It
-    has no mutable state: `step` is a pure function, and its results are cached.
+    A model must define `functions`, `initial` and `step`. The other methods validate the input or speed up the search.
+    A model must have no mutable state, because `step` is treated as a pure function and its results are cached.
 
     Examples:
         >>> from raftproof.history import ClientEvent, judge_history
@@ -167,16 +167,16 @@ class Model:
     """False if `anomalies` finds all violations."""
 
     without_value: ClassVar[frozenset[str]] = frozenset()
-    """Functions whose values `step` ignores. A history may not give them one."""
+    """Functions whose argument `step` ignores. A history must not pass a value to these functions."""
 
     blind: ClassVar[frozenset[str]] = frozenset()
-    """Functions whose results `step` ignores. A history may only acknowledge them."""
+    """Functions whose results `step` ignores. A history may record only an acknowledgement for these functions."""
 
     together: str = ""
     """Why all operations must be judged together; "" if keys can be judged separately."""
 
     search_cost: int = 1
-    """How much more a configuration costs than one of a register. It lowers the limit of shrinking."""
+    """The cost of searching one configuration, relative to a register. A higher cost lowers the shrinking limit."""
 
     def initial(self) -> State:
         """Return the initial state. States must be hashable and immutable."""
@@ -186,12 +186,12 @@ class Model:
         """Apply an operation.
 
         Args:
-            state: The state before it.
+            state: The state before the operation.
             operation: The request.
             result: The recorded response, or UNKNOWN if any response is possible.
 
         Returns:
-            The state after it, or None if the result is impossible in this state.
+            The state after the operation, or None if the result is impossible in this state.
         """
         raise NotImplementedError
 
@@ -208,15 +208,15 @@ class Model:
         return False
 
     def observable(self, state: State) -> Hashable:
-        """Return a key of a state. States with equal keys must allow the same sequences of operations."""
+        """Return an equivalence key for a state. States with equal keys must allow the same operation sequences."""
         return distinct(state)
 
     def guided(self, calls: Sequence[ClientCall]) -> "Model | None":
-        """Return this model without steps that later results rule out. It is searched first, and can only accept."""
+        """Return a model that skips steps which later results rule out. It is tried first, and can only accept."""
         return None
 
     def hints(self, calls: Sequence[ClientCall]) -> SearchHints | None:
-        """Return what these operations say about their writes of unknown outcome. This makes the search faster."""
+        """Return search hints: what the calls reveal about the writes whose outcome is unknown."""
         return None
 
     def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
@@ -224,7 +224,7 @@ class Model:
         return calls
 
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """Return operations with the same numbers that are linearizable exactly if these are, but easier to search."""
+        """Return easier-to-search calls, with the same numbers, that are linearizable exactly if `calls` are."""
         return self.without_unseen_writes(calls)
 
     def is_plainly_stale(self, call: ClientCall, calls: Sequence[ClientCall]) -> bool:
@@ -232,15 +232,15 @@ class Model:
         return False
 
     def unique_values(self, calls: Sequence[ClientCall]) -> UniqueValues | None:
-        """Return the operations of a part, if they only read and write one value, and never write the same twice."""
+        """Return the reads and writes if the calls only read and write one register, and no value is written twice."""
         return None
 
     def anomalies(self, calls: Sequence[ClientCall], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
-        """Yield violations that need no search for a linearization. Only the first one is taken."""
+        """Yield violations that can be found without searching for a linearization. Only the first is used."""
         return iter(())
 
     def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
-        """Return why a history without a violation is inconclusive: a store that loses all data could have it, too."""
+        """Return why a clean history is inconclusive: a store that loses all data could also have produced it."""
         answered: list[Any] = [call for call in history.calls if call.completed is not None]
         ends = [call.completed for call in answered if self.observes(call)]
         if not ends:
@@ -263,7 +263,7 @@ class Model:
         return iter(())
 
     def key_access(self, call: ClientCall) -> KeyAccess:
-        """Return the keys of a completed operation. They reveal the writes that no read has checked."""
+        """Return the keys that a completed operation read and wrote, used to find writes that no read checked."""
         if call.is_stale or self.observes(call):
             keys = self.keys(call.operation)
             return KeyAccess(spans=[ALL_KEYS]) if keys is None else KeyAccess(read=list(keys))
@@ -282,7 +282,7 @@ class Model:
         return function not in self.blind and (call.result is not None or function not in SILENT - {"acquire"})
 
     def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
-        """Return the result that `step` gets if a function is refused. Other failures show nothing."""
+        """Map each (function, refusal) pair to the result that `step` receives. Other failures reveal nothing."""
         return {}
 
     def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterable[int]:
@@ -302,7 +302,7 @@ class Model:
         raise ValueError(f"the {self.name} model does not support an initial value")
 
     def fitted(self, history: ClientHistory) -> "Model":
-        """Return the model for a history. It may ignore unrecorded results, to be faster.
+        """Return this model specialised for a history. For speed, it may ignore results that were not recorded.
 
         Raises ValueError for an invalid initial value.
         """
@@ -320,8 +320,8 @@ class Model:
 class SingleValueModel(Model):
     """The base class of registers and key-value stores: one value, or one for each key.
 
-    `first` is the initial value. It has the functions `write` or `put` v, `cas` [old new], and `reads`, which returns
-    the value. `unit` is the word for a key or register in the report.
+    `first` is the initial value. The supported functions are `write` or `put` v, `cas` [old new], and the read function
+    whose name is in `reads`. `unit` is the word that reports use for a key or register.
 
     Keys are judged separately, so a state is the value of one key. It is wrapped in a tuple, because the value may be
     None, which as a result of `step` means "impossible".
@@ -367,10 +367,10 @@ class SingleValueModel(Model):
         }
 
     def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """Leave out the unknown writes of values that no outcome depends on, except for a few.
+        """Drop most writes of unknown outcome whose values no result depends on.
 
-        A failed compare-and-set, or a deletion, may need some other value, no matter which. So one such write stays for
-        each of them. The earliest ones stay, because they can take effect whenever a later one can.
+        A failed compare-and-set or a deletion may need some other value to be present, so one such write is kept for
+        each of them. The earliest writes are kept, because they can take effect whenever a later write can.
 
         A subclass that gives these functions another meaning must override this method, too.
         """
@@ -417,7 +417,7 @@ class SingleValueModel(Model):
         return all(overwritten_at is not None and (each.completed or call.end) < overwritten_at for each in sources)
 
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """The only write of a value precedes the first operation that sees it. Unseen values are all alike."""
+        """Order a value's only write before the first operation that sees it, and treat unseen values as equal."""
         if type(self).step not in (SingleValueModel.step, KeyValue.step) or all(call.completed for call in calls):
             return calls
         if not self._is_register(calls):
@@ -457,7 +457,7 @@ class SingleValueModel(Model):
         return wanted
 
     def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterable[int]:
-        """A read follows the invocation of the first write of its value."""
+        """Place each stale read after the invocation of the first write of the value that it returned."""
         if any(call.operation.function in ("append", "txn") for call in calls):
             return super().earliest_positions(stale, calls)
         written = {distinct(self.first): -1, distinct(self.absent): -1}
@@ -499,7 +499,7 @@ class SingleValueModel(Model):
 
 
 class Register(SingleValueModel):
-    """One value, initially nil, with `read`, `write` v and `cas` [old new]. With keys: a register for each.
+    """A register (or one per key), initially nil, that supports `read`, `write` v and `cas` [old new].
 
     Args:
         first: The initial value.
@@ -517,7 +517,7 @@ class Register(SingleValueModel):
 
 
 class KeyValue(SingleValueModel):
-    """A value for each key, with `get`, `put` v, `append` text, `delete` and `cas` [old new].
+    """A key-value store that supports `get`, `put` v, `append` text, `delete` and `cas` [old new].
 
     Args:
         absent: The value of a deleted or unwritten key: nil, or the empty string as in Porcupine's logs.
@@ -539,7 +539,7 @@ class KeyValue(SingleValueModel):
         self._compared: list[str] | None = None
 
     def fitted(self, history: ClientHistory) -> Model:
-        """Return the model with the texts that a history reads or compares."""
+        """Return a copy of the model that knows which strings the history reads or compares."""
         model: Any = copy(super().fitted(history))
         calls: list[Any] = history.calls
         compared = [call.operation.value[0] if call.operation.function == "cas" else call.result for call in calls]
@@ -547,7 +547,7 @@ class KeyValue(SingleValueModel):
         return model  # type: ignore[no-any-return]
 
     def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """With only puts and appends of texts, leave out the unknown ones whose text is in no result."""
+        """If all writes put or append strings, drop those of unknown outcome whose string appears in no result."""
         writes = [call.operation for call in calls if call.operation.function != "get"]
         has_appends = any(write.function == "append" for write in writes)
         has_only_texts = all(write.function in ("put", "append") and isinstance(write.value, str) for write in writes)
@@ -560,9 +560,9 @@ class KeyValue(SingleValueModel):
         return [call for call in calls if call.completed is not None or str(call.operation.value) in seen]
 
     def observable(self, state: Any) -> Hashable:
-        """Return one key for all texts that no appends can turn into a value that is read or compared.
+        """Return the same key for all strings that no appends can turn into a value that is read or compared.
 
-        Each order of concurrent appends gives another text. Those that nobody ever reads need not be searched apart.
+        Each order of concurrent appends produces a different string, but the search need not tell unread strings apart.
         """
         (text,) = state
         if self._compared is None or not isinstance(text, str):

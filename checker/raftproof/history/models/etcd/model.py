@@ -43,14 +43,14 @@ MAX_SHOWN_RECORDS = 20
 
 
 class Etcd(Model):
-    """Documents under keys with reads, writes, ranges and transactions; compaction, and leases that never expire.
+    """etcd's key-value store, with reads, writes, ranges, transactions, compaction, and leases that never expire.
 
-    `numbers` has those that the history records: "version", "create_revision", "mod_revision", and "revision" for the
-    store's revision in results. Other numbers are ignored. A revision counts the writes of all keys, so if one is
-    recorded, the keys cannot be judged separately.
+    `numbers` names the counters that the history records: "version", "create_revision", "mod_revision", and "revision"
+    for the store's revision in results. Other counters are ignored. Revisions count the writes to all keys, so if any
+    revision is recorded, the keys cannot be checked separately.
 
-    `likely_changes` has the value that each revision has given to each key, None for a deletion, if the store itself
-    has told them. They only guide the search.
+    `likely_changes` gives the value that each revision wrote to each key (None for a deletion), if the store itself
+    reported them. These values only guide the search.
     """
 
     name = "etcd"
@@ -121,7 +121,7 @@ class Etcd(Model):
         return [part.key for part in parts]
 
     def fitted(self, history: ClientHistory) -> "Etcd":
-        """Return the model with the numbers that a history records."""
+        """Return a model that tracks only the version and revision counters that the history records."""
         numbers: set[str] = set()
         for call in history.calls:
             numbers |= {compare.target for compare in self.messages.request(call.operation).compare} - {"value"}
@@ -164,7 +164,7 @@ class Etcd(Model):
         return changed == {key: None if value is None else document_of(value) for key, value in expected.items()}
 
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """The only put of a document precedes the first get that sees it. Unseen documents are all alike."""
+        """Order a document's only put before the first get that sees it, and treat unseen documents as equal."""
         if all(call.completed for call in calls):
             return calls
         requests = [self.messages.request(call.operation) for call in calls]
@@ -191,7 +191,7 @@ class Etcd(Model):
         }
 
     def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterator[int]:
-        """A read at a revision follows the earlier operations that were answered at lower revisions."""
+        """Place each read at a revision after the earlier operations that were answered at lower revisions."""
         answered: list[Any] = [
             call for call in calls if isinstance(call.result, ResultAtRevision) and not call.is_stale
         ]

@@ -65,7 +65,7 @@ def actions(operation: Operation, result: Any) -> list[MicroOperation]:
 
 
 class MultiRegister(SingleValueModel):
-    """Registers with `txn` [[:w key value] [:r key nil] ...], for linearizability. Values may repeat."""
+    """Registers with `txn` [[:w key value] [:r key nil] ...], checked for linearizability. Values may repeat."""
 
     name = "multi-register"
     functions = frozenset({"txn"})
@@ -152,7 +152,7 @@ def impossible_reads(reads: Sequence[VersionRead], versions: Versions) -> Iterat
 
 
 class ReadWriteRegister(MultiRegister):
-    """Registers with `txn` [[:w key value] [:r key nil] ...], for an isolation level."""
+    """Registers with `txn` [[:w key value] [:r key nil] ...], checked against an isolation level."""
 
     name = "rw-register"
     write_noun = "write"
@@ -253,7 +253,7 @@ class ReadWriteRegister(MultiRegister):
 
 
 class ListAppend(ReadWriteRegister):
-    """Lists with `txn` [[:append key value] [:r key nil] ...], for an isolation level."""
+    """Lists with `txn` [[:append key value] [:r key nil] ...], checked against an isolation level."""
 
     name = "list-append"
     writes = spellings("append")

@@ -108,7 +108,7 @@ class Bank(Workload):
         return "{" + ", ".join(f"{account} {amount}" for account, amount in sorted(state.amounts)) + "}"
 
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
-        """All reads have the same total, no negative balance, and no money in accounts that nothing explains."""
+        """Check that all reads show the same total, no negative balance, and no unexplained money in any account."""
         reads = answered(calls, "read")
         transfers = [transfer_of(call.operation) for call in calls if call.operation.function == "transfer"]
         named = {transfer.payer for transfer in transfers} | {transfer.payee for transfer in transfers}

@@ -10,7 +10,7 @@ from raftproof.wording import counted
 
 
 class Workload(Model):
-    """A model with invariants, whose state is `first` at the beginning."""
+    """The base class of models that also define invariants. `first` is the initial state."""
 
     consistencies: ClassVar[tuple[str, ...]] = (LINEARIZABLE, SEQUENTIAL, INVARIANTS)
     without_value = frozenset({"read", "dequeue", "drain"})

@@ -27,7 +27,7 @@ class OpenRead(NamedTuple):
 
 
 class Counter(Workload):
-    """A whole number with `add` n and `read`."""
+    """An integer counter that supports `add` n and `read`."""
 
     name = "counter"
     functions = frozenset({"add", "read"})
@@ -44,7 +44,7 @@ class Counter(Workload):
         require(operation.function == "read" or result is None, "no result of add", result)
 
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
-        """A read has all additions that completed before it, and some of the others that began before its end."""
+        """Check that each read includes all additions completed before it, plus a subset of the concurrent ones."""
         if consistency == FINAL_READS:
             yield from self._wrong_final_reads(calls, count)
             return

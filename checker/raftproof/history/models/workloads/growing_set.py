@@ -58,7 +58,8 @@ class GrowingSet(Workload):
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
         """Sort the reads by size, with the additions between them, and compare that order with real time.
 
-        The invariants allow stale reads, except the last: it has the elements of earlier additions and reads.
+        When only invariants are checked, reads may be stale, except that the last read must contain the elements of all
+        earlier additions and reads.
         """
         reads = answered(calls, "read")
         adds: dict[Hashable, list[ClientCall]] = {}

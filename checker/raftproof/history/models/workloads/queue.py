@@ -81,7 +81,7 @@ class Queue(Workload):
         return guide
 
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """An enqueue of unknown outcome is only needed if its element is taken, and then before that."""
+        """Keep an enqueue of unknown outcome only if its element is dequeued, and order it before that dequeue."""
         taken = [(each.value, each.call) for each in taken_in(calls)]
         elements = {distinct(value) for value, _ in taken}
         needed = [
