@@ -61,33 +61,37 @@ def judge_adapter(
     ray: str | None = None,
     progress: Callable[[SuiteProgress], None] = lambda _: None,
 ) -> AdapterJudgement:
-    """Test an adapter, then its library: with scripts, random runs, explorations, and recoveries from their states.
+    """Test a Raft library through its adapter.
 
-    After KeyboardInterrupt, or if the adapter fails, the judgement has the findings so far.
+    The adapter itself is checked first. The library is then tested with scripts, random runs and explorations, and must
+    recover from the states that they reach. After a KeyboardInterrupt, or if the adapter fails, the judgement contains
+    the findings so far.
 
     Args:
-        command: The command that starts the adapter (see docs/guides/adapter.md), or an adapter in this process.
-        effort: A factor for the budget, which counts requests and not seconds.
-        seed: The same seed gives the same requests.
-        servers: The only number of initial members. By default, there are clusters of 1 to 7.
-        only: Some of the methods "self-check", "scripts", "random", "ticks" and "explorations". By default, all.
-        explore: The bounds or the name of one exploration, which then runs alone and without a budget. Its network is
-            replaced by `network`. `Bounds` refers to servers by index, so index 0 is the adapter's server "1".
-        max_states: The limit of that exploration.
-        network: The faults that messages may have. By default, the network that the adapter names.
-        baseline: A file with accepted deviations.
-        allow: Guards whose deviations are all accepted. The name of an action stands for its harmless guards.
-        coverage: The library's packages, whose code that never ran is reported. A Python adapter is measured only
-            with this argument, and a Go adapter whenever it was built with `-cover`.
+        command: The command that starts the adapter (see docs/guides/adapter.md), or an in-process adapter.
+        effort: A multiplier for the test budget, which is measured in requests rather than seconds.
+        seed: The random seed. The same seed produces the same requests.
+        servers: Test only clusters with this many initial members. By default, clusters of 1 to 7 are tested.
+        only: The test methods to run, chosen from "self-check", "scripts", "random", "ticks" and "explorations". By
+            default, all of them run.
+        explore: Run only this exploration, given by its bounds or its name, with no budget. `network` overrides the
+            exploration's network. `Bounds` refers to servers by index, so index 0 is the adapter's server "1".
+        max_states: The maximum number of states for the exploration selected by `explore`.
+        network: The kind of network, which determines the possible message faults. Defaults to the network that the
+            adapter declares.
+        baseline: A file that lists accepted deviations.
+        allow: The guards whose deviations are all accepted. An action's name allows all its harmless guards.
+        coverage: The library packages in which to report code that never ran. A Python adapter is measured only if this
+            argument is given; a Go adapter is measured whenever it was built with `-cover`.
         fail_fast: Stop at the first violation.
-        max_seconds: Stop after this time. Without a violation, the verdict is then inconclusive.
-        timeout: The seconds that one response may take.
-        workers: The number of adapters that run at a time. By default, one for each core.
+        max_seconds: The time limit. If it is reached before a violation is found, the verdict is inconclusive.
+        timeout: How long to wait for each response from the adapter, in seconds.
+        workers: The number of adapters to run in parallel. The default is one per core.
         ray: The address of a Ray cluster for the workers.
         progress: Called after each batch of runs, and for each new finding.
 
     Returns:
-        The judgement. Its verdict is "reject" for a violated property, a failure of the library, or a standstill.
+        The judgement. Its verdict is "reject" if a property is violated, the library fails, or the cluster stalls.
 
     Raises:
         AdapterError: The adapter cannot begin its first run.
@@ -191,22 +195,24 @@ def replay_schedule(
     allow: Collection[str] = (),
     timeout: float = RESPONSE_TIMEOUT_S,
 ) -> AdapterJudgement:
-    """Repeat a saved schedule, on the same implementation or on another. That of a standstill ends with its recovery.
+    """Replay a saved schedule on the same implementation or on a different one.
+
+    If the schedule reproduces a stall, the replay ends with the recovery attempt.
 
     Args:
-        command: The command that starts the adapter, or an adapter in this process.
-        schedule: A file that `raftproof judge adapter --save` has written, or the `saved` of a reproduction.
-        baseline: A file with accepted deviations.
+        command: The command that starts the adapter, or an in-process adapter.
+        schedule: A file written by `raftproof judge adapter --save`, or the `saved` attribute of a reproduction.
+        baseline: A file that lists accepted deviations.
         allow: Guards whose deviations are all accepted.
-        timeout: The seconds that one response may take.
+        timeout: How long to wait for each response from the adapter, in seconds.
 
     Returns:
-        The judgement. It is inconclusive if nothing is wrong, but some requests were not possible: then the
-        implementation has not met the situation of the schedule.
+        The judgement. It is inconclusive if nothing went wrong but some requests could not be executed, because the
+        implementation then never reached the situation that the schedule tests.
 
     Raises:
         AdapterError: The adapter cannot begin the run.
-        FormatError: A file is invalid.
+        FormatError: The schedule file or the baseline is invalid.
         UsageError: An argument is invalid, or the command cannot be started.
 
     Examples:

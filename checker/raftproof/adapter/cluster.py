@@ -83,23 +83,25 @@ class Executed(NamedTuple):
 
 
 class AdapterCluster:
-    """A cluster behind an adapter, from its start with empty disks. Nothing happens in it unless an event is executed.
+    """A cluster behind an adapter. It starts with empty disks, and changes only when an event is executed.
 
-    The constructor raises AdapterError, and InconclusiveError if the adapter does not respond.
+    The constructor raises AdapterError if the adapter cannot begin the run, and InconclusiveError if it does not
+    respond.
 
     Attributes:
-        states: The last reported state of each server, also of a crashed one.
-        logs: The entries of each server, also those in its snapshot.
+        states: The last reported state of each server, including crashed servers.
+        logs: Each server's log entries, including those covered by its snapshot.
         applied: The number of entries in each state machine, if the adapter reports them.
         snapshots: The index up to which a server may have replaced entries by a snapshot.
         committed_log: The longest log that any server has committed.
-        crashed: The servers that do not run.
+        crashed: The servers that are down.
         clocks: Decides which servers may tick, in a run with ticks.
-        pending: The number of writes of each server that are not complete.
-        failed: The servers that have had a failed write since their start. They may stop.
-        stalled: The servers whose writes a schedule holds back. Macro steps complete those of all others.
+        pending: The number of incomplete writes on each server.
+        failed: The servers on which a write has failed since they started. These servers are allowed to stop.
+        stalled: The servers whose writes the schedule holds back. Macro steps complete all other servers' writes.
         lagging: The servers whose state machines a schedule holds back. Macro steps let all others apply entries.
-        interruption: Macro steps call it before each delivery. It may execute events, and returns whether to deliver.
+        interruption: A hook that macro steps call before each delivery. It may execute events, and returns whether to
+            deliver the message.
         changes: The number of steps that have changed a state, a log or a disk.
         start: The first steps of all servers.
         executed: The events that were possible, with their results.
@@ -160,12 +162,12 @@ class AdapterCluster:
 
     @property
     def events(self) -> list[ClusterEvent]:
-        """The schedule that repeats the run."""
+        """The events executed so far, which form a schedule that reproduces the run."""
         return [executed.event for executed in self.executed]
 
     @property
     def next_number(self) -> int:
-        """The number of the next event: greater than all others, also after the replay of a shrunk schedule."""
+        """The number for the next event. It exceeds all earlier numbers, even after replaying a shrunk schedule."""
         return 1 + (self.executed[-1].event.number if self.executed else BEGIN)
 
     @property
@@ -177,13 +179,13 @@ class AdapterCluster:
         return [server for server in self.servers if server not in self.crashed]
 
     def running_leaders(self) -> list[str]:
-        """Return the running servers that report themselves as leaders, those of the latest term first."""
+        """Return the running servers that report themselves as leaders, highest term first."""
         states = self.states
         leaders = [server for server in self.servers if states[server].role == "leader" and server not in self.crashed]
         return sorted(leaders, key=lambda server: -states[server].term) if len(leaders) > 1 else leaders
 
     def configurations(self, log: Sequence[TracedEntry], since: int = 0) -> list[TraceConfiguration]:
-        """Return the configuration at an index of a log, followed by all later ones."""
+        """Return the configuration in effect at log index `since`, followed by all later configurations."""
         found = [TraceConfiguration(frozenset(self.setup.members))]
         for index, entry in enumerate(log, 1):
             if entry.configuration is not None:
@@ -205,7 +207,7 @@ class AdapterCluster:
     # Events
 
     def execute_at(self, do: EventKind, server: str, **fields: Any) -> bool:
-        """Execute an event without a message; `fields` are those of `ClusterEvent`."""
+        """Execute an event that involves no message. `fields` are passed to `ClusterEvent`."""
         return self.execute(ClusterEvent(self.next_number, do, server, **fields))
 
     def deliver(self, message: Message) -> bool:
@@ -218,10 +220,10 @@ class AdapterCluster:
         self.execute_at("restart", server)
 
     def execute(self, event: ClusterEvent, extra: Mapping[str, Any] | None = None) -> bool:
-        """Execute an event if it is possible; return whether it was. `extra` has more fields for its request.
+        """Execute an event if possible, and return whether it ran. `extra` adds fields to the event's request.
 
-        Raises AdapterError for an invalid response and NoResponseError for none; both also become the `violation`.
-        Raises InconclusiveError if the validator cannot continue.
+        Raises AdapterError if the response is invalid, and NoResponseError if there is none; both are also recorded as
+        the `violation`. Raises InconclusiveError if the validator cannot continue.
         """
         message = self.messages.find(event) if event.do == "deliver" else None
         if not self._is_possible(event, message):

@@ -52,21 +52,23 @@ class SampledPart(NamedTuple):
 
 @dataclass(frozen=True)
 class AdapterJudgement(SuiteJudgement[Reproduction]):
-    """The answer of `judge_adapter`. Deviations that the baseline accepts are not among its `findings`.
+    """The result of `judge_adapter`. Its `findings` exclude deviations that the baseline accepts.
 
     Attributes:
         command: The command that starts the adapter.
-        questions: The answers to the test of the adapter.
-        explorations: The explorations that have run, also the incomplete ones.
-        sampled: The scripts and the random runs.
+        questions: The results of the adapter's self-check.
+        explorations: The explorations that ran, including incomplete ones.
+        sampled: Summaries of the scripts and the random runs.
         sent_inputs: How often the sampled runs and their recoveries contained each kind of input.
         unseen_inputs: The kinds of input that were never sent or always refused, each with the reason.
-        code_coverage: The library's functions and branches that never ran; None for a replay or the self-check alone.
-        queue_steps: With pending writes, the steps that the queue model has (True), and those beyond it.
-        deviation_counts: The number of steps with each kind of deviation, also with the accepted ones.
+        code_coverage: The library's functions and branches that never ran. None for a replay, or if only the self-check
+            ran.
+        queue_steps: For runs with pending writes, how many steps the queue model covers (under the key True) and does
+            not cover (under False).
+        deviation_counts: The number of steps with each kind of deviation, including accepted deviations.
         baseline: The accepted deviations.
-        adapter_errors: How the adapter has broken the protocol.
-        is_vacuous: Whether the only exploration has missed a situation that should occur.
+        adapter_errors: The adapter's protocol violations.
+        is_vacuous: Whether a single exploration ran alone and never reached a situation that should occur.
     """
 
     command: str = ""
@@ -85,7 +87,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
 
     @property
     def verdict(self) -> Verdict:
-        """The answer. A standstill and a failure of the library count as violations."""
+        """The overall verdict. Stalls and library failures count as violations."""
         verdict = super().verdict
         return "vacuous" if verdict == "accept" and self.is_vacuous else verdict
 

@@ -46,13 +46,13 @@ RULES = {
 
 
 class Standstill(NamedTuple):
-    """A recovery that has failed. `start` and `loop` are positions among the events of its cluster."""
+    """A liveness violation: the cluster failed to recover. `start` and `loop` index the cluster's events."""
 
     goal: Goal
     down: tuple[str, ...]
     start: int
     loop: range
-    """The events that repeat from then on."""
+    """The range of events that repeats once the cluster is stuck."""
     unmet_goal: str
     """What failed to happen, such as "server 2 does not catch up"."""
 
@@ -60,12 +60,12 @@ class Standstill(NamedTuple):
 def recover(
     cluster: AdapterCluster, down: Sequence[str] = (), patience: int = FULL_PATIENCE, *, tests_leader: bool = True
 ) -> Standstill | None:
-    """Run a recovery without the servers that are `down`. A standstill also becomes the cluster's `violation`.
+    """Let the cluster recover without the servers in `down`. A stall is also recorded as the cluster's `violation`.
 
     With `tests_leader`, the leader of the recovered cluster must also keep its followers while it is idle, and accept
     a membership change or a transfer.
 
-    Returns None if the cluster recovers, if it need not, or if a step violates a safety property.
+    Returns None if the cluster recovers, if Raft does not require it to, or if a step violates a safety property.
     """
     return Recovery(cluster, tuple(down), patience).run(tests_leader)
 

@@ -20,9 +20,9 @@ from raftspec import properties
 
 
 class ScriptedCluster(AdapterCluster):
-    """The cluster of an adapter. Nothing happens in it unless a method is called.
+    """A cluster that a script drives through an adapter. Nothing happens unless the script calls a method.
 
-    A *group* is a sequence of servers. With names of one character, "123" is the group of the servers 1, 2 and 3.
+    A *group* is a sequence of servers. With single-character names, "123" is the group of servers 1, 2 and 3.
 
     A `violation` does not stop the cluster, so that a script can go on to show its effects. Later steps are not judged.
 
@@ -33,11 +33,11 @@ class ScriptedCluster(AdapterCluster):
         adapter: A running adapter. It begins a new run, with empty disks.
         servers: The initial members.
         spares: Servers that can join later.
-        judged: Whether the steps are judged. Without the judge, a test confirms a bug independently of it.
-        options: The options of the library in "begin".
+        judged: Whether to check each step. Turn this off for a test that confirms a bug independently of the judge.
+        options: The library options to send in the "begin" request.
 
     Attributes:
-        notes: The texts of `note`.
+        notes: The messages recorded by `note`.
     """
 
     keeps_going = True
@@ -58,7 +58,7 @@ class ScriptedCluster(AdapterCluster):
 
     @property
     def waiting(self) -> list[Message]:
-        """The messages in the network, in the order of sending. To lose a message, remove it."""
+        """The messages in flight, in the order they were sent. Remove a message from the list to drop it."""
         return self.messages.waiting
 
     @waiting.setter
@@ -68,7 +68,7 @@ class ScriptedCluster(AdapterCluster):
     # Single requests
 
     def ask(self, do: Any, server: str, **fields: Any) -> None:
-        """Send a request of the protocol, such as `ask("propose", "1", value="a")`, or one of the adapter's own."""
+        """Send a protocol request, such as `ask("propose", "1", value="a")`, or an adapter-specific request."""
         data = fields.pop("value", None) or fields.pop("read", None)
         known: dict[str, Any] = {name: fields.pop(name) for name in ("member", "to", "crash_after") if name in fields}
         known |= {name: tuple(fields.pop(name)) for name in ("add", "remove") if name in fields}
@@ -96,13 +96,13 @@ class ScriptedCluster(AdapterCluster):
         return [message for message in self.waiting if message.sender == sender and message.to == to]
 
     def take(self, sender: str, to: str) -> list[Message]:
-        """Remove the messages of a link from the network, and return them: to deliver them later, or never."""
+        """Remove and return the waiting messages from `sender` to `to`, so that a script can delay or drop them."""
         taken = self.link(sender, to)
         self.waiting = [message for message in self.waiting if message not in taken]
         return taken
 
     def pass_on(self, sender: str, to: str) -> None:
-        """Deliver the messages of a link."""
+        """Deliver the waiting messages from `sender` to `to`."""
         for message in self.take(sender, to):
             self.deliver(message)
 
@@ -114,7 +114,10 @@ class ScriptedCluster(AdapterCluster):
     # Groups
 
     def settle(self, group: Sequence[str], lose: Callable[[Message], bool] = lambda _: False) -> None:
-        """Deliver the messages within a group in the order of sending, except those to `lose`. All others are lost."""
+        """Deliver messages within a group, in the order they were sent, until the group is quiet.
+
+        Messages for which `lose` returns True are dropped, as are messages from or to servers outside the group.
+        """
         macro_steps.complete(macro_steps.deliver_until_quiet(self, group, lambda one: lose(one) or self.deliver(one)))
         self.waiting.clear()
 
@@ -127,7 +130,7 @@ class ScriptedCluster(AdapterCluster):
         return macro_steps.campaign(self, server, group)
 
     def elect(self, server: str, group: Sequence[str]) -> None:
-        """Like `campaign`, but the script cannot go on unless the server wins."""
+        """Run `campaign`, and raise InconclusiveError if the server does not win."""
         if not self.campaign(server, group):
             raise InconclusiveError(f"server {server} is not elected after {macro_steps.ELECTION_ATTEMPTS} timeouts")
 
@@ -145,7 +148,7 @@ class ScriptedCluster(AdapterCluster):
         self.elect(server, group)
 
     def step_down(self, server: str) -> None:
-        """Let a server stop leading: by its election timeout, or else by a crash."""
+        """Make a leader step down by firing its election timeout or, if that does not work, by rebooting it."""
         macro_steps.step_down(self, server)
 
     def replicate(self, leader: str, group: Sequence[str], *values: str) -> None:
@@ -162,7 +165,7 @@ class ScriptedCluster(AdapterCluster):
         return {server: state.term for server, state in self.states.items() if state.role == "leader"}
 
     def values(self, server: str) -> list[str | None]:
-        """Return the data of the entries in a log, as the adapter reports it."""
+        """Return the data of each entry in a server's log, as reported by the adapter."""
         return [entry.data for entry in self.logs[server]]
 
     def committed(self, server: str) -> list[str | None]:
@@ -184,15 +187,16 @@ def scripted(
     pending_writes: bool = False,
     timeout: float = RESPONSE_TIMEOUT_S,
 ) -> Iterator[ScriptedCluster]:
-    """Start an adapter, and yield its cluster for a schedule by hand. End the adapter afterwards.
+    """Start an adapter, yield a cluster to drive by hand, and stop the adapter when the `with` block ends.
 
     Args:
         command: The command that starts the adapter.
         servers: The initial members.
         spares: Servers that can join later.
-        judged: Whether the steps are judged; the cluster's `violation` and `validator.deviations` have the result.
-        pending_writes: Whether writes complete later. `settle` and the like complete those that are not `stalled`.
-        timeout: Seconds for one response.
+        judged: Whether to check each step. The results are in the cluster's `violation` and `validator.deviations`.
+        pending_writes: Whether disk writes complete asynchronously. `settle` and similar methods complete the writes of
+            every server that is not in `stalled`.
+        timeout: How long to wait for each response from the adapter, in seconds.
 
     Yields:
         A `ScriptedCluster` with empty disks.
