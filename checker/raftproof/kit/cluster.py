@@ -242,11 +242,11 @@ def change_of(before: Sequence[Json], after: Sequence[Json]) -> Json | None:
 
 
 class Cluster:
-    """An adapter in this process.
+    """An in-process adapter, which answers protocol requests by driving `Server` objects.
 
     Args:
         name: The library and its version, for reports.
-        new_server: Returns a server with an empty disk.
+        new_server: A factory that takes a `Host` and returns a server with an empty disk.
     """
 
     def __init__(self, name: str, new_server: Callable[[Host], Server]) -> None:
@@ -267,7 +267,7 @@ class Cluster:
         return respond(self.members[name], request)
 
     def close(self) -> None:
-        """End all servers."""
+        """Shut down all servers."""
         for member in self.members.values():
             member.discard()
         self.members = {}
@@ -345,7 +345,7 @@ def failure(error: BaseException) -> Json:
 
 
 def serve(cluster: Cluster) -> None:
-    """Respond to the requests on stdin, until it ends. The library's own output goes to stderr."""
+    """Answer requests from stdin until end of file. Anything that the library prints is redirected to stderr."""
     output = sys.stdout
     sys.stdout = sys.stderr
     for line in sys.stdin.buffer:

@@ -17,21 +17,21 @@ class Sent(NamedTuple):
 
 
 class Host:
-    """The surroundings of a server.
+    """A server's environment: the run's settings, and the methods for sending messages and writing to disk.
 
     Attributes:
         name: The name of the server: "1", "2" and so on.
-        first_members: The names of the first voters.
+        first_members: The names of the initial voters.
         spares: The names of the servers that can join.
-        seed: For the random numbers of the library.
+        seed: The seed for the library's random number generator.
         pre_vote: Whether the library should use PreVote.
         batch: The maximum number of entries in one AppendEntries, or None.
         options: This run's value for each of the server's `declared_options`. `Server.__init__` adds the defaults.
         lagging_apply: Whether committed entries must wait for `apply`.
         ticks: Whether the library's own timers run, driven by `advance_clock`.
-        hears_leader: Whether the server has heard from a leader recently, for the present message.
+        hears_leader: Whether the server should handle the current message as if it had recently heard from a leader.
         writes: The pending writes, the oldest first.
-        stored: How many of them are on the disk.
+        stored: The number of pending writes that are already on disk.
     """
 
     def __init__(self, name: str, begin: Mapping[str, Any]) -> None:
@@ -57,73 +57,74 @@ class Host:
         self._effects_left: float = request.get("crash_after", math.inf)
 
     def may_write(self) -> bool:
-        """Call this before each write to the disk, and write only if it is true: the server may have crashed."""
+        """Return whether the next disk write may proceed. Call it before each write: the server may have crashed."""
         self._effects_left -= 1
         self.has_lost_write |= self._effects_left < 0
         return self._effects_left >= 0
 
     def write(self, write: Any) -> None:
-        """Begin a write that completes later: the kit passes it to `store`, and then to `written`."""
+        """Begin an asynchronous write. The kit later passes it to the server's `store`, and then to `written`."""
         self.writes.append(write)
 
     def send(self, to: str, message: Any) -> None:
-        """Send a message. Nothing may change it later: it can be delivered many times."""
+        """Send a message. Do not modify the message afterwards, because it may be delivered several times."""
         self._effects_left -= 1
         if self._effects_left >= 0:
             self.sent.append(Sent(self.name, to, message))
 
     def answer(self, read: str, applied: int) -> None:
-        """Answer a read from a state machine that has this number of entries."""
+        """Report that the read named `read` was answered by a state machine that had applied `applied` entries."""
         if self._effects_left >= 0:
             self.answers.append({"read": read, "applied": applied})
 
 
 class Server(ABC):
-    """A server of a library, with its disk and its state machine. The object outlives crashes.
+    """One server of the library under test, with its disk and state machine. The object survives simulated crashes.
 
-    Each input, together with `tick`, must let the library finish all its work. An exception means that the library has
-    failed. The formats of states, entries and messages are those of docs/reference/traces.md.
+    Each input, together with the `tick` calls that follow it, must let the library finish all its work. An exception
+    counts as a library failure. States, entries and messages use the formats in docs/reference/traces.md.
 
-    For each of these methods that a subclass has, the adapter declares the capability of the same name:
+    If a subclass defines one of these optional methods, the adapter declares the capability of the same name:
 
-    - `applied()`: return all entries that the state machine has got. Reads need this.
+    - `applied()`: return all entries that the state machine has applied. Reads require this method.
     - `change(member, to)`: make a server a "voter" or a "learner", or "removed".
     - `change_voters(add, remove)`: change several voters by joint consensus.
     - `compact()`: replace the applied entries by a snapshot.
-    - `read(name)`: begin a linearizable read, to be ended by `host.answer`.
+    - `read(name)`: begin a linearizable read, and call `host.answer` when it completes.
     - `transfer(member)`: transfer the leadership.
-    - `check_quorum()`: no quorum has answered for an election timeout.
+    - `check_quorum()`: act as if no quorum had responded within an election timeout.
 
     Two more methods are used only if `can` lists their capability:
 
     - `apply()`, for "apply": with `host.lagging_apply`, apply the oldest committed entry that is waiting.
     - `advance_clock()`, for "tick": with `host.ticks`, let one tick pass. This requires `declared_clock`.
 
-    A library whose writes complete later passes each to `host.write`. The capability "pending_writes" needs:
+    If the library writes asynchronously, pass each write to `host.write`. The "pending_writes" capability requires:
 
-    - `store(write)`: put a write on the disk, and do not tell the library.
-    - `written(write)`: tell the library that it is on the disk.
+    - `store(write)`: put a write on disk without notifying the library.
+    - `written(write)`: notify the library that the write is on disk.
     - `disk_state()`: return the term, the vote and the whole log on the disk, as "term", "vote" and "log".
-    - `failed(writes)`: tell it that these writes have failed. Without this method, the server stops.
+    - `failed(writes)`: notify the library that these writes have failed. Without this method, the server stops.
     """
 
     header: ClassVar[Mapping[str, str]] = {}
     """Further fields of the trace's header: "network" and "configuration_from"."""
 
     can: ClassVar[Sequence[str]] = ("run",)
-    """Its other capabilities: "run", "learners", and "crash_after", "pre_vote", "batch", "hears_leader" of `Host`."""
+    """Capabilities that are not inferred from methods: "run" and "learners", plus "crash_after", "pre_vote", "batch"
+    and "hears_leader" if the server honours the corresponding `Host` features."""
 
     declared_options: ClassVar[Mapping[str, Sequence[int]]] = {}
-    """For each option of the library, the values that a run may draw, the default first. Include tiny limits."""
+    """The values that a run may choose for each library option, with the default first. Include very small limits."""
 
     declared_clock: ClassVar[Mapping[str, float]] = {}
     """The library's timers: "heartbeat_ticks", "min_election_ticks", "max_election_ticks" and "max_drift"."""
 
     unsupported: ClassVar[Mapping[str, str]] = {}
-    """Requests for which the library has no feature, such as "crash", each with the reason."""
+    """Maps each request that the library cannot support, such as "crash", to the reason."""
 
     left_out: ClassVar[Sequence[str]] = ()
-    """The fields that the hash leaves out, each as "Class.field": statistics, loggers, random timeouts."""
+    """Fields to exclude from the state hash, as "Class.field": for example statistics, loggers and random timeouts."""
 
     def __init__(self, host: Host) -> None:
         self.host = host
@@ -134,11 +135,11 @@ class Server(ABC):
 
     @abstractmethod
     def start(self) -> None:
-        """Create the library's server, and an empty state machine, from the disk alone."""
+        """Start the library's server with an empty state machine, using only what is stored on disk."""
 
     @abstractmethod
     def crash(self) -> None:
-        """Drop all but the disk."""
+        """Discard all volatile state, keeping only the disk."""
 
     @abstractmethod
     def timeout(self) -> None:
@@ -159,17 +160,17 @@ class Server(ABC):
     def tick(self) -> bool:
         """Run one more iteration of the library's loop, without advancing its clock; return whether it did any work.
 
-        After each input, the kit calls this until it is false. Each iteration is a step of its own.
+        After each input, the kit calls this method until it returns False. Each iteration is a separate step.
         """
         return False
 
     @abstractmethod
     def state(self) -> Json:
-        """Return term, vote, role, commit and last."""
+        """Return the server's state as a dict with the keys "term", "vote", "role", "commit" and "last"."""
 
     @abstractmethod
     def log(self) -> Sequence[Json]:
-        """Return all entries from index 1 on. Let a snapshot have the list of its entries, so that they are known."""
+        """Return all log entries from index 1. To report compacted entries, store a list of them in each snapshot."""
 
     @abstractmethod
     def describe(self, message: Any) -> Json:
