@@ -31,18 +31,21 @@ def judge_trace(
     strict: bool = False,
     observe: Callable[[Validator, str], None] | None = None,
 ) -> Judgement:
-    r"""Judge the recorded trace of a cluster.
+    r"""Check a cluster's recorded trace against the Raft specification.
 
-    The time is linear in the number of events, and memory is bounded. docs/reference/traces.md has the formats.
+    The check takes time linear in the number of events, and uses bounded memory. The trace formats are described in
+    docs/reference/traces.md.
 
     Args:
-        file: The trace, one JSON value a line, perhaps compressed with gzip; "-" for stdin.
-        format: "raftproof" for our own format, "etcd" for the traces of etcd's raft library. By default, the first
-            line decides.
-        network: The faults that messages may have. By default, the network that the trace names, or "duplicating".
-        progress: Called regularly with the number of judged events and the seconds.
-        allow: The guards that may be false. The name of an action stands for its harmless guards.
-        strict: Reject the first deviation that is not allowed. The format etcd always does.
+        file: The trace file, with one JSON value per line and optionally gzipped, or "-" for stdin.
+        format: "raftproof" for our own format, or "etcd" for traces from etcd's raft library. By default, the format is
+            detected from the first line.
+        network: The kind of network, which determines the message faults that are allowed. Defaults to the network that
+            the trace declares, or else "duplicating".
+        progress: Called regularly with the number of events checked and the elapsed seconds.
+        allow: The specification guards that the trace may violate. An action's name allows all its harmless guards.
+        strict: Whether to reject the trace at the first deviation that `allow` does not cover. The etcd format is
+            always strict.
         observe: Called after each line, with the validator and the line.
 
     Returns:
@@ -51,7 +54,7 @@ def judge_trace(
 
     Raises:
         FormatError: The file cannot be read, or a line is invalid.
-        UsageError: The format, the network or a name in `allow` is unknown, or the format etcd is used with `allow`.
+        UsageError: The format, the network or a name in `allow` is unknown, or `allow` is used with the etcd format.
 
     Examples:
         A server forgets its term in a crash.

@@ -37,8 +37,9 @@ class SafetyValidator:
 
     Attributes:
         checked: The number of steps that were judged and not rejected.
-        deviations: The false guards so far, by name. Only `TraceValidator` finds any.
-        queue_steps: The number of steps that it has judged by the queue model of pending writes (True), and beyond it.
+        deviations: The guards violated so far, by name. Only `TraceValidator` detects deviations.
+        queue_steps: For traces with pending writes, how many steps the queue model covers (under the key True) and does
+            not cover (under False).
         assumptions: The premises under which an accepted trace is safe.
     """
 
@@ -59,7 +60,7 @@ class SafetyValidator:
 
     @property
     def step_deviations(self) -> Sequence[Deviation]:
-        """The deviations of the last step, in order: also the allowed ones, and those of a rejected step."""
+        """The last step's deviations in order, including allowed deviations, even if the step was rejected."""
         return []
 
     def log_of(self, server: str) -> SpecLog:

@@ -63,7 +63,7 @@ class FalseGuard(NamedTuple):
 
 
 class TraceValidator(SafetyValidator):
-    """Also explains each step by the specification. The arguments are those of `judge_trace`."""
+    """Checks each step against the specification as well as the safety properties. See `judge_trace` for arguments."""
 
     unit = "steps"
     against = "the actions of the specification (raftspec.raft) and the safety properties of Raft (Figure 3)"
