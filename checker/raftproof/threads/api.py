@@ -45,24 +45,25 @@ def judge_threads(
     workers: int | None = None,
     progress: Progress = lambda _: None,
 ) -> ThreadsJudgement:
-    """Run a Go Raft with goroutines through seeded faults, and return its findings, each repeated and shrunk.
+    """Test a goroutine-based Go Raft under seeded faults, and return its findings, each reproduced and shrunk.
 
-    After KeyboardInterrupt, the judgement has the findings so far.
+    After a KeyboardInterrupt, the judgement contains the findings so far.
 
     Args:
-        folder: A main package that calls simulation.Main; see docs/guides/threads.md.
-        effort: A factor for the budget, which counts the work of the runs and not seconds.
-        runs: The number of runs, in place of the budget.
+        folder: The folder of a Go main package that calls simulation.Main; see docs/guides/threads.md.
+        effort: A multiplier for the test budget, which is measured in simulated work rather than seconds.
+        runs: A fixed number of runs, which overrides the budget.
         seed: Seed for the first run; later runs use `seed + 1`, `seed + 2`, and so on.
-        servers: The only size of a cluster. By default, there are 3, 4 or 5 servers.
-        without: Some of "writes", "crashes", "snapshots", "pauses", "late-requests", "held-replies" and "transfers".
+        servers: The cluster size. By default, clusters of 3, 4 and 5 servers are tested.
+        without: The kinds of faults to skip, chosen from "writes", "crashes", "snapshots", "pauses", "late-requests",
+            "held-replies" and "transfers".
         fail_fast: Stop after the first round of runs with a violation.
-        max_seconds: Stop after this time. Without a finding, the verdict is then inconclusive.
+        max_seconds: The time limit. If it is reached without a finding, the verdict is inconclusive.
         workers: The number of processes. By default, one for each core.
-        progress: Called with a line about the suite.
+        progress: Called with a status line while the suite runs.
 
     Returns:
-        The judgement. It is inconclusive if there is no finding, but a run has not repeated or has reached a limit.
+        The judgement. Without a finding, it is inconclusive if a run was not reproducible or reached a limit.
 
     Raises:
         BuildError: The folder does not compile.
@@ -147,18 +148,19 @@ def built(folder: Path, build: Builder, progress: Progress) -> Iterator[Program]
 def replay_threads(
     folder: str | Path, schedule: str | Path, *, progress: Progress = lambda _: None
 ) -> ThreadsJudgement:
-    """Repeat a saved schedule. Debug output may be added to the code; other changes may lead to another run.
+    """Replay a saved schedule. Any code change other than debug output may lead to a different run.
 
     Args:
-        folder: A main package that calls simulation.Main.
-        schedule: A file that `--save` has written.
-        progress: Called with a line about the build.
+        folder: The folder of a Go main package that calls simulation.Main.
+        schedule: A file written by `raftproof judge threads --save`.
+        progress: Called with a status line while the program is built.
 
     Returns:
-        The judgement, with the `log` of the run. Without a violation it is inconclusive: one run shows no repair.
+        The judgement, including the run's `log`. Without a violation it is inconclusive, because a single run cannot
+        show that a bug is fixed.
 
     Raises:
-        FormatError: The file is invalid.
+        FormatError: The schedule is invalid.
         BuildError: The folder does not compile.
         ToolchainError: Go is missing, or not a supported release.
 

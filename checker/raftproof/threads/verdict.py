@@ -28,13 +28,13 @@ ALWAYS_LEFT_OUT = SkippedPart(
 
 @dataclass(frozen=True)
 class ThreadsJudgement(SuiteJudgement[RunReproduction]):
-    """The answer of `judge_threads` and `judge_lab`. `checked` counts runs.
+    """The result of `judge_threads` or `judge_lab`. Its `checked` attribute is the number of runs.
 
     Attributes:
         sampled: The number of runs of each part of the suite.
         occurrences: The number of runs with each symptom.
-        simulated_seconds: The virtual time of all runs.
-        repeated_runs: How many runs were made twice, and compared.
+        simulated_seconds: The total virtual time of all runs.
+        repeated_runs: The number of runs that were executed twice to check that they are reproducible.
         log: For a replay, all events and the program's own output.
     """
 

@@ -39,14 +39,14 @@ def judge_lab(
     Args:
         folder: The folder that contains raft.go, or the root of the course.
         part: The last part of the lab to test: "A" elections, "B" log, "C" persistence, or "D" snapshots.
-        fields: The solution's own names for some of "term", "vote", "commit" and "log", if they are unusual.
-        effort: A factor for the budget, which counts simulated work rather than seconds.
-        runs: The number of runs, in place of the budget.
+        fields: Maps "term", "vote", "commit" or "log" to the solution's name for that variable, if it is unusual.
+        effort: A multiplier for the test budget, which is measured in simulated work rather than seconds.
+        runs: A fixed number of runs, which overrides the budget.
         seed: Seed for the first run; later runs use `seed + 1`, `seed + 2`, and so on.
         servers: The cluster size. By default, clusters of 3, 4 and 5 servers are tested.
         without: The kinds of faults to skip, such as "pauses". `judge_threads` lists all kinds.
         fail_fast: Stop after the first round of runs with a violation.
-        max_seconds: Stop after this time. Without a finding, the verdict is then inconclusive.
+        max_seconds: The time limit. If it is reached without a finding, the verdict is inconclusive.
         workers: The number of processes. By default, one for each core.
         progress: Called with a status line while the suite runs.
 

@@ -103,11 +103,11 @@ class CourseFailure:
 
 @dataclass(frozen=True)
 class CourseJudgement(SuiteJudgement[CourseFailure]):
-    """The answer of `run_course_tests`. `checked` counts runs.
+    """The result of `run_course_tests`. Its `checked` attribute is the number of runs.
 
     Attributes:
         runs: The runs of each test, without their output.
-        log: The output of the only run, if there is only one.
+        log: The test's output, if there was exactly one run.
     """
 
     runs: Mapping[str, Sequence[CourseRun]] = field(default_factory=dict)
@@ -131,11 +131,11 @@ def run_course_tests(
     Args:
         folder: The folder that contains raft.go, or the root of the course.
         tests: A regular expression that selects tests by name. By default, all tests run.
-        effort: A factor for the budget, which counts simulated work rather than seconds.
-        runs: The number of seeds for each test, in place of the budget.
+        effort: A multiplier for the test budget, which is measured in simulated work rather than seconds.
+        runs: A fixed number of seeds for each test, which overrides the budget.
         seed: Seed for the first run of each test; later runs use `seed + 1`, `seed + 2`, and so on.
         fail_fast: Stop at the first failed test.
-        max_seconds: Stop after this time. Without a failure, the verdict is then inconclusive.
+        max_seconds: The time limit. If it is reached before a test fails, the verdict is inconclusive.
         workers: The number of processes. By default, one for each core.
         progress: Called with a status line after each run.
 

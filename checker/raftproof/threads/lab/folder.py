@@ -132,9 +132,9 @@ def build_lab(folder: Path, directory: Path, fields: Mapping[str, str] | None = 
     """Build a solution of the lab, for `judge_threads`. Nothing is written to its folder.
 
     Args:
-        folder: The folder with `func Make`, or the root of the course.
-        directory: Gets the program.
-        fields: The solution's own names for some of "term", "vote", "commit" and "log".
+        folder: The folder that defines `func Make`, or the root of the course.
+        directory: The directory in which to put the compiled program.
+        fields: Maps "term", "vote", "commit" or "log" to the solution's name for that variable.
 
     Returns:
         The program.
@@ -142,7 +142,7 @@ def build_lab(folder: Path, directory: Path, fields: Mapping[str, str] | None = 
     Raises:
         BuildError: The solution does not compile.
         ToolchainError: Go is missing, or not a supported release.
-        UsageError: The folder is no lab.
+        UsageError: The folder does not contain the lab.
     """
     lab = find_lab(folder)
     require_fields(lab, fields or {})
