@@ -42,8 +42,8 @@ def verdict_of(outcomes: Iterable[TheoremResult]) -> Verdict:
         outcomes: The outcomes of the theorems.
 
     Returns:
-        "refuted" or else "deviates" if any theorem has that verdict, "proved" if there are some and all are proved,
-        else "inconclusive".
+        "refuted" if any theorem is refuted; otherwise "deviates" if any theorem deviates; "proved" if there is at least
+        one theorem and all are proved; and "inconclusive" in all other cases.
 
     Examples:
         >>> verdict_of([])

@@ -113,7 +113,7 @@ THEOREMS = {
 
 @dataclass(frozen=True)
 class CodeOptions:
-    """How the code is proved.
+    """Options for `prove_code` and `prove_liveness`.
 
     Attributes:
         seed: The solver's random seed.
@@ -147,7 +147,7 @@ class CodeOutcome:
 
 @dataclass(frozen=True)
 class CodeProof:
-    """The results of the theorems about the code, up to the first with a counterexample. There are `total`."""
+    """The results of the code theorems, up to the first counterexample. `total` counts all theorems, run or not."""
 
     results: tuple[CodeOutcome, ...]
     total: int
@@ -158,18 +158,21 @@ class CodeProof:
 
     @property
     def verdict(self) -> Verdict:
-        """ "proved" only if every theorem is."""
+        """The overall verdict, which is "proved" only if every theorem was proved."""
         verdict = verdict_of(self.outcomes)
         return "inconclusive" if verdict == "proved" and len(self.results) < self.total else verdict
 
     @property
     def extensions(self) -> list[str]:
-        """The own options, the own fields and the flexible quorums that the proof covers, in words."""
+        """Descriptions of the custom options, custom fields and flexible quorums that the proof covers."""
         return list(dict.fromkeys(text for result in self.results for text in result.extensions))
 
     @property
     def refutation(self) -> Refutation | None:
-        """The counterexample. Its verdict is "refuted", "deviates", or "inconclusive" if it rests on an own field."""
+        """The counterexample, if any.
+
+        Its verdict is "refuted" or "deviates", or "inconclusive" if the counterexample depends on a custom field.
+        """
         return next(filter(None, (result.refutation for result in self.results)), None)
 
 
@@ -179,19 +182,20 @@ def prove_code(
     progress: Callable[[int, int, str], None] | None = None,
     tasks: Tasks | None = None,
 ) -> CodeProof:
-    """Prove that the source code of some rules refines the specification, for every state, input and cluster size.
+    """Prove that the source code of a Raft class refines the specification, for every state, input and cluster size.
 
-    The specification is safe, which `prove_raft` proves. The function must not run in two threads at a time.
+    `prove_raft` proves that the specification itself is safe. This function is not thread-safe.
 
     Args:
-        rules: `Raft` or a subclass. Workers that cannot unpickle the class need a function that returns it.
-        options: The solver's seed, and further checks.
-        progress: Is called with the number of finished theorems, their total, and the name of the last one.
+        rules: `Raft` or a subclass. If workers cannot unpickle the class, pass a function that returns it.
+        options: The solver's seed, and any additional checks to run.
+        progress: Called with the number of finished theorems, the total, and the name of the last one finished.
         tasks: Workers that prove the theorems in parallel.
 
     Returns:
-        One result for each theorem, up to the first with a counterexample. The verdict is "refuted" if that step raises
-        or breaks a property. It is "deviates" if the step only leaves the specification: the rules may still be safe.
+        One result per theorem, stopping at the first counterexample. The verdict is "refuted" if the counterexample's
+        step raises an exception or violates a property. It is "deviates" if the step only departs from the
+        specification, in which case the rules may still be safe.
 
     Examples:
         >>> from raftproof.raft.mutants import mutant_named

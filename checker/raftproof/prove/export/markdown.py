@@ -36,10 +36,10 @@ HOW_TO_READ = (
 
 
 def specification_text(specification: Specification = RAFT) -> str:
-    """Return a specification as Markdown, with mathematical signs in the formulas.
+    """Return a specification as Markdown, with formulas in mathematical notation.
 
     Args:
-        specification: The specification to print, by default that of Raft.
+        specification: The specification to print. Defaults to the Raft specification.
 
     Returns:
         The text of the document.

@@ -273,7 +273,7 @@ TEXT = Notation(
 
 
 def formula_text(expression: Expression) -> str:
-    """Return a formula on one line, with mathematical signs.
+    """Return a formula on one line, in mathematical notation.
 
     Args:
         expression: A formula or a term of `raftspec.logic`.

@@ -58,8 +58,8 @@ HINTS = ("pre_vote_request", "pre_vote", "told")
 class TlcModel:
     """The size of the model that TLC explores, with one message and one value.
 
-    Configurations have all servers as voters, or one less if `with_changes`. `when_appended` is the constant of
-    `raftspec.raft`. Each of the `reads` multiplies the number of states.
+    In each configuration all servers are voters; `with_changes` also allows one voter fewer. `when_appended` sets the
+    constant of the same name in `raftspec.raft`. Each additional read in `reads` multiplies the number of states.
     """
 
     servers: int = 2
@@ -94,7 +94,7 @@ def tla_module(specification: Specification = RAFT, name: str = "Raft") -> str:
     """Return a specification as a TLA+ module.
 
     Args:
-        specification: The specification to translate, by default that of Raft.
+        specification: The specification to translate. Defaults to the Raft specification.
         name: The name of the module. TLC requires that its file has the same name.
 
     Returns:

@@ -156,21 +156,21 @@ def prove_liveness(
     progress: Callable[[int, int, str], None] | None = None,
     tasks: Tasks | None = None,
 ) -> CodeProof:
-    """Prove that a cluster with some rules elects a leader and answers all requests, if a quorum is live.
+    """Prove that a cluster running the given rules elects a leader and answers all requests, if a quorum is live.
 
-    The proof is for every reachable state and every cluster size. It assumes that the rules refine the specification,
-    which `prove_code` proves, and what `raftproof.prove.liveness.assumptions` says of the network and the timers. The
-    function must not run in two threads at a time.
+    The proof covers every reachable state and every cluster size. It assumes that the rules refine the specification,
+    which `prove_code` proves, and that the network and timers behave as stated in
+    `raftproof.prove.liveness.assumptions`. This function is not thread-safe.
 
     Args:
-        rules: `Raft` or a subclass. Workers that cannot unpickle the class need a function that returns it.
-        options: The solver's seed, and further checks.
-        progress: Is called with the number of finished theorems, their total, and the name of the last one.
+        rules: `Raft` or a subclass. If workers cannot unpickle the class, pass a function that returns it.
+        options: The solver's seed, and any additional checks to run.
+        progress: Called with the number of finished theorems, the total, and the name of the last one finished.
         tasks: Workers that prove the theorems in parallel.
 
     Returns:
-        One result for each theorem, up to the first that is refuted. A refutation is a step that breaks a law. The
-        laws are sufficient, not necessary: such rules may be live for another reason.
+        One result per theorem, stopping at the first refutation, which is a step that violates a step lemma. The lemmas
+        are sufficient for liveness but not necessary, so refuted rules may still be live for another reason.
 
     Examples:
         >>> from raftproof.raft.mutants import mutant_named

@@ -49,22 +49,23 @@ class EtcdMember(NamedTuple):
 
 @dataclass(frozen=True)
 class Deployment:
-    """The servers of one cluster, and its quorums. A missing rule is a majority of the voters.
+    """A cluster's servers and quorum rules. Rules default to a majority of the voters.
 
     Args:
-        zones: The servers of each zone; `read_zones` reads them from a text. Without zones, the servers are those in
-            `weights`, or else those that the rules name. Names such as "eu/a" or "eu/a/r1" nest regions, zones and
-            racks.
+        zones: The servers in each zone, which `read_zones` can parse from a string. If there are no zones, the servers
+            are taken from `weights`, or else from the rules. Use names such as "eu/a" or "eu/a/r1" to nest regions,
+            zones and racks.
         rule: The rule for elections and commits.
         election_rule: The rule for elections, instead of `rule`.
         commit_rule: The rule for commits, instead of `rule`.
-        read_rule: The rule for clients that read the newest copy among a quorum, if there are such.
-        write_rule: The rule for the writes of a store without elections.
-        weights: The weights of the servers, by default 1.
+        read_rule: The rule for quorum reads, in which a client takes the newest copy in a quorum, if the system uses
+            them.
+        write_rule: The rule for writes in a leaderless store.
+        weights: Each server's voting weight, 1 by default.
         witnesses: Servers that vote and acknowledge, but store no data, and so never lead.
-        learners: Servers that are in no quorum.
-        down: Servers that have failed. They still count for the size of a quorum.
-        members: The ids and URLs of the servers that were read from a member list, for the commands of a plan.
+        learners: Servers that do not count towards any quorum.
+        down: Servers that have failed. They are still counted when quorum sizes are computed.
+        members: The servers' IDs and URLs from an etcd member list, used to generate a plan's commands.
 
     Raises:
         UsageError: A name, a weight or a rule is invalid.
@@ -135,23 +136,23 @@ class Deployment:
 
     @cached_property
     def servers(self) -> Servers:
-        """All servers, with witnesses and learners."""
+        """All servers, including witnesses and learners."""
         if self.zones:
             return tuple(server for servers in self.zones.values() for server in servers)
         return tuple(self.weights or dict.fromkeys(self.names_in_rules))
 
     @cached_property
     def domains(self) -> tuple[Domain, ...]:
-        """The outermost failure domains; without zones, the servers."""
+        """The outermost failure domains. If there are no zones, each server is its own domain."""
         return nested(self.zones) or single_servers(self.servers)
 
     @cached_property
     def domains_by_name(self) -> dict[str, Domain]:
-        """The domains of all levels, and the servers."""
+        """The failure domains at every level, including individual servers, by name."""
         return {domain.name: domain for domain in with_parts(self.domains)}
 
     def servers_of(self, name: str) -> Servers:
-        """Return the servers of a domain, or the one of this name. Raises UsageError."""
+        """Return the servers in the named domain, or just the named server. Raises UsageError for an unknown name."""
         if name not in self.domains_by_name:
             raise unknown_name("server or zone", name, self.domains_by_name)
         return self.domains_by_name[name].servers
@@ -170,22 +171,22 @@ class Deployment:
 
     @property
     def voters(self) -> Servers:
-        """The servers that are no learners."""
+        """The servers that are not learners."""
         return tuple(server for server in self.servers if server not in self.learners)
 
     @property
     def leaders(self) -> Servers:
-        """The voters with a weight that store data."""
+        """The servers that can become leader: voters that store data and have a non-zero weight."""
         return tuple(server for server in self.voters if server not in self.witnesses and self.weights.get(server, 1))
 
     @cached_property
     def quorums(self) -> dict[QuorumKind, QuorumSystem]:
-        """The system for each kind of quorum."""
+        """The quorum system for each kind of quorum."""
         return {kind: self._system(rule) for kind, rule in self.rules.items()}
 
     @cached_property
     def usable_quorums(self) -> dict[QuorumKind, QuorumSystem]:
-        """The quorums that have a server with data. Witnesses alone can do nothing, because none of them leads."""
+        """The quorums that include a server with data. Witnesses cannot lead, so they make no progress alone."""
         if not self.witnesses:
             return self.quorums
         return {kind: all_of(system, any_of(*self.leaders)) for kind, system in self.quorums.items()}
@@ -209,10 +210,10 @@ class Deployment:
         ]
 
     def with_replaced(self, servers: Sequence[str], successors: Mapping[str, str] | None = None) -> "Deployment":
-        """Return the deployment with a new server in the place of each of `servers`.
+        """Return a copy of the deployment in which each of `servers` is replaced by a new server.
 
-        `successors` maps old servers to the names of their replacements. The other new servers are numbered.
-        Raises UsageError.
+        `successors` maps old servers to the names of their replacements; other replacements get numbered names. Raises
+        UsageError if a server is unknown or a new name is already in use.
         """
         successors = successors or {}
         used = set(self.domains_by_name)
@@ -260,16 +261,17 @@ def new_names(used: Collection[str]) -> Iterator[str]:
 
 
 def read_zones(text: str, earlier: Zones | None = None) -> dict[str, Servers]:
-    """Read a placement of servers in zones.
+    """Parse a string that assigns servers to zones.
 
     Args:
-        text: For each zone, a number of servers or their names, perhaps after a name for the zone: "2,2,1",
-            "east=2,west=1", "east=a+b,west=c" or "eu/a=2,eu/b=1,us/a=2". By default, zones are z0, z1, ... and
-            servers s0, s1, ...
-        earlier: The placement before a change. A zone with a number keeps its first servers.
+        text: A comma-separated list of zones, each given as a server count or as server names, optionally preceded by
+            the zone's name: "2,2,1", "east=2,west=1", "east=a+b,west=c" or "eu/a=2,eu/b=1,us/a=2". The default names
+            are z0, z1, ... for zones and s0, s1, ... for servers.
+        earlier: The placement before a membership change. A zone given as a count keeps its first servers from this
+            placement.
 
     Returns:
-        The servers of each zone. A zone without servers is left out.
+        The servers in each zone. Empty zones are omitted.
 
     Raises:
         UsageError: The text is invalid.

@@ -57,7 +57,7 @@ def with_parts(domains: Iterable[Domain]) -> Iterator[Domain]:
 
 
 class Loss(NamedTuple):
-    """A kind of failure: the most domains of each level that fail as a whole, and the most other servers."""
+    """A failure scenario: the maximum numbers of whole zones, regions and racks, and of other servers, that fail."""
 
     zones: int = 0
     servers: int = 0

@@ -77,8 +77,9 @@ class PlanResult:
         verdict: "proved" if a plan has no flaw, "refuted" if there is no such plan, or "inconclusive". A change
             that starts from etcd's member list is also refuted if etcd refuses every safe plan.
         survive: The losses that every stage must survive.
-        plans: Those that were tried, the simplest first. If the first or the last deployment has a flaw, only that one.
-        has_no_order: Whether all orders of single changes were tried, and none works.
+        plans: The plans that were tried, simplest first. If the initial or final deployment itself has a flaw, only
+            that deployment is listed.
+        has_no_order: Whether every order of single-server changes was tried without success.
         inconclusive_reason: For "inconclusive", the reason why other plans were not tried.
         temporary: A zone for each temporary server that a plan may use.
         etcd_refuses_all: Whether there are safe orders, but each fails a reconfiguration check of some etcd version.
@@ -100,13 +101,13 @@ class PlanResult:
         return next((plan for plan in self.plans if plan.flaw is None), None)
 
     def etcd_requests(self, plan: ChangePlan | None) -> list[MemberRequest]:
-        """Return the requests that carry out a safe plan; none if etcd's API cannot express the plan."""
+        """Return the etcd requests that carry out a safe plan, or an empty list if etcd's API cannot express it."""
         if plan is None or plan.flaw:
             return []
         return member_requests(self.start, [stage.deployment for stage in plan.stages], self.end)
 
     def etcd_refusal(self, plan: ChangePlan | None) -> EtcdRefusal | None:
-        """Return why etcd would refuse a request of a safe plan."""
+        """Return why etcd would refuse one of a safe plan's requests, or None if it would accept them all."""
         return find_refusal(self.etcd_requests(plan), self.start)
 
     @property
@@ -133,17 +134,18 @@ def plan_change(
     """Find a safe order of changes from one deployment to another, or prove that there is none.
 
     Args:
-        start: The deployment before, with the servers that are down. A server with the same name in both
-            deployments is the same server.
-        end: The deployment after.
-        survive: The losses that every stage must survive; by default those of one server or domain, and of a zone and
-            a server, that both deployments survive.
-        joint: Whether the system has joint consensus. etcd's API has only single changes.
-        temporary: A zone for each server that may join and leave again if nothing else works; by default each zone
-            of the two deployments once. A zone may be new.
+        start: The current deployment, including which servers are down. Servers in the two deployments are matched by
+            name.
+        end: The target deployment.
+        survive: The losses that every stage must survive. The default is whichever of these losses both deployments
+            survive: one server, one failure domain, and a zone plus a server.
+        joint: Whether the system supports joint consensus. etcd's API supports only single-server changes.
+        temporary: The zone of each temporary server, which may join and leave again if no other plan works. By default,
+            there is one such server for each zone in either deployment. New zones are allowed.
 
     Returns:
-        The verdict and the plans: add first, remove first, any other order, joint consensus, and temporary servers.
+        The verdict and the plans that were tried. The strategies are: add first, remove first, any other order, joint
+        consensus, and temporary servers.
 
     Raises:
         UsageError: A loss is invalid, nothing changes, or a server changes its zone.

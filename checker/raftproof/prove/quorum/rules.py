@@ -49,8 +49,9 @@ LISTED_SIZES = 5
 class DisjointQuorums:
     """Two quorums of a cluster that share no server, or too few. Servers are numbered from 0.
 
-    `second` is a quorum after the addition of `added` servers, 0 or 1. If they share servers, all these may be faulty;
-    or, with `has_third`, the other servers are a third quorum.
+    `second` is a quorum of the cluster after `added` servers (0 or 1) have joined. If the two quorums do share servers,
+    then either all the shared servers may be faulty or, if `has_third` is set, the remaining servers form a third
+    quorum.
     """
 
     servers: int
@@ -65,7 +66,7 @@ class DisjointQuorums:
         return f"{in_words(self.first)} and {in_words(self.second)}{change}"
 
     def as_clause(self) -> str:
-        """Return the sets, and the overlap that they lack."""
+        """Return a clause that names the two quorums and says why their overlap is insufficient."""
         shared = range(self.second.start, min(self.first.stop, self.second.stop))
         if not shared:
             return f"{self.in_words()} are disjoint"
@@ -83,8 +84,9 @@ class RuleResult:
     `without_empty` is the smallest counterexample with non-empty quorums up to `checked_up_to`, if any. A
     counterexample has a membership change only if it needs one.
 
-    `rules` has the text of each rule by its kind, and `byzantine` that of the number of faulty servers. `progress` and
-    `tolerance` are about the first two rules; `tolerance` is None if the verdict is "refuted" or "vacuous".
+    `rules` maps each kind of quorum to its rule as a string, and `byzantine` is the rule for the number of faulty
+    servers. `progress` and `tolerance` describe the first two rules; `tolerance` is None if the verdict is "refuted" or
+    "vacuous".
     """
 
     verdict: Verdict
@@ -164,25 +166,26 @@ def check_quorum_rule(
 ) -> RuleResult:
     """Prove that quorums intersect as Raft requires, or find the smallest counterexample.
 
-    A rule returns the quorum size for n servers. It is a text such as "n // 2 + 1", or a Python function that uses only
-    + - * // and %. A missing rule is a majority.
+    A rule gives the quorum size for n servers. It is either a string such as "n // 2 + 1", or a Python function that
+    uses only + - * // and %. Rules default to a majority.
 
     Args:
         rule: The rule for both elections and commits.
         election_rule: The rule for elections, instead of `rule`.
         commit_rule: The rule for commits, instead of `rule`.
-        read_rule: The rule for clients that read the newest copy among a quorum, if there are such.
-        write_rule: The rule for the writes of a store without elections.
+        read_rule: The rule for quorum reads, in which a client takes the newest copy in a quorum, if the system uses
+            them.
+        write_rule: The rule for writes in a leaderless store.
         fast_rule: The rule for fast quorums, which accept a value without a leader.
         byzantine: How many of n servers may be Byzantine.
-        fixed_members: Do not require that quorums also intersect while one server is added or removed. The last three
-            arguments imply this.
+        fixed_members: Do not require quorums to intersect while a server is being added or removed. This is implied by
+            `write_rule`, `fast_rule` and `byzantine`.
 
     Returns:
         The verdict for every n >= 1, with the smallest counterexample or the fault tolerance.
 
     Raises:
-        UsageError: A rule is invalid or divides by zero for some n >= 1, or the rules do not go together.
+        UsageError: A rule is invalid or divides by zero for some n >= 1, or the rules are incompatible.
 
     Examples:
         >>> check_quorum_rule("n // 2 + 1").verdict

@@ -37,7 +37,7 @@ class Placement(NamedTuple):
 
 @dataclass(frozen=True)
 class SmallestResult:
-    """The result of `smallest_deployment`: a placement for each number of zones, from 1."""
+    """The result of `smallest_deployment`, with one placement for each number of zones, starting at 1."""
 
     survive: tuple[Loss, ...]
     placements: tuple[Placement, ...]
@@ -45,13 +45,13 @@ class SmallestResult:
 
     @property
     def smallest(self) -> Placement | None:
-        """The placement with the fewest servers, and then with the fewest zones."""
+        """The placement with the fewest servers. Ties go to the placement with the fewest zones."""
         found = (placement for placement in self.placements if placement.servers)
         return min(found, key=lambda placement: placement.servers or 0, default=None)
 
     @property
     def verdict(self) -> Verdict:
-        """ "proved" if `smallest` is proved to be that, "refuted" if there is none, or "inconclusive"."""
+        """The verdict: "proved" if `smallest` is minimal, "refuted" if no placement exists, or "inconclusive"."""
         if any(placement.verdict == "inconclusive" for placement in self.placements):
             return "inconclusive"
         return "proved" if self.smallest else "refuted"
@@ -67,16 +67,16 @@ def smallest_deployment(
     read_rule: QuorumRule | None = None,
     write_rule: QuorumRule | None = None,
 ) -> SmallestResult:
-    """Find the fewest servers whose quorums overlap, and that survive some losses.
+    """Find the deployment with the fewest servers that has overlapping quorums and survives the given losses.
 
     Args:
-        survive: The losses, such as "zone+server".
-        max_zones: The most zones that are available.
-        rule: A rule in n for elections and commits, by default a majority.
+        survive: The losses that the deployment must survive, such as "zone+server".
+        max_zones: The maximum number of zones to use.
+        rule: The quorum size for elections and commits, in terms of the server count n. Defaults to a majority.
         election_rule: The rule for elections, instead of `rule`.
         commit_rule: The rule for commits, instead of `rule`.
-        read_rule: The rule for clients that read the newest copy among a quorum.
-        write_rule: The rule for the writes of a store without elections.
+        read_rule: The rule for quorum reads, in which a client takes the newest copy in a quorum.
+        write_rule: The rule for writes in a leaderless store.
 
     Returns:
         For each number of zones, the smallest placement, or a proof that there is none.

@@ -53,14 +53,15 @@ class DeploymentResult:
     """The result of `check_deployment`.
 
     Attributes:
-        verdict: "proved" if the quorums overlap, and the required losses are survived. Otherwise "refuted"; "vacuous"
-            if some kind has no quorum at all; "inconclusive" if the search has reached its limit. Then answers are
-            missing.
-        outcomes: The overlaps and the requirements.
+        verdict: "proved" if the quorums overlap and the deployment survives the required losses, and "refuted" if not.
+            The verdict is "vacuous" if some kind of quorum can never be formed, and "inconclusive" if the search
+            reached its limit, in which case the other attributes are incomplete.
+        outcomes: The result of each overlap check and each survival requirement.
         counterexample: Two quorums that do not overlap.
-        failures: For each loss and ability, the smallest failure that ends the ability.
-        resilience: For each ability, the number of arbitrary servers that may fail; -1 if it is never there.
-        availability: The exact probability of each ability, and under "serve" that of all quorums at once.
+        failures: For each loss and each ability (such as committing), the smallest failure that removes the ability.
+        resilience: For each ability, how many arbitrary server failures it tolerates, or -1 if it is never available.
+        availability: The exact probability that each ability is available. The key "serve" gives the probability that
+            all kinds of quorum are available at once.
         required: The losses that the deployment must survive.
     """
 
@@ -75,12 +76,15 @@ class DeploymentResult:
 
     @property
     def tolerated_failures(self) -> int | None:
-        """How many more servers may fail without ending any ability; -1 if one has ended, None if it is unknown."""
+        """How many more servers may fail without losing any ability; -1 if one is already lost, or None if unknown."""
         is_complete = self.resilience.keys() == fatal_sets(self.deployment).keys()
         return min(self.resilience.values()) if is_complete else None
 
     def survives(self, loss: Loss | str) -> bool:
-        """Return whether all abilities survive a loss: a usual or a required one. Raises KeyError for another."""
+        """Return whether the deployment keeps all its abilities after a loss.
+
+        Raises KeyError unless `check_deployment` examined this loss, either by default or because it was required.
+        """
         return not any(self.failures[read_loss(loss)].values())
 
     @property
@@ -119,13 +123,13 @@ def check_deployment(
 
     Args:
         deployment: The servers and their rules.
-        survive: The losses that it must survive, such as "zone", "zone+server" or "2 servers".
-        server_failure: The probability that a server is down, for all of them or by name.
-        zone_failure: The same for whole zones; by name also for regions and racks. With either, the result has the
-            availability.
+        survive: The losses that the deployment must survive, such as "zone", "zone+server" or "2 servers".
+        server_failure: The probability that a server is down: one value for all servers, or a mapping by name.
+        zone_failure: The probability that a whole zone is down: one value for all zones, or a mapping by name, which
+            may include regions and racks. If this or `server_failure` is given, the result includes the availability.
 
     Returns:
-        The verdict, and the answers for a server, a zone, both, and the required losses.
+        The verdict, and whether the deployment survives losing a server, a zone, or both, and each loss in `survive`.
 
     Raises:
         UsageError: A loss or a probability is invalid.

@@ -24,9 +24,10 @@ MAX_SUMMED_PARTS = 14
 
 
 class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
-    """A set of servers is a quorum if it satisfies parts with a total weight of at least `threshold`.
+    """A weighted threshold quorum system, whose parts are servers or nested quorum systems.
 
-    Make one with `at_least`, `majority_of`, `all_of` or `any_of`. Every superset of a quorum is a quorum.
+    A set of servers is a quorum if the parts that it satisfies have a total weight of at least `threshold`, so every
+    superset of a quorum is a quorum. Build a system with `at_least`, `majority_of`, `all_of` or `any_of`.
 
     Examples:
         >>> joint = all_of(majority_of("a", "b", "c"), majority_of("b", "c", "d"))
@@ -41,12 +42,12 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
 
     @property
     def total(self) -> int:
-        """The weight of all parts."""
+        """The total weight of all parts."""
         return sum(weight for weight, _ in self.parts)
 
     @property
     def servers(self) -> tuple[str, ...]:
-        """The servers, in the order of their first occurrences."""
+        """The distinct servers, in order of first appearance."""
         return tuple(dict.fromkeys(self.leaves()))
 
     @property
@@ -60,16 +61,19 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
         return weights
 
     def leaves(self) -> Iterator[str]:
-        """Yield each occurrence of a server."""
+        """Yield the server names in all nested parts, including duplicates."""
         for _, part in self.parts:
             yield from [part] if isinstance(part, str) else part.leaves()
 
     def is_quorum(self, servers: Collection[str]) -> bool:
-        """Return whether some servers include a quorum."""
+        """Return whether the given servers include a quorum."""
         return self.given(servers, True) is ALWAYS
 
     def given(self, servers: Collection[str], are_in: bool) -> "QuorumSystem":
-        """Return the condition on the other servers, if these are in the set, or are not. It may be ALWAYS or NEVER."""
+        """Return the condition that the remaining servers must meet, which may be ALWAYS or NEVER.
+
+        `servers` are assumed to be all in the candidate quorum if `are_in` is true, and all outside it otherwise.
+        """
         threshold = self.threshold
         total = 0
         parts = []
@@ -94,7 +98,7 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
         return QuorumSystem(threshold, tuple(parts))
 
     def dual(self) -> "QuorumSystem":
-        """Return the system of the sets that meet every quorum: without such a set, no quorum is left."""
+        """Return the dual system: the sets that intersect every quorum, and whose failure therefore leaves none."""
         parts = tuple((weight, part if isinstance(part, str) else part.dual()) for weight, part in self.parts)
         return QuorumSystem(self.total - self.threshold + 1, parts)
 
@@ -135,21 +139,24 @@ def text_of(part: Part) -> str:
 
 
 def at_least(threshold: int, *parts: "Part | Weighted") -> QuorumSystem:
-    """Return the system that needs `threshold` of the parts. A part may be a pair of a weight and a part."""
+    """Return a quorum system that requires `threshold` of the parts. To weight a part, pass `(weight, part)`."""
     weighted = (part if isinstance(part, tuple) else (1, part) for part in parts)
     return QuorumSystem(threshold, tuple((weight, part) for weight, part in weighted if weight > 0))
 
 
 def majority_of(*parts: "Part | Weighted") -> QuorumSystem:
-    """Return the system that needs more than half of the weight of the parts."""
+    """Return a quorum system that requires more than half of the parts' total weight."""
     return at_least(quorum.majority(any_of(*parts).total), *parts)
 
 
 def all_of(*parts: "Part | Weighted") -> QuorumSystem:
-    """Return the system that needs every part, and at least one. With two majorities, that is joint consensus."""
+    """Return a quorum system that requires every part. With no parts, there is no quorum.
+
+    Joint consensus is `all_of` two majorities.
+    """
     return at_least(max(1, any_of(*parts).total), *parts)
 
 
 def any_of(*parts: "Part | Weighted") -> QuorumSystem:
-    """Return the system that needs one of the parts."""
+    """Return a quorum system that requires at least one of the parts."""
     return at_least(1, *parts)

@@ -51,10 +51,11 @@ THEOREMS: list[Theorem] = []
 
 
 def prove_quorums() -> tuple[TheoremResult, ...]:
-    """Prove the theorems about the functions of `raftspec.quorum`, such as: any two quorums share a server.
+    """Prove the theorems about `raftspec.quorum`, for example that any two quorums share a server.
 
     Returns:
-        One outcome for each theorem. A theorem that Z3 refutes or cannot decide raises nothing: see its `verdict`.
+        One result per theorem. No exception is raised if Z3 refutes or cannot decide a theorem, so check each result's
+        `verdict`.
 
     Examples:
         >>> verdicts = {outcome.name: outcome.verdict for outcome in prove_quorums()}

@@ -74,7 +74,7 @@ def theorems(specification: Specification) -> tuple[SafetyTheorem, ...]:
 
 @dataclass(frozen=True)
 class SafetyProof:
-    """The outcomes of the theorems, and the proofs found by obligation."""
+    """The result of `prove_raft`: the outcome of each theorem, and the proof found for each obligation."""
 
     specification: Specification
     outcomes: tuple[TheoremResult, ...]
@@ -98,10 +98,10 @@ def prove_raft(
     The proof assumes that two quorums share a server, which `prove_quorums` proves.
 
     Args:
-        certificate: Known proofs, by default those in the package. They only save the search: Z3 proves every
-            obligation again. With `{}`, all proofs are searched for.
-        specification: The specification to prove, by default that of Raft.
-        progress: Is called with the number of finished obligations, their total, and the name of the next one.
+        certificate: Previously found proofs, by default those shipped with the package. They only save search time,
+            because Z3 still proves every obligation. Pass `{}` to search for all proofs from scratch.
+        specification: The specification to prove. Defaults to the Raft specification.
+        progress: Called with the number of finished obligations, the total, and the name of the next obligation.
         tasks: Workers that prove the theorems in parallel. They are only used for the built-in specification.
 
     Returns:
