@@ -32,40 +32,43 @@ class Bounds:
 
     Args:
         servers: Cluster size.
-        terms: The greatest term in which a server may start an election.
-        writes: Writes of clients that all leaders together append. Each is one entry; no-ops do not count.
-        crashes: Crashes of servers, each followed by a restart from disk.
-        reads: Linearizable reads that leaders start.
-        compactions: Log compactions after a snapshot of the state machine.
-        transfers: Leadership transfers that leaders start.
-        quorum_timeouts: Step-downs of leaders that do not hear from a quorum.
-        changes: Changes of the configuration that leaders append: a server joins or is removed.
-        spares: Servers that can join; at first they are not members.
-        heartbeats: Heartbeat timeouts of leaders. Leaders send entries and commit indexes immediately, so heartbeats
-            are only needed for repetitions; each one adds many states.
+        terms: The highest term in which a server may start an election.
+        writes: The maximum number of client writes, across all leaders. Each is one entry; no-ops do not count.
+        crashes: The maximum number of server crashes, each followed by a restart from disk.
+        reads: The maximum number of linearizable reads that leaders start.
+        compactions: The maximum number of log compactions, each after a snapshot of the state machine.
+        transfers: The maximum number of leadership transfers that leaders start.
+        quorum_timeouts: The maximum number of times that a leader steps down because it has not heard from a quorum.
+        changes: The maximum number of membership changes, in which a server joins or is removed.
+        spares: The number of additional servers that start outside the cluster and can join it.
+        heartbeats: The maximum number of heartbeat timeouts. Leaders send entries and commit indexes immediately, so
+            heartbeats are needed only for retransmission, and each one adds many states.
         forwarding: Clients may ask any server, not just the leader.
-        learners: Changes also make servers learners.
-        promotions_only: The only changes are those of an ordinary join: a spare becomes a learner, then a voter.
-        joint: Changes also replace any number of voters, by joint consensus. Entering and leaving it is one change.
-        replacements_only: The only changes replace one of the first voters by a spare, by joint consensus.
+        learners: Membership changes may also turn servers into learners.
+        promotions_only: Limit membership changes to an ordinary join: a spare becomes a learner, then a voter.
+        joint: Membership changes may also replace any number of voters by joint consensus. Entering and leaving the
+            joint configuration count as one change.
+        replacements_only: Limit membership changes to replacing one initial voter with a spare, by joint consensus.
         redundant_changes: Leaders also replicate changes that were already made. With `forwarding`, followers forward
             changes too, and each arrival at a leader counts as a write.
         pre_vote: A server starts an election only if it would win (PreVote). Any server may have heard from a leader
             recently, and then ignores candidates (stickiness).
         crash_points: A crash may also happen between two outputs of one step.
         saved_commits: A server may also restart with any commit index that it had before.
-        lost_entries: A leader may also crash before it has written its last entries, if its rules let it write last.
+        lost_entries: A leader may also crash before writing its latest entries to disk, if its rules let it send them
+            first.
         batch: The maximum number of entries in one AppendEntries.
-        batch_bytes: The maximum number of bytes in their commands.
+        batch_bytes: The maximum total size of the commands in one AppendEntries, in bytes.
         election_rule: The quorums for elections, instead of majorities: a formula in n, or an expression over servers.
-        commit_rule: The same for commits. With either, the properties that count majorities are left out.
-        network: The faults that messages may have.
+        commit_rule: The quorums for commits, in the same form as `election_rule`. If either rule is set, the properties
+            that count majorities are skipped.
+        network: The kind of network, which determines the possible message faults.
         lossy: Whether an unordered or fifo network may lose messages.
-        candidates: For some terms, the only server that may start an election.
+        candidates: Maps a term to the only server that may start an election in it. Other terms are unrestricted.
         cut: Pairs of servers between which no message arrives.
 
     Raises:
-        UsageError: A value is invalid. The text names the bound.
+        UsageError: A value is invalid. The error message names the bound.
 
     Examples:
         >>> Bounds(servers=5, crashes=1).as_options()
@@ -109,12 +112,12 @@ class Bounds:
 
     @property
     def all_servers(self) -> int:
-        """Number of servers, with spares."""
+        """The number of servers, including spares."""
         return self.servers + self.spares
 
     @property
     def has_own_quorums(self) -> bool:
-        """Whether a rule replaces majorities."""
+        """Whether a custom quorum rule replaces majorities."""
         return self.election_rule is not None or self.commit_rule is not None
 
     @property
@@ -124,7 +127,7 @@ class Bounds:
         return not (self.candidates or self.cut or self.crash_points or has_names)
 
     def raft(self, variant: type[Raft] = Raft) -> Raft:
-        """Return the protocol for this cluster, perhaps with other rules. Raises UsageError if they refuse it."""
+        """Return an instance of `variant` configured for these bounds. Raises UsageError if it rejects them."""
         # A running cluster knows no spares in advance. Several are declared, so that they can join in any order.
         spares = self.spares if self.spares > 1 else 0
         if self.has_own_quorums:
@@ -181,7 +184,7 @@ class Bounds:
         return ", ".join(part for part in parts if part)
 
     def in_brief(self, by_terms: bool = False) -> str:
-        """Return the numbers above 0. A star means that elections or links are restricted."""
+        """Return a summary of the non-zero bounds. A star means that elections or links are restricted."""
         unlimited = ("crashes", "snapshots", "transfers") if by_terms else ()
         numbers = [
             (self.all_servers, "server", "servers"),

@@ -130,7 +130,7 @@ class RaftLabels:
         ]
 
     def input(self, input: Any) -> str:
-        """Return what happens to a server."""
+        """Describe an input as the rest of a sentence that begins with the server's name."""
         if isinstance(input, ExtraRequest):
             return self.input(input.request)
         if isinstance(input, Deliver):
@@ -167,7 +167,7 @@ class RaftLabels:
         return ", ".join([*texts, *self._deviations(state)])
 
     def changes(self, before: ModelNode, after: ModelNode) -> list[str]:
-        """Return the differences between two states; disk and state machine where they do not fit."""
+        """Return the differences between two states. The disk and state machine appear only if out of sync."""
         texts = [
             f"{name}: {self.field(name, old)} → {self.field(name, new)}"
             for name, old, new in changed_fields(before.server, after.server)

@@ -12,7 +12,7 @@ from raftspec.properties import RaftProperty
 
 @dataclass(frozen=True)
 class Mutant:
-    """A changed rule: a known bug, or a harmless choice.
+    """A variant of Raft with a changed rule: either a known bug or a harmless design choice.
 
     Examples:
         >>> mutant = mutant_named("commit-old-terms")
@@ -24,15 +24,15 @@ class Mutant:
     variant: type[Raft]
     """The subclass of `Raft` with the changed rule."""
     violates: str | None
-    """The name of the property that it violates, None if it is harmless."""
+    """The name of the property that the mutant violates, or None if the mutant is harmless."""
     bounds: Bounds
     """Bounds that contain a shortest counterexample."""
     source: str
     """The public record of the bug."""
     action: str | None = None
-    """The action of the specification that its first wrong step violates."""
+    """The specification action that the mutant's first incorrect step violates."""
     invisible: str = ""
-    """If it is harmful but takes only steps that the specification allows: the reason."""
+    """If the mutant is harmful although the specification allows all its steps, the explanation."""
 
     @property
     def description(self) -> str:
@@ -49,10 +49,10 @@ MUTANTS: dict[str, Mutant] = {}
 
 
 def mutant_named(name: str) -> Mutant:
-    """Return a mutant of the catalogue.
+    """Look up a mutant in the catalogue by name.
 
     Args:
-        name: Its name, as `raftproof mutants --list` prints it.
+        name: The mutant's name, as printed by `raftproof mutants --list`.
 
     Returns:
         The mutant. Pass its `bounds` and its `variant` to `raft_system`.

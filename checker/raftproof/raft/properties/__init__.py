@@ -37,8 +37,8 @@ def safety(bounds: Bounds = DEFAULT, variant: type[Raft] = Raft) -> tuple[Proper
     """Return a cluster's safety properties: guarantees for users, refinement, then the rest of the core's contract.
 
     Args:
-        bounds: The cluster. Some properties depend on its size and its limits.
-        variant: The rules. If they have flexible quorums, the properties count these instead of majorities.
+        bounds: The cluster's bounds. Some properties depend on its size and limits.
+        variant: `Raft` or a subclass. If it defines flexible quorums, the properties use them instead of majorities.
 
     Returns:
         The properties, the most important first: if a step violates several, the first one is reported.
@@ -80,11 +80,11 @@ SAFETY = safety()
 
 
 def raft_properties(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:
-    """Return all properties within these bounds: safety properties and possible reachability properties.
+    """Return the safety properties, and the reachability properties that can be satisfied within the bounds.
 
     Args:
         bounds: The bounds of the check.
-        variant: The rules, which may have flexible quorums.
+        variant: `Raft` or a subclass, which may define flexible quorums.
 
     Returns:
         The properties of `safety`, then the situations that a check within the bounds must reach. Linearizable Reads is

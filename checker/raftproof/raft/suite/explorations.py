@@ -31,19 +31,19 @@ from raftproof.raft.properties.recovery import RECOVERY
 
 
 class Exploration(NamedTuple):
-    """A part of the suite. It checks all safety properties, the reachability properties `must_reach`, and `also`."""
+    """One check in the suite. It covers all safety properties, plus those named in `must_reach` and `also`."""
 
     name: str
     bounds: Bounds
     must_reach: tuple[str, ...] = ()
     also: tuple[str, ...] = ()
     tour: str | None = None
-    """The name of the tour that it follows. Without one, it is exhaustive."""
+    """The name of the tour to follow, or None for an exhaustive exploration."""
     fallback: Bounds | None = None
     """Smaller bounds for a search that cannot go term by term, and might never finish `bounds`."""
 
     def unrestricted(self) -> "Exploration":
-        """Return the exploration with any candidates and all links. The restrictions remain only as its fallback."""
+        """Return a copy with no restrictions on candidates or links. The original bounds become its fallback."""
         return self._replace(bounds=replace(self.bounds, candidates={}, cut=()), fallback=self.bounds)
 
     def restricted(self) -> "Exploration":
