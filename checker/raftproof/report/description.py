@@ -15,12 +15,13 @@ RAFT_STATE_MODULE = "raftproof.raft.process"
 def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost: bool = False) -> str:
     """Return a result and its counterexample as text, in lines of at most 100 columns.
 
-    A counterexample of the Raft model is explained as by `raftproof check`, with the step that caused it.
+    For the Raft model, the counterexample is explained as in `raftproof check`, including the step that caused it.
 
     Args:
         result: The result of `check` or `simulate`.
-        labels: How to show the processes, states and messages of an own model; by default, as people write them.
-        ghost: Also show the changes of the constraint's ghost.
+        labels: How to display the processes, states and messages of a user-defined model. By default, they are shown
+            the way people would write them.
+        ghost: Whether to also show changes to the constraint's ghost.
 
     Returns:
         The verdict, the statistics, the properties, and the steps of the counterexample if there is one.
@@ -55,10 +56,11 @@ def assert_holds(result: Result, labels: Labels | None = None) -> None:
 
     Args:
         result: The result of `check`.
-        labels: As for `describe`.
+        labels: How to display processes, states and messages in the failure report; see `describe`.
 
     Raises:
-        VerificationError: The verdict is another one. It is an `AssertionError` with the text of `describe`.
+        VerificationError: The verdict is not "holds". This is an `AssertionError` whose message is the output of
+            `describe`.
 
     Examples:
         >>> from raftproof import always, check

@@ -16,7 +16,7 @@ INITIAL = "peripheries=2"
 
 
 def labelled_graph(graph: "nx.MultiDiGraph[int]", labels: Labels) -> "nx.MultiDiGraph[int]":
-    """Return a graph of `raftproof.engine.state_graph` with plain attributes.
+    """Return a copy of a `raftproof.engine.state_graph` result whose attributes are plain, exportable values.
 
     Nodes have `process_0`, `process_1` and so on; `network` (the messages in flight); `ghost`, if there is a
     constraint; `depth`; `initial`; `violating`, and if true, `violates` (the violated properties). Edges have `event`,

@@ -16,7 +16,7 @@ from raftproof.model.process import as_named
 
 
 class Labels(Protocol):
-    """The functions that reports need from a model. By default, they show values as people write them."""
+    """Tells reports how to display a model's values. The defaults show values the way people would write them."""
 
     def process(self, pid: int) -> str:
         """Return the name of a process."""

@@ -45,8 +45,8 @@ MARKS = {
 def result_text(result: Result | Simulation, bounds: str, rows: Sequence[str] = (), condition: str = "") -> str:
     """Return a result as text, without its counterexample.
 
-    `bounds` describes them in words. For an exploration, the lines of more `rows` may follow them, and the verdict
-    "holds" may have a `condition`, such as "provided that the cut links heal".
+    `bounds` is a description of the model's bounds. For an exploration, `rows` are extra lines to show after the
+    bounds, and `condition` qualifies a "holds" verdict, as in "provided that the cut links heal".
     """
     if isinstance(result, Simulation):
         return "\n".join(_simulation_lines(result, bounds))

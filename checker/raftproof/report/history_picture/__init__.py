@@ -72,7 +72,7 @@ def page(judgement: HistoryJudgement) -> str:
 
 
 def require_picture(target: str | Path | None) -> None:
-    """Check the name of a picture before the history is judged.
+    """Validate a picture's file name, so that a mistake is reported before the history is checked.
 
     Args:
         target: The name of the file, or None for no picture.

@@ -26,19 +26,20 @@ def explorer(
     port: int = 0,
     browser: bool = True,
 ) -> None:
-    """Serve a page on 127.0.0.1 on which you choose each step of a system. Return after Ctrl-C.
+    """Serve a web page on 127.0.0.1 for stepping through a system interactively. Blocks until Ctrl-C.
 
     Args:
         system: The model.
-        properties: Invariants are checked in every step. The page can search for their violations, and for the
-            situations of `sometimes`.
-        counterexample: Begin at its end, instead of at the start.
-        draw: Returns the state of a process as a text, or as named values. By default, its fields are shown.
-        port: The port to listen on; 0 is any free one.
+        properties: The properties to check. Invariants are checked at every step, and the page can search for invariant
+            violations and for situations that satisfy a `sometimes` property.
+        counterexample: If given, the explorer opens at the end of this counterexample instead of in the initial state.
+        draw: Renders a process's state as a string or as named values. By default, the state's fields are shown.
+        port: The port to listen on, or 0 to pick a free port.
         browser: Open the page in the default browser.
 
     Raises:
-        UsageError: The extra `explorer` is not installed, the port is busy, or the counterexample is of another system.
+        UsageError: The `explorer` extra is not installed, the port is in use, or the counterexample belongs to a
+            different system.
         ModelError: `draw` raises an exception.
 
     Examples:
@@ -54,13 +55,13 @@ def explorer(
 def html_report(
     system: System, properties: Sequence[Property], counterexample: Counterexample, *, draw: Draw | None = None
 ) -> str:
-    """Return a counterexample as a page with a sequence diagram, and the state after each step.
+    """Render a counterexample as an HTML page that shows a sequence diagram and the state after each step.
 
     Args:
         system: The model that was checked.
-        properties: Each of their invariants is marked at the step that breaks it.
-        counterexample: From the result of `check` or `simulate`.
-        draw: As for `explorer`.
+        properties: The properties that were checked. Each invariant is marked at the step that violates it.
+        counterexample: The counterexample from a `check` or `simulate` result.
+        draw: Renders a process's state as a string or as named values; see `explorer`.
 
     Returns:
         The text of an HTML file that needs no server and no network.
