@@ -37,13 +37,13 @@ SHOWN_COMMANDS = 20
 
 @dataclass(frozen=True)
 class MachineResult:
-    """The result of `torture_machine`. Its text is the report.
+    """The result of `torture_machine`. `str()` returns the report.
 
     Attributes:
-        violation: The first one, if any. Its `check` is the kind, such as "incomplete snapshot".
-        seed: That of the last run, which is the one with the violation.
-        commands: The commands that lead to the violation, shrunk if possible, in words.
-        counts: The runs, and their commands, faults, crashes and restored snapshots.
+        violation: The first violation found, if any. Its `check` names the kind, such as "incomplete snapshot".
+        seed: The seed of the last run. If there is a violation, this is the run that found it.
+        commands: Descriptions of the commands that lead to the violation, shrunk if possible.
+        counts: The numbers of runs, commands, faults, crashes and restored snapshots.
         gaps: What a result without a violation does not cover, as short clauses.
     """
 
@@ -55,7 +55,7 @@ class MachineResult:
 
     @property
     def verdict(self) -> Verdict:
-        """ "violated", "not violated", or "inconclusive" if a check could not run."""
+        """The verdict: "violated", "not violated", or "inconclusive" if a check could not run."""
         if self.violation is None:
             return "not violated"
         return "inconclusive" if self.violation.is_inconclusive else "violated"
@@ -91,30 +91,32 @@ def torture_machine(
 ) -> MachineResult:
     """Run a state machine on real nodes, in virtual time, while they crash, lose messages and install snapshots.
 
-    After the same commands, all copies must have equal results and equal attributes; a dict must also keep its order.
-    So must a copy that is restored from the snapshot of any state, and a copy in another process. If the machine
-    offers `state_hash`, the hashes of all these copies must be equal too.
+    After applying the same commands, all replicas must have returned equal results and must have equal attributes,
+    including the order of dict keys. The same applies to a replica restored from a snapshot of any state, and to a
+    replica in another process. If the machine defines `state_hash`, all these replicas must have equal hashes too.
 
-    A `DiskMachine` runs on real files, and also crashes between any two of its own writes. Its files must then have
-    the state at the index that it reports.
+    A `DiskMachine` runs on real files, and is also crashed between any two of its own writes. After a crash, its files
+    must contain the state as of the index that the machine reports.
 
     Args:
         machine: The class of your `raftimpl.node.StateMachine` or `DiskMachine`.
         commands: A Hypothesis strategy for one command, a function that draws a command from a `random.Random`, or
             the commands to choose from.
-        invariant: It gets the machine after each command, and may fail an assertion or return False.
-        left_out: The attributes that may differ, such as a cache, each as "Class.attribute".
-        state: A function that returns the state of a machine, to compare in place of its attributes. A `DiskMachine`
-            needs it, unless its state is in the SQLite connections among its attributes.
+        invariant: Called with the machine after each command. It reports a violation by failing an assertion or
+            returning False.
+        left_out: The attributes that may differ between replicas, such as a cache, each as "Class.attribute".
+        state: A function that returns a machine's state, which is then compared instead of the machine's attributes.
+            Required for a `DiskMachine`, unless its state is in SQLite connections that it holds as attributes.
         runs: The number of runs, of about 200 commands each.
-        seed: That of the first run. The same seed gives the same commands and faults.
+        seed: Seed for the first run; later runs use `seed + 1`, `seed + 2`, and so on. The same seed produces the same
+            commands and faults.
         servers: The number of nodes.
-        other_process: Whether to repeat the commands in another process, which must import `machine`.
-        shrink: Whether to leave out the commands that a violation does not need, and to simplify the values that a
-            strategy has generated.
+        other_process: Whether to replay the commands in another process, which must be able to import `machine`.
+        shrink: Whether to remove the commands that are not needed to reproduce a violation, and to simplify the values
+            that a Hypothesis strategy generated.
 
     Returns:
-        The result, with the first violation.
+        The result, including the first violation if one was found.
 
     Raises:
         UsageError: An argument or a command is invalid, or the state of the machine cannot be read.
