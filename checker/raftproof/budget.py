@@ -68,7 +68,7 @@ class SearchProgress:
     transitions: int
     depth: int
     frontier: int
-    """States that were found, but not expanded yet."""
+    """The number of states that have been found but not yet expanded."""
 
     seconds: float
     note: str = ""
@@ -108,7 +108,7 @@ def _require_at_least(name: str, value: float | None, least: int) -> None:
 
 
 class LimitKind(enum.Enum):
-    """The reasons for which a search ends without a verdict."""
+    """The reasons why a search can stop without a verdict."""
 
     STATES = "max_states"
     DEPTH = "max_depth"
@@ -122,14 +122,14 @@ class LimitKind(enum.Enum):
 
 @dataclass(frozen=True)
 class Limit:
-    """Why a search has ended early. Programs decide by `kind`; `text` is for people, and may change."""
+    """Why a search stopped early. Programs should test `kind`, because `text` is meant for people and may change."""
 
     kind: LimitKind
     text: str
 
     @staticmethod
     def at(kind: LimitKind, value: float | None) -> "Limit":
-        """Return one of the `SearchLimits`, with its value.
+        """Return the Limit that reports reaching one of the `SearchLimits`, which was set to `value`.
 
         >>> print(Limit.at(LimitKind.STATES, 1000))
         max_states=1000

@@ -13,11 +13,11 @@ MIN_SIMILARITY = 0.7
 
 
 class RaftproofError(Exception):
-    """The base of all errors. The text says what is wrong, where, and what was expected."""
+    """The base class of raftproof's errors. The message says what is wrong, where, and what was expected."""
 
 
 class UsageError(RaftproofError):
-    """The request is invalid: an option, an argument, a port, or a file that cannot be opened."""
+    """An option, argument or port is invalid, or a file cannot be opened."""
 
 
 class FormatError(RaftproofError):
@@ -25,8 +25,8 @@ class FormatError(RaftproofError):
 
     Args:
         name: The name of the file.
-        line: The line of the error, from 1; 0 for the file as a whole.
-        what: The error, without its place.
+        line: The line number of the error, counting from 1, or 0 if the error concerns the whole file.
+        what: The error message, without the file name and line number.
     """
 
     def __init__(self, name: str, line: int, what: str) -> None:

@@ -96,21 +96,21 @@ def with_gaps(summary: str, gaps: Sequence[str]) -> str:
 
 @dataclass(frozen=True)
 class Judgement:
-    """The answer about one trace, history or adapter. `verdict` has it in a word, `str()` as a report.
+    """The result of checking a trace, history or adapter. `verdict` gives it in one word, and `str()` as a report.
 
     Attributes:
-        subject: The input, such as the name of a file.
-        checked: How many events were judged; after a violation, only those before it.
-        unit: The word for them: "events", "operations" or "steps".
-        against: The specification or model.
-        assumptions: The premises of the answer, besides the recording.
+        subject: What was checked, such as a file name.
+        checked: The number of events checked. If there is a violation, only the events before it count.
+        unit: What `checked` counts: "events", "operations" or "steps".
+        against: The specification or model that the subject was checked against.
+        assumptions: What the verdict assumes, beyond the recorded events.
         violation: The first event that violates a property, if there is one.
-        inconclusive_reason: The reason if the answer is inconclusive; otherwise "".
+        inconclusive_reason: Why the verdict is inconclusive, or "" if it is not.
         details: Further facts, which depend on the judge.
-        seconds: How long it took.
+        seconds: How long the check took.
         deviations: The deviations from the specification that violate no property.
-        gaps: What an accept does not cover, as short clauses such as "no cas succeeded". They appear in the first
-            line, and do not change the verdict.
+        gaps: What an "accept" verdict does not cover, as short clauses such as "no cas succeeded". Gaps appear in the
+            report's first line, and do not change the verdict.
     """
 
     subject: str
@@ -127,7 +127,7 @@ class Judgement:
 
     @property
     def verdict(self) -> Verdict:
-        """The answer: a violation counts more than an `inconclusive_reason`, and that more than deviations."""
+        """The overall verdict. In order of precedence: "reject", "inconclusive", "deviates" or "accept"."""
         if self.violation:
             return "reject"
         if self.inconclusive_reason:
@@ -136,12 +136,12 @@ class Judgement:
 
     @property
     def is_accepted(self) -> bool:
-        """Whether everything is allowed; False if inconclusive."""
+        """Whether the verdict is "accept". An inconclusive result is not accepted."""
         return self.verdict == "accept"
 
     @property
     def unsafe(self) -> tuple[Deviation, ...]:
-        """The deviations from guards that the proof needs, also the allowed ones."""
+        """The deviations from guards that the safety proof relies on, including deviations that were allowed."""
         return tuple(deviation for deviation in self.deviations if deviation.is_unsafe)
 
     def __str__(self) -> str:

@@ -37,19 +37,19 @@ unreported_gaps: list[str] = []
 
 
 class Judge:
-    """Runs the judges from a test. On a reject, a deviation or an invalid file, the test fails with the report.
+    """Runs the judges from a test, and fails the test with a report on a rejection, a deviation or an invalid file.
 
-    It fails on an inconclusive answer, too, unless `allow_inconclusive`.
+    An inconclusive verdict also fails the test, unless you pass `allow_inconclusive=True`.
     """
 
     def history(
         self, source: str | Path | Iterable[ClientEvent], *, allow_inconclusive: bool = False, **options: Any
     ) -> Judgement:
-        """Judge a history of clients.
+        """Check a history of client operations.
 
         Args:
-            source: A file, or the events themselves.
-            allow_inconclusive: Whether the test continues after an inconclusive answer.
+            source: A history file, or an iterable of events.
+            allow_inconclusive: Whether the test continues after an inconclusive verdict.
             **options: Keyword arguments for `raftproof.judge_history`.
 
         Returns:
@@ -61,11 +61,11 @@ class Judge:
         return judged(lambda: judge_history(source, **options), allow_inconclusive)
 
     def trace(self, file: str | Path, *, allow_inconclusive: bool = False, **options: Any) -> Judgement:
-        """Judge a trace of a cluster.
+        """Check a cluster's recorded trace against the Raft specification.
 
         Args:
             file: The trace.
-            allow_inconclusive: Whether the test continues after an inconclusive answer.
+            allow_inconclusive: Whether the test continues after an inconclusive verdict.
             **options: Keyword arguments for `raftproof.judge_trace`.
 
         Returns:
@@ -82,8 +82,8 @@ class Judge:
         """Drive a Raft library through faults, using its adapter. An adapter that breaks the protocol fails the test.
 
         Args:
-            command: The command that starts the adapter, or an adapter in this process.
-            allow_inconclusive: Whether the test continues after an inconclusive answer.
+            command: The command that starts the adapter, or an in-process adapter.
+            allow_inconclusive: Whether the test continues after an inconclusive verdict.
             **options: Keyword arguments for `raftproof.judge_adapter`.
 
         Returns:
@@ -98,11 +98,11 @@ class Judge:
         return judgement
 
     def threads(self, folder: str | Path, *, allow_inconclusive: bool = False, **options: Any) -> ThreadsJudgement:
-        """Run a Go Raft with goroutines through seeded faults.
+        """Test a goroutine-based Go Raft under seeded faults.
 
         Args:
-            folder: A main package that calls simulation.Main.
-            allow_inconclusive: Whether the test continues after an inconclusive answer.
+            folder: The folder of a Go main package that calls simulation.Main.
+            allow_inconclusive: Whether the test continues after an inconclusive verdict.
             **options: Keyword arguments for `raftproof.judge_threads`.
 
         Returns:
@@ -118,7 +118,7 @@ class Judge:
 
         Args:
             folder: The folder that contains raft.go, or the root of the course.
-            allow_inconclusive: Whether the test continues after an inconclusive answer.
+            allow_inconclusive: Whether the test continues after an inconclusive verdict.
             **options: Keyword arguments for `raftproof.judge_lab`.
 
         Returns:
@@ -134,7 +134,7 @@ class Judge:
 
         Args:
             folder: The folder that contains raft.go, or the root of the course.
-            allow_inconclusive: Whether the test continues after an inconclusive answer.
+            allow_inconclusive: Whether the test continues after an inconclusive verdict.
             **options: Keyword arguments for `raftproof.run_course_tests`.
 
         Returns:

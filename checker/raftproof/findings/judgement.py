@@ -22,10 +22,10 @@ class SkippedPart(NamedTuple):
 
 @dataclass(frozen=True)
 class SuiteJudgement(Judgement, Generic[R]):
-    """`violation` is that of the first finding, and `str()` lists all findings.
+    """The result of a test suite. `violation` comes from the first finding, and `str()` lists all findings.
 
     Attributes:
-        findings: One for each cause, the most severe first.
+        findings: One finding per root cause, the most severe first.
         skipped: The things that were not tested, each with its reason.
         statistics: How often servers were elected, restarted and so on.
     """
