@@ -1,1 +1,1 @@
-"""The driver of the core: timers, client requests, and the execution of its outputs."""
+"""The driver, which feeds timeouts and client requests to the Raft core and executes the core's outputs."""

@@ -42,7 +42,7 @@ class Applier:
         loaded_replicas: The replicas of received snapshots that the core has not seen yet, by snapshot name.
         queued_reads: The number of ReadIndex answers that wait for the machine.
         queued_restores: The number of snapshots that wait for the machine, or that it is restoring.
-        on_configuration: Called with each applied configuration; with None for the cluster's initial one.
+        on_configuration: Called with each applied configuration, or with None for the initial configuration.
         on_progress: Called after each round's outputs are executed, with whether they have changed the replica.
     """
 
@@ -89,7 +89,7 @@ class Applier:
 
     @property
     def warning(self) -> str:
-        """What needs an operator's attention, although the node still runs; empty if nothing does."""
+        """A description of any non-fatal problem that needs an operator's attention, or an empty string."""
         if self._snapshotter.error:
             return f"snapshots fail, and the node will stop when its log is full: {self._snapshotter.error}"
         if self.is_overloaded:

@@ -1,12 +1,13 @@
-"""Check at run time that all servers have the same copy, as etcd's corruption check does.
+"""Check at run time that all servers hold the same state, as etcd's corruption check does.
 
-Raft gives every server the same log. Their state machines can still differ: through a nondeterministic `apply`, another
-version of a library, or a flipped bit. So the leader regularly appends a `ComparisonPoint`. There each server takes a
-checksum of the results since the previous comparison point, and perhaps of its state, and reports it to its peers.
+Raft gives every server the same log, but their state machines can still differ because of a nondeterministic `apply`, a
+different library version, or a flipped bit. To detect this, the leader regularly appends a `ComparisonPoint`. On
+applying that entry, each server sends its peers a checksum of the results since the previous comparison point, and
+optionally a checksum of its state.
 
-A server that a majority outvotes has *diverged*. It refuses requests and sends no snapshot, but it still votes and
-stores entries, because its log is intact. So an alarm never costs the cluster its quorum. If no majority agrees, all
-servers report the mismatch and keep serving. docs/design/server.md gives the reasons for these rules.
+A server that is outvoted by a majority has *diverged*. It refuses requests and sends no snapshots. Because its log is
+intact, it still votes and stores entries, so an alarm never costs the cluster its quorum. If no majority agrees, all
+servers report the mismatch and keep serving. docs/design/server.md explains the reasons for these rules.
 """
 
 import asyncio
@@ -92,7 +93,7 @@ class ReplicaComparison:
             replica.checksums.append(dispute.checksum)
 
     def next_point(self) -> bytes | None:
-        """Return the entry that the leader should append now, if any. A server that is alone appends none."""
+        """Return the comparison point that the leader should append now, if any. A single-node cluster needs none."""
         waited = (self._now() - self._proposed_at) / self._timing.election_timeout
         if waited < 1 or not self._reports:
             return None

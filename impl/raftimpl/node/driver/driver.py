@@ -4,13 +4,13 @@ Everything runs on one event loop. Each round passes all queued inputs to the co
 fsync, and only then sends messages, applies entries and answers clients. So no output is executed before the Persist
 outputs that precede it are durable, and many clients share an fsync (group commit).
 
-There is one exception, so that a commit waits for one fsync and not for two in a row (thesis 10.2.1). If a leader has
-only appended uncommitted entries, it sends them first, and writes while its followers do. The next round begins after
-that write, so it counts only durable entries.
+One exception saves a commit from waiting for two consecutive fsyncs (thesis 10.2.1). If a leader has only appended
+uncommitted entries, it sends them first and then writes them in parallel with its followers. The next round begins
+after that write, so the leader counts only durable entries toward a commit.
 
 A large entry is applied in slices while later rounds run, so the state machine may be behind the core's commit index.
 
-It stops if an invariant is broken, or the disk or the state machine fails: `run` raises, and no client is answered.
+If an invariant is violated, or the disk or the state machine fails, `run` raises and no client is answered.
 """
 
 import asyncio
@@ -73,7 +73,7 @@ FORKED = "a forked process cannot use the node of its parent: start the node aft
 class Driver:
     """Runs the core of one server. `run` serves until `stop`; the other coroutines are for its clients.
 
-    `members` are the known ones when the data directory was created.
+    `members` lists the members that were known when the data directory was created.
     """
 
     require = staticmethod(require_invariants)
@@ -174,7 +174,7 @@ class Driver:
     async def confirm_read(self, is_probe: bool = False) -> None:
         """Wait until this server has applied all writes acknowledged before the call (ReadIndex, thesis 6.4).
 
-        Each write that a client of this server has abandoned before the call is then applied, or never will be.
+        Afterwards, each write that a local client abandoned before the call either has been applied or never will be.
         """
         self.require_serving()
         self._wakeup.set()
@@ -202,13 +202,13 @@ class Driver:
 
     @property
     def reason_to_stop(self) -> str:
-        """Empty while it runs, and after `stop`."""
+        """Why the driver has failed. Empty while the driver is running, and after a normal `stop`."""
         return str(self._failure or "") if os.getpid() == self._process else FORKED
 
     async def move_leader(self, target: int) -> None:
         """Transfer leadership; return when another server leads (thesis 3.10).
 
-        Writes of clients and forwarded writes wait meanwhile: the next leader must first receive the whole log.
+        Local and forwarded writes are held meanwhile, because the next leader must first receive the whole log.
         """
         self.require_running()
         if not self.is_leader:
@@ -228,7 +228,7 @@ class Driver:
             self._resume_writes()
 
     async def measure_read(self) -> float | None:
-        """Return the seconds that a linearizable read takes now; None if it fails."""
+        """Return how many seconds a linearizable read takes now, or None if the read fails."""
         began = self._loop.time()
         try:
             await self.confirm_read()
@@ -303,8 +303,8 @@ class Driver:
     def distrusted(self, by: Mapping[int, str]) -> None:
         """Stop if the servers that still accept this one are not a quorum.
 
-        `by` maps the servers that do not to their reasons: its disk has lost state. If only a minority refuses it,
-        their disks may be the ones that lost state, unless its own log is empty.
+        `by` maps each refusing server to its reason for believing that this server's disk has lost state. If only a
+        minority refuses, the minority's disks may be at fault instead, unless this server's log is empty.
         """
         reason = next(iter(by.values()))
         if not self.state.log.last_index:
@@ -316,7 +316,7 @@ class Driver:
         self._snapshotter.on_damaged(name)
 
     def on_removed(self) -> None:
-        """Stop, because another server has applied the removal of this one. Leaders send no entries to such servers."""
+        """Stop, because a peer has applied this server's removal. Leaders send no entries to removed servers."""
         known = self.membership_view.configuration
         me = {self.state.id}
         self.applier.stop()
@@ -337,8 +337,8 @@ class Driver:
     async def run(self) -> None:
         """Serve until `stop`. Raises the RaftError for which the server must stop, if any.
 
-        Any other exception, also in a timer callback, stops it too: a server that works only in part is worse than
-        none.
+        Any other exception also stops the server, even in a timer callback, because a partly working server is worse
+        than a stopped one.
         """
         if self._recorder:
             self._clock = self._recorder.started(self.state, self.disk.records)

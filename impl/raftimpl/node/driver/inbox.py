@@ -1,4 +1,4 @@
-"""The inputs that wait for the core."""
+"""The queue of inputs that are waiting to be passed to the core."""
 
 from collections import deque
 from collections.abc import Iterator
@@ -32,7 +32,7 @@ class Inbox:
             self._bytes += bytes_in(input.message)
 
     def take_round(self) -> Iterator[ClockedInput]:
-        """Remove and yield the inputs of one round. Their number is limited, because all outputs wait for the last."""
+        """Remove and yield one round's inputs. Rounds are limited in size, because outputs wait for the whole round."""
         for _ in range(min(len(self._inputs), self._limits.inputs)):
             yield self._inputs.popleft()
         if not self._inputs:

@@ -52,13 +52,13 @@ class Disk(Protocol):
         """Make all appended records durable, in order. Raises DiskError."""
 
     def record_commit(self, index: int) -> None:
-        """Record that the durable log is committed up to an index. This survives the process. Raises DiskError."""
+        """Record the durable log's commit index, so that it survives a process crash. Raises DiskError."""
 
     def sync_commit(self) -> None:
-        """Begin to make the recorded commit index survive a power failure, too."""
+        """Start syncing the recorded commit index, so that it also survives a power failure."""
 
     async def sync_commit_now(self) -> None:
-        """Return when the recorded commit index survives a power failure. Raises DiskError."""
+        """Wait until the recorded commit index would survive a power failure. Raises DiskError."""
 
     def record_divergence(self, divergence: ReplicaDivergence | None) -> None:
         """Set `divergence`. It becomes durable in the background, before the records of the next `sync`."""
@@ -82,13 +82,13 @@ class Disk(Protocol):
         """
 
     def open_snapshot(self, name: bytes) -> Iterable[bytes]:
-        """Like `read_snapshot`, but it returns at once: damage shows when the first piece is taken."""
+        """Like `read_snapshot`, but return immediately. Damage is reported only when the first piece is read."""
 
     def discard_before(self, snapshot: bytes) -> None:
         """Remove the records and snapshots that this snapshot, now part of the durable state, replaces."""
 
     def stop_waiting(self) -> None:
-        """Let all work fail that waits for a free file descriptor, now or later: the server stops."""
+        """Fail all current and future waits for a free file descriptor, because the server is stopping."""
 
 
 class Receiver(Protocol):
@@ -138,16 +138,16 @@ class Transport(Protocol):
         """Send a message, or drop it; returns at once. The snapshot of an InstallSnapshot message is sent first."""
 
     def accepts_report(self, to: int) -> bool:
-        """Return whether a server is connected, keeps up with its messages, and has a version that knows reports."""
+        """Return whether a peer is connected, keeps up with its messages, and runs a version that supports reports."""
 
     def send_report(self, to: int, report: ReplicaReport) -> None:
-        """Send a report. It arrives unless the connection ends; the driver's `connected` announces the next one."""
+        """Send a report, which arrives unless the connection ends. The driver's `connected` signals a reconnection."""
 
     def snapshots_in_flight(self) -> tuple[int, ...]:
         """Return the servers to which a snapshot is being sent."""
 
     def is_connected(self, peer: int) -> bool:
-        """Return whether a server has a connection for its messages to this one."""
+        """Return whether a peer has an open connection for sending messages to this server."""
 
     @property
     def guests(self) -> Collection[int]:

@@ -1,4 +1,4 @@
-"""Checks of messages. The core refuses malformed ones; these refuse messages that no correct server sends now.
+"""Filter out messages that no correct server could send at this point. The core itself rejects malformed messages.
 
 `raftproof prove liveness` interprets `MessageFilter.admit`, and proves that it admits the messages of correct servers.
 """
@@ -51,7 +51,7 @@ def require_plausible(state: core.ServerState, input: core.Receive, clock: int) 
 
 
 class MessageFilter:
-    """Drops superfluous messages before they reach the core. `reads` are this server's own."""
+    """Drops redundant messages before they reach the core. `reads` holds this server's own pending reads."""
 
     def __init__(self, reads: PendingReads) -> None:
         self._reads = reads

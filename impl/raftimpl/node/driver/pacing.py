@@ -1,4 +1,4 @@
-"""The times at which a driver proposes writes: the next batch, a retry, and the throttle for a slow learner."""
+"""Decide when the driver proposes writes: batching, retries, and throttling for a slow learner."""
 
 from asyncio import AbstractEventLoop, TimerHandle
 from collections.abc import Callable
@@ -33,7 +33,7 @@ class BatchTimer:
 
 
 class BatchRetry:
-    """Decides when the pending batches may be lost. Nothing acknowledges a proposal, so this is a guess.
+    """Decides when to resend batches that may have been lost. Proposals are not acknowledged, so this is a heuristic.
 
     A needless retry is safe, because the replica applies each batch once.
     """
@@ -56,7 +56,7 @@ class BatchRetry:
             self._is_due = True
 
     def take(self) -> bool:
-        """Return whether a retry is due. The caller then makes it."""
+        """Return whether a retry is due, and clear that flag. The caller must then perform the retry."""
         is_due = self._is_due
         self._is_due = False
         return is_due
@@ -85,7 +85,7 @@ class CatchUpThrottle:
         self.holds_writes = self._is_active
 
     def release(self) -> None:
-        """Let the next round append entries, unless the allowed ones are used up."""
+        """Let the next round append entries, unless the allowance is used up."""
         self.holds_writes = self._skips_tick
 
     def on_tick(self, view: MembershipView, state: ServerState) -> None:

@@ -1,4 +1,4 @@
-"""Membership changes as requests to the core, and this server's own ones until their outcome is known."""
+"""Turn membership changes into core requests, and track this server's changes until their outcome is known."""
 
 import asyncio
 from collections.abc import Iterator
@@ -11,10 +11,11 @@ from raftimpl.node.records import MemberChange, VotersChange, decode_member_chan
 
 
 class PendingChanges:
-    """The outcomes of this server's membership changes: True if applied, False if never, cancelled if unknown.
+    """Tracks the outcomes of this server's membership changes.
 
-    Each change is a compare-and-swap on the latest one (see `raftimpl.node.membership`). So the next change that this
-    server applies decides all of them.
+    An outcome is True if the change was applied, False if it never will be, and cancelled if that is unknown. Each
+    change is a compare-and-swap on the latest change (see `raftimpl.node.membership`), so the next change that this
+    server applies settles all pending changes.
     """
 
     def __init__(self) -> None:
@@ -39,7 +40,7 @@ class PendingChanges:
 
 
 def request_for(proposal: Proposal | core.JointChange, last_change: int, token: int) -> core.ClientRequest:
-    """Return the request for a change. The random `token` tells it from an equal change of another operator."""
+    """Return the core request for a change. The random `token` distinguishes identical concurrent changes."""
     if isinstance(proposal, core.JointChange):
         return core.ClientRequest(ENCODER.encode(VotersChange(last_change, token)), proposal)
     change = core.Change(proposal.member.number, proposal.to)

@@ -1,4 +1,4 @@
-"""Pending requests of this server's clients: writes until they are applied, reads until they are confirmed."""
+"""Track this server's client requests: writes until they are applied, and reads until they are confirmed."""
 
 import math
 import secrets
@@ -27,9 +27,9 @@ class ClientWrite(NamedTuple):
 
 
 class ProposedBatch(NamedTuple):
-    """A batch that is not applied yet. `content` is that of its log entry.
+    """A batch that has been proposed but not yet applied. `content` is the content of its log entry.
 
-    The functions `on_decided` are called when it is applied, or when it can no longer be.
+    The `on_decided` callbacks run when the batch is applied, or when it can no longer be applied.
     """
 
     sequence: int
@@ -46,12 +46,14 @@ class ProposedBatch(NamedTuple):
 class PendingWrites:
     """The pending writes of this server's clients. Batches of them become log entries.
 
-    Several batches may be `proposed` at a time. One that may have been lost is proposed again with the same number, so
-    it is applied once. One that a later batch has overtaken is never applied, so its writes get a new batch.
+    Several batches may be `proposed` at a time. A batch that may have been lost is proposed again with the same number,
+    so it is applied only once. A batch that a later batch has overtaken is never applied, so its writes move to a new
+    batch.
 
     An abandoned batch is never proposed again, but it may still be in a log or in the network. An empty batch, the
-    *fence*, decides its outcome: when the fence is applied, all earlier batches are applied or overtaken. Each run
-    begins with a fence, for the batches of earlier runs. `latest` is the last one of these that is applied.
+    *fence*, settles its outcome: once the fence is applied, all earlier batches are either applied or overtaken. Each
+    run of the server begins with a fence to settle the batches of earlier runs. `latest` is the last applied batch from
+    those runs.
     """
 
     def __init__(
@@ -96,7 +98,7 @@ class PendingWrites:
 
     @property
     def next_batch_at(self) -> float | None:
-        """The time from which `next_batch` has a result; None if it must first get a write, or a batch be applied."""
+        """When `next_batch` will return a batch, or None if no write is queued or too many batches are in flight."""
         if not self._queued or len(self.proposed) >= self._limits.proposed_batches:
             return None
         return self._last_batch_at + self._timing.batch_interval if self.proposed else -math.inf
@@ -130,7 +132,7 @@ class PendingWrites:
         return content
 
     def batches_to_repeat(self) -> list[bytes]:
-        """Return the contents to propose if all batches may have been lost. The last one decides the abandoned ones."""
+        """Return the entries to propose again if all batches may be lost. The last entry settles abandoned batches."""
         self.expire()
         if self.proposed and self.proposed[-1].is_abandoned:
             self._add_batch([])
@@ -139,7 +141,7 @@ class PendingWrites:
         return [batch.content for batch in uncommitted if not batch.is_abandoned]
 
     def when_outcomes_are_final(self, callback: Callable[[], None]) -> None:
-        """Call a function as soon as each write that was abandoned until now is applied, or can no longer be."""
+        """Call `callback` once every write abandoned so far either has been applied or can no longer be applied."""
         for batch in reversed(self.proposed):
             if batch.is_abandoned or not batch.writes:
                 batch.on_decided.append(callback)
@@ -155,7 +157,7 @@ class PendingWrites:
         return False
 
     def on_applied(self, applied: Applied, content: bytes | None) -> None:
-        """Answer the clients of a batch, if it is one of this server."""
+        """Answer the clients that wait for a batch, if this server proposed the batch."""
         if applied.origin != self.origin or applied.is_repeated:
             return
         overtaken = self._take_up_to((applied.incarnation, applied.sequence))
@@ -263,7 +265,7 @@ class PendingReads:
         return future
 
     def next_read_index_request(self) -> int | None:
-        """Return the id of a ReadIndex request to send now; None if no read needs one, or the last is not late yet."""
+        """Return the id of a ReadIndex request to send now, or None if none is needed or the last is not overdue."""
         now = self._loop.time()
         is_late = now - self._requested_at > 2 * self._timing.heartbeat_interval
         is_pending = any(read.request_id < self._next_id for read in self._waiting)
@@ -277,7 +279,7 @@ class PendingReads:
         return self._first_id <= request_id < self._next_id
 
     def on_confirmed(self, request_id: int) -> None:
-        """Let the reads continue that began before the request with this id."""
+        """Release the reads that began before the ReadIndex request with this id."""
         self._release(iter([read.future for read in self._waiting if read.request_id <= request_id]))
         self._waiting = [read for read in self._waiting if read.request_id > request_id]
 

@@ -1,12 +1,14 @@
-"""A server's part of a trace: all its steps, with times of a logical clock, in a file of its own.
+"""Record every step of one server, with a logical timestamp, in the server's own trace file.
 
-A step is written to this file before anything of it is visible to other servers. So the files of all servers together
-contain every step that others can have seen, even of killed servers. They may also contain steps that a crash has
-undone before that. `records` identifies these: it is the number of the last record that must be durable before the step
-is visible, and the next start contains the number of recovered records. `raftproof.torture.trace_merge` removes undone
-steps when it merges the files. It keeps those of a leader that has sent its entries before it wrote them.
+A step is written to the file before any of its effects are visible to other servers. Together, the files therefore
+contain every step that another server could have observed, even if servers were killed.
 
-The clock is Lamport's: it increases with each step, and exceeds the clock of every received message.
+The files may also contain steps that a crash undid before they became visible. To identify such steps, each step's
+`records` field holds the number of the last record that must be durable before the step is visible, and each restart
+logs how many records it recovered. `raftproof.torture.trace_merge` drops undone steps when it merges the files, except
+where a leader sent its entries before writing them.
+
+Timestamps come from a Lamport clock, which increases with each step and exceeds the clock of every received message.
 """
 
 import os
@@ -31,7 +33,7 @@ class Line(msgspec.Struct, frozen=True):
 
 
 class StepRecorder:
-    """Writes a node's steps to a file. `names` are those of all servers; `clock` is the time of the last line."""
+    """Writes a node's steps to a file. `names` lists all servers, and `clock` is the last line's logical time."""
 
     def __init__(self, file: BinaryIO, names: Sequence[str], clock: int = 0) -> None:
         self._file = file

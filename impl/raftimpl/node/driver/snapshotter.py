@@ -36,8 +36,9 @@ class Snapshotter:
     """Saves snapshots in the background, then compacts the log.
 
     The log is compacted only after `catch_up_entries` more entries: followers that lag less than that need no snapshot.
-    A leader waits longer for a follower that is catching up, within `retained_entries` and `retained_bytes`. Otherwise
-    a follower that takes long for a snapshot would find the entries after it gone, and need the next one, for ever.
+    A leader waits longer for a follower that is catching up, within `retained_entries` and `retained_bytes`. Otherwise,
+    a follower that is slow to install a snapshot would find the subsequent entries already compacted, and would need
+    one snapshot after another.
 
     If snapshots are too slow, or restarts keep interrupting them, the log becomes full: see `is_log_full`.
 
@@ -236,7 +237,7 @@ def replica_from_disk(disk: Disk, index: int, new_machine: NewMachine) -> Replic
 
 
 def require_own_files(on_disk: OnDisk, log: Log, index: int) -> None:
-    """Raise DiskError if a machine has more commands than the log, so that it would skip some that it lacks."""
+    """Raise DiskError if a disk machine is ahead of the log, because it would skip commands that it never applied."""
     most = on_disk.index
     for at in range(index + 1, log.last_index + 1):
         with suppress(MalformedInputError):
@@ -251,7 +252,7 @@ def require_own_files(on_disk: OnDisk, log: Log, index: int) -> None:
 def load_in_steps(
     name: bytes, source: Replica | Iterable[bytes], old: Replica, new_machine: NewMachine
 ) -> Steps[Replica]:
-    """Return the replica that replaces an old one. Unless it is loaded already, the thread of the machine loads it."""
+    """Return the replacement for a replica, loading it in the state machine's thread unless it is already loaded."""
     if isinstance(source, Replica):
         return source
     if old.on_disk is None:

@@ -1,4 +1,4 @@
-"""The checksums that the servers have reported, and which servers agree with each other."""
+"""Collect the checksums that servers report, and work out which servers agree with each other."""
 
 from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -65,7 +65,7 @@ class Tally:
         return [Checksum(*key, values[server]) for key, values in self._values.items() if server in values]
 
     def differing_from(self, server: int) -> Servers:
-        """Return the servers that have ever had another checksum than this server."""
+        """Return the servers whose checksum has ever differed from the given server's."""
         reported = (grouping for grouping in self._mismatches if grouping.group_of(server))
         return Servers().union(*(group for grouping in reported for group in grouping.groups if server not in group))
 

@@ -14,9 +14,9 @@ MIN_WAIT_S = 0.001
 
 
 class LoopTimers:
-    """The timers of one node, which enqueue inputs for the core. `Timers` has all rules, and documents the methods.
+    """A node's timers, which enqueue inputs for the core. `Timers` defines the rules and documents the methods.
 
-    `tick` is called about once a heartbeat interval, `fail` with any exception, which stops the timers.
+    `tick` is called about once per heartbeat interval. Any exception stops the timers and is passed to `fail`.
     """
 
     def __init__(

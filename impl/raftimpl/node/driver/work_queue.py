@@ -1,4 +1,4 @@
-"""Work of the state machine that may take long, in slices, so that heartbeats and reads continue."""
+"""Run long state machine operations in slices, so that they do not block heartbeats and reads."""
 
 import time
 from asyncio import AbstractEventLoop, BaseEventLoop
@@ -10,15 +10,15 @@ from raftimpl.steps import Steps
 
 
 def running_clock(loop: AbstractEventLoop) -> Callable[[], float]:
-    """Return a clock that any thread may read, and that advances while the loop is blocked, unlike that of uvloop."""
+    """Return a thread-safe clock that, unlike uvloop's clock, keeps advancing while the event loop is blocked."""
     return loop.time if isinstance(loop, BaseEventLoop) else time.monotonic
 
 
 class WorkQueue:
-    """Runs jobs in order. Short ones end within the call of `run`; the others continue after pauses, or when
-    another thread has done its part.
+    """Runs jobs in order, pausing long jobs so that they do not block the event loop.
 
-    An exception of a job is passed to `fail`, and ends all work.
+    A short job finishes within the call to `run`. A longer job resumes after a pause, or when another thread has done
+    its part. If a job raises an exception, the exception is passed to `fail` and all work stops.
     """
 
     def __init__(self, loop: AbstractEventLoop, timing: Timing, fail: Callable[[Exception], None]) -> None:
