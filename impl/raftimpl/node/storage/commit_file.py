@@ -1,9 +1,9 @@
-"""The file `committed`: the commit index, so that a restarted server serves its data before there is a leader.
+"""The `committed` file stores the commit index, so that a restarted server can serve its data without a leader.
 
-Raft does not need it, so no write waits for its fsync. It is written before entries are applied, which is enough for a
-crash of the process. It is fsynced once a heartbeat interval and at a clean stop. So a power failure sets it back by
-about 100 ms, as it does etcd's database. The entries are still in the log. Only the commit of the cluster's id waits
-for an fsync.
+Raft does not require a durable commit index, so writes do not wait for this file's fsync. The only exception is the
+commit of the cluster id. The file is written before entries are applied, which is enough to survive a process crash. It
+is fsynced once per heartbeat interval and on a clean shutdown, so a power failure sets it back by about 100 ms, as with
+etcd's database. The entries themselves are still in the log.
 """
 
 import zlib
@@ -34,7 +34,10 @@ def read_index(files: Files, path: Path) -> int | None:
 
 
 class CommitFile:
-    """The file of a log that ends at `last_index`. `sync` may run in another thread. All methods raise DiskError."""
+    """The `committed` file for a log that ends at `last_index`.
+
+    `sync` may run in another thread. All methods can raise DiskError.
+    """
 
     def __init__(self, files: Files, path: Path, last_index: int) -> None:
         self._files = files

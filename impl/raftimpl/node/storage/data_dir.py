@@ -2,7 +2,7 @@
 
     lock           locked by the process that uses the directory
     identity       the cluster and server to which the directory belongs
-    epochs         how often it was opened, and its latest epochs
+    epochs         how many times the directory was opened, and its latest epochs
     peers          the latest epochs of the other servers
     wal/           the write-ahead log, in segments
     synced         the position up to which the log is durable
@@ -18,10 +18,9 @@
 
 `identity` is written last; a directory without it was never fully created.
 
-Epochs detect a server that has lost votes or entries. A new data directory, or an old copy, lacks votes and entries
-that other servers rely on; acknowledged writes could be lost. So each opening of a directory adds a random epoch to
-it, and the other servers remember the latest one. If a server connects without the epoch that they remember, they
-refuse it.
+Epochs detect a server that has lost data. A new data directory, or an old copy, lacks votes and entries that other
+servers rely on, so using it could lose acknowledged writes. To prevent this, a random epoch is added each time the
+directory is opened. The other servers remember the latest epoch, and refuse a server that connects without it.
 """
 
 import asyncio
@@ -87,13 +86,13 @@ class Members(
 ):
     """The members of a cluster when this server's data directory was created, and this server's number.
 
-    The cluster began with the servers 0 to `initial_size` - 1. `generation` counts its recoveries by
-    `force_new_cluster`, which remove all other members, also those that the survivor has never heard of.
+    The cluster began with servers 0 to `initial_size` - 1. `generation` counts recoveries by `force_new_cluster`. Each
+    recovery removes all other members, even members that the surviving server has never heard of.
 
-    `cluster_id` derives from the options, so other clusters may have it, too. The `unique_id` is random, and is in the
-    log. It is here only for a server that has joined, which needs it before it has the log.
+    `cluster_id` is derived from the options, so another cluster may have the same value. `unique_id` is random and is
+    stored in the log. It is stored here only on a server that joined, which needs the id before it receives the log.
 
-    `rename` keeps the names that earlier versions expect on the wire and on disk, here and below.
+    In this class and the following ones, `rename` keeps the names that earlier versions expect on the wire and on disk.
     """
 
     cluster_id: int
@@ -151,8 +150,8 @@ class Epochs(Value, frozen=True, rename={"is_published": "is_shown", "epochs": "
 class DataDir:
     """A `Disk` (see `raftimpl.node.driver.interfaces`) in a data directory. All methods but `append` may take long.
 
-    Syncs, own snapshots and received ones have separate threads, so that none waits for another. After any error, all
-    further calls raise DiskError: the server must stop, and may be started again.
+    Log syncs, local snapshots and received snapshots use separate threads, so that they do not block each other. After
+    any error, all further calls raise DiskError. The server must then stop, but may be restarted.
     """
 
     def __init__(self, files: Files, path: Path, lock: File, identity: wal.Identity) -> None:
@@ -231,7 +230,7 @@ class DataDir:
             raise
 
     async def publish_epochs(self) -> tuple[int, ...]:
-        """Return the epochs of this directory, the latest last, for other servers. Raises DiskError.
+        """Return this directory's epochs, oldest first, for sending to other servers. Raises DiskError.
 
         The latest epoch is made durable first, because other servers may remember it.
         """
@@ -256,7 +255,7 @@ class DataDir:
         return self._peer_epochs.get(server)
 
     async def accept_peer(self, server: int, epochs: Sequence[int]) -> bool:
-        """Return whether the server's data directory has the epoch seen last; if so, remember its latest one.
+        """Return whether a peer's `epochs` include the epoch last seen from it. If so, remember its latest epoch.
 
         Raises DiskError.
         """
@@ -536,7 +535,7 @@ def recorded_members(path: Path, system: SystemCalls = SYSTEM_CALLS) -> Members 
 
 
 def require_not_salvaged(path: Path, system: SystemCalls) -> None:
-    """Raise DiskError for a salvaged directory that has not begun its new cluster."""
+    """Raise DiskError if the directory was salvaged and has not yet been used to force a new cluster."""
     if SALVAGED in Files(system).names(path):
         raise DiskError(
             f"{path} is a salvaged copy, which may lack votes and entries, so it must not join its old cluster: start"
@@ -545,7 +544,7 @@ def require_not_salvaged(path: Path, system: SystemCalls) -> None:
 
 
 def read_owner(files: Files, path: Path) -> Owner:
-    """Return the content of the file `identity`. Raises DiskError, also for another format."""
+    """Read the `identity` file. Raises DiskError if the file is unreadable or uses a different format version."""
     owner = files.read_json(path, Owner)
     if owner.format != wal.FORMAT:
         raise DiskError(f"{path} has format {owner.format}; this version reads format {wal.FORMAT}")

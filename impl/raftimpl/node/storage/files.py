@@ -1,6 +1,6 @@
-"""File operations of the data directory. Errors name the file and say what to do.
+"""File operations for the data directory. Error messages name the file and say what to do.
 
-Small files contain one readable line of JSON, then its CRC-32.
+Small files contain one human-readable line of JSON, followed by its CRC-32.
 """
 
 import asyncio
@@ -238,7 +238,7 @@ class Files:
         return self.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC, "create")
 
     def open(self, path: Path, flags: int = os.O_RDWR, action: str = "open") -> File:
-        """Open a file; `action` names this in errors."""
+        """Open a file. `action` is the verb that error messages use for the operation."""
         self._require_same_process(path)
         return File(self.system, path, flags, action)
 
@@ -338,9 +338,9 @@ class Files:
 
 
 class WaitingFiles(Files):
-    """Waits for a free descriptor, because the rest of the program may have used up all of them for a while.
+    """`Files` that wait for a free descriptor, in case the application has temporarily used them all.
 
-    It never waits in an event loop, which may be the one that would close some.
+    A call from an event loop never waits, because that loop may have to run before any descriptor is closed.
     """
 
     def __init__(self, system: SystemCalls) -> None:

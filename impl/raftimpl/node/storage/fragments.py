@@ -1,7 +1,8 @@
-"""The readable parts of a damaged write-ahead log, and the longest log that they make with the intact snapshots.
+"""Recover the longest possible log from the intact snapshots and the readable parts of a damaged write-ahead log.
 
-A fragment is the result of consecutive valid records. Two fragments are never joined: the lost records between them may
-have replaced entries. So every log that is found here is the beginning of a log that the server once had.
+A fragment is the result of replaying consecutive valid records. Two fragments are never joined, because the lost
+records between them may have replaced entries. Every recovered log is therefore a prefix of a log that the server once
+had.
 """
 
 import itertools
@@ -27,9 +28,9 @@ MAX_SEARCH_BYTES = 8 << 30
 
 @dataclass
 class Fragment:
-    """The end of the log after some consecutive records: its entries from `first_index` on, even compacted ones.
+    """The log suffix that a run of consecutive records produces: all entries from `first_index`, even if compacted.
 
-    `snapshots` are those that the log has begun with meanwhile.
+    `snapshots` lists each snapshot that the log started from during those records.
     """
 
     first_index: int = 1
@@ -83,7 +84,7 @@ class Fragments:
     """All valid records in the segments of a log. Raises DiskError if the system refuses to read one.
 
     Attributes:
-        identity: The owner of the log: the given one, or else that in the first valid header.
+        identity: The log's owner, as given by the caller or else as read from the first valid segment header.
         damage: The places at which no valid record begins.
         reaches_end: Whether the last fragment is known to end with the last fsynced record.
     """
@@ -210,7 +211,7 @@ def write_in(record: wal.LogRecord) -> Persist | None:
 
 
 def without_replaced_entries(log: Log, later: list[Fragment]) -> Log:
-    """Return a log up to the first entry for which a later fragment has another term: a leader has replaced it."""
+    """Truncate a log at the first entry whose term differs in a later fragment, since a leader replaced that entry."""
     replaced = (
         index
         for fragment in later

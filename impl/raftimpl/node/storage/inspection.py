@@ -21,15 +21,15 @@ class Inspection:
     """The damage in a data directory, and the log that is left. Raises DiskError if the system refuses to read a file.
 
     Attributes:
-        damage: One sentence for each damaged place. Without any, a server can start with the directory.
+        damage: One sentence for each damaged location. If there is none, a server can start from the directory.
         has_machine_files: Whether a disk machine keeps its own files here. They are neither checked nor salvaged.
         identity: The ids of the cluster and the server; None if no file has them.
         members: The content of the file `identity`; None if it is lost.
-        openings: How often the directory was opened; 0 if that is lost.
+        openings: How many times the directory was opened, or 0 if that count is lost.
         commit_index: The index up to which the server knew its log to be committed; None if that is lost.
         current_term: The term in the last valid record.
-        voted_for: The vote in that record.
-        log: The longest log that can be saved. It is the beginning of a log that the server once had.
+        voted_for: The vote in the last valid record.
+        log: The longest log that can be saved, which is a prefix of a log that the server once had.
         knows_last_term: False if `log` is a snapshot whose record is lost, and with it the term of its last entry.
         highest_index: The highest index that the server is known to have had.
         knows_end: Whether the last fsynced record is readable. Otherwise the log, term and vote may have been later.

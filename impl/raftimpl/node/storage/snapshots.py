@@ -1,4 +1,4 @@
-"""Snapshots of the state machine. The name of each file contains the last index and the SHA-256 of the content.
+"""State machine snapshot files. Each file name contains the snapshot's last index and the SHA-256 of its content.
 
 A file gets its final name only when it is durable. Every snapshot is verified as a whole before it is read.
 """

@@ -1,14 +1,13 @@
 """The write-ahead log: the core's records, in segment files of limited size.
 
-A record has the length of its payload (4 bytes, little-endian), its kind (1 byte), a checksum (4 bytes) and the
-payload, in MessagePack. The checksum is a CRC-32 of length, kind and payload, initialized with the checksum of the
-previous record. So it also detects a record in the wrong place. The header of a segment is not chained, so that it can
-be read alone.
+A record consists of the payload length (4 bytes, little-endian), a kind (1 byte), a checksum (4 bytes) and the
+MessagePack payload. The checksum is a CRC-32 of length, kind and payload. It is seeded with the previous record's
+checksum, so it also detects a misplaced record. Segment headers are not chained, so that each can be read on its own.
 
-Each batch of records is written and fsynced at once, and only when the previous one is durable. The kind marks the
-first record of each batch. So everything before a valid first record of a batch was fsynced. After each batch, the end
-of the log is written to the file `synced`, without an fsync. So that file survives a crash of the process; after a
-power failure it may be older than the log, never newer.
+Records are written and fsynced in batches, and a batch is written only once the previous batch is durable. The kind
+marks the first record of each batch, so a valid first record proves that everything before it was fsynced. After each
+batch, the log's end position is written to the `synced` file, without an fsync. That file survives a process crash.
+After a power failure it may lag behind the log, but it is never ahead.
 """
 
 import enum
@@ -57,7 +56,7 @@ UNKNOWN_SEGMENT_ADVICE = (
 
 
 class RecordKind(enum.IntEnum):
-    """The kind of a record: the header of a segment, the first Persist of a batch, or another one of the same batch."""
+    """The kind of a record: a segment header, the first Persist of a batch, or a later Persist of the same batch."""
 
     SEGMENT_HEADER = 1
     FIRST = 2
@@ -71,9 +70,10 @@ RECORD_HEADER_BYTES = LENGTH_AND_KIND.size + CHECKSUM.size
 
 
 class LogRecord(NamedTuple):
-    """A record, and the offset and the checksum for the next one. `fault` is the reason if it is invalid, else "".
+    """A parsed record, with the offset and the checksum needed to read the next record.
 
-    `end` is then the offset of the next record only if the length is correct.
+    `fault` says why the record is invalid, and is empty for a valid record. For an invalid record, `end` is the next
+    record's offset only if the length field is intact.
     """
 
     end: int
@@ -116,7 +116,7 @@ def has_later_batch(data: memoryview, found: LogRecord) -> bool:
 class Position(NamedTuple):
     """A position between two records.
 
-    `record` and `checksum` are those of the previous record, `offset` is in bytes.
+    `record` and `checksum` are the previous record's number and checksum. `offset` is in bytes.
     """
 
     record: int
@@ -183,7 +183,7 @@ EMPTY_STATE = WalHardState()
 class SegmentHeader(Value, frozen=True):
     """The first record of a segment. It contains the state at its beginning, because earlier segments may be removed.
 
-    `first_record` is the number of the next record, `previous_checksum` the checksum to which that one is chained.
+    `first_record` is the next record's number, and `previous_checksum` seeds the next record's checksum.
     """
 
     format: int
@@ -270,8 +270,8 @@ def read_position(files: Files, synced: Path) -> Position:
 class RecoveredLog:
     """The content of a log, from all its segments. Raises DiskError if any fsynced data is missing or damaged.
 
-    Fsynced is everything before the synced position, before a later segment, and before a later batch. An invalid
-    record there is an error. An invalid record after that is an incomplete write that was never acknowledged.
+    Data is known to be fsynced if it precedes the synced position, a later segment, or a later batch. An invalid record
+    in that data is an error. An invalid record after it is an incomplete write that was never acknowledged.
     """
 
     def __init__(self, files: Files, directory: Path, identity: Identity, synced: Position) -> None:
@@ -415,7 +415,7 @@ def create_log(
 class WriteAheadLog:
     """An open log. One thread may call `append` and `take_batch`, another one `write` and `discard`.
 
-    All methods raise DiskError. After that, the log must not be used, because it is unknown which writes are durable.
+    All methods can raise DiskError. The log must not be used afterwards, since it is unknown which writes are durable.
     """
 
     segment_bytes = 16 << 20
@@ -527,7 +527,7 @@ class WriteAheadLog:
 
     @property
     def has_obsolete_segment(self) -> bool:
-        """Whether the snapshot covers the oldest segment. The header of the second one says where that ends."""
+        """Whether the snapshot covers the oldest segment, whose end is recorded in the second segment's header."""
         return any(second.last_index <= self.hard.snapshot.last_included_index for second in self._segments[1:2])
 
     def discard(self, max_bytes: float = math.inf) -> None:
