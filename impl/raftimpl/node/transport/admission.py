@@ -1,12 +1,12 @@
-"""The decisions of a server about other servers that connect to it, as pure functions.
+"""Pure functions that decide whether to accept a connection from another server.
 
-Raft needs messages between servers that disagree about the members (thesis 4.1): a server that has missed a change
-must vote for, and follow, a server that it has never heard of. So a member is refused only for facts that stay true: it
-belongs to another cluster, its removal is committed, or it has lost its data directory (see
+Raft requires servers to communicate even when they disagree about the membership (thesis 4.1): a server that has missed
+a change must be able to vote for, and follow, a server that it has never heard of. A peer is therefore refused only for
+permanent reasons: it belongs to another cluster, its removal is committed, or it has lost its data directory (see
 `raftimpl.node.storage.data_dir`).
 
-All functions raise PeerError, with the reason, for a refusal. `own` is the identity of this server, with the unique id
-of its cluster if it knows that.
+The functions refuse a peer by raising PeerError with the reason. Their `own` parameter is this server's identity,
+including the cluster's unique id if it is known.
 """
 
 from collections.abc import Collection, Sequence
@@ -55,7 +55,7 @@ def require_same_cluster(handshake: Handshake, own: Members, view: MembershipVie
 
 
 def require_same_kind_of_id(handshake: Handshake, own: Members, awaits_id: bool) -> None:
-    """Require of two servers that have never met that both clusters have a unique id, or that neither has."""
+    """When two servers first meet, require that either both of their clusters have a unique id or neither does."""
     lacks_id = own.unique_id is None and not awaits_id
     sender_lacks_id = handshake.unique_id is None and not handshake.awaits_id
     if (own.unique_id and sender_lacks_id) or (handshake.unique_id and lacks_id):
@@ -66,15 +66,15 @@ def require_same_kind_of_id(handshake: Handshake, own: Members, awaits_id: bool)
 
 
 def proof_for(handshake: Handshake, epochs: Sequence[int]) -> bytes | None:
-    """Return the response to the challenge of a handshake; None if it is about none of this server's `epochs`."""
+    """Return the response to a handshake's challenge, or None if it matches none of this server's `epochs`."""
     proofs = (EpochProof(epoch, handshake.token) for epoch in reversed(epochs))
     return next((proof.response for proof in proofs if proof.challenge == handshake.challenge), None)
 
 
 def may_be_guest(handshake: Handshake, own: Members, has_met: bool) -> bool:
-    """Return whether the sender knows something that refusals do not tell: the unique id, or an epoch of this server.
+    """Return whether the sender knows a secret that refusals do not reveal: the unique id or one of our epochs.
 
-    A server that does not know the unique id cannot ask for it.
+    If this server does not know the unique id itself, it cannot require the id from the sender.
     """
     return has_met or own.unique_id in (None, handshake.unique_id)
 
@@ -82,9 +82,9 @@ def may_be_guest(handshake: Handshake, own: Members, has_met: bool) -> bool:
 def expected_sender(handshake: Handshake, known: Member | None, admits_guest: bool) -> Member:
     """Return the sender of a handshake, with the URLs at which it may confirm the connection, the known ones first.
 
-    A server with a leader trusts its own knowledge: the leader will tell it all changes. Without a leader, the sender
-    may be the only one that can. So in this emergency the server `admits_guest`: it also tries the URLs that the sender
-    announces. Any machine can announce such URLs, unless peers need certificates.
+    A server with a leader trusts its own membership view, because the leader will send it every change. Without a
+    leader, the sender may be the only source of those changes. In that case `admits_guest` is true, and the server also
+    tries the URLs that the sender announces. Any host can announce such URLs, unless peers need certificates.
     """
     announced = handshake.member
     if announced is None or not admits_guest:
@@ -130,7 +130,10 @@ def require_new_initial_member(
 
 
 def has_started(member: Member, own: Members, seen: Collection[int]) -> bool:
-    """Initial members have their names from the beginning; the other members publish theirs when they start."""
+    """Return whether a member is known to have started.
+
+    A name proves that only for members that were added later, because initial members are named from the beginning.
+    """
     return member.number in seen or (member.number >= own.initial_size and bool(member.name))
 
 

@@ -1,4 +1,4 @@
-"""The connections from this server to the others."""
+"""Outgoing connections from this server to its peers."""
 
 import asyncio
 import socket
@@ -48,7 +48,7 @@ TCP_OPTIONS = {
 
 
 def detect_broken_network(writer: asyncio.StreamWriter) -> None:
-    """Close the connection soon after the network between its ends is broken. Raises OSError if it has ended."""
+    """Configure a connection to close soon after a network failure. Raises OSError if it is already closed."""
     connection: socket.socket | None = writer.get_extra_info("socket")
     if connection is None or writer.is_closing():
         raise ConnectionResetError("the connection has ended")
@@ -59,7 +59,10 @@ def detect_broken_network(writer: asyncio.StreamWriter) -> None:
 
 
 class AppliedClusterId(NamedTuple):
-    """The unique id in a server's replica. Without one, it `is_awaited`, or an earlier version began the cluster."""
+    """The unique cluster id in a server's replica.
+
+    If there is no id, either it is still to come (`is_awaited`), or an earlier version bootstrapped the cluster.
+    """
 
     id: int | None = None
     is_awaited: bool = True
@@ -117,7 +120,7 @@ class Dialer:
         return replace(self._own, unique_id=self._own.unique_id or self.applied_cluster_id().id)
 
     def set_membership_view(self, view: MembershipView) -> None:
-        """Use the contacts in a membership view. A guest whose URL is in it is no guest any more."""
+        """Use the contacts in a membership view. A guest becomes a regular peer once the view contains its URL."""
         contacts = view.contacts()
         listed = contacts.pop(self._own.number, self._own.me)
         self._me = replace(self._own.me, peer_urls=(*self._own.me.peer_urls[:1], *listed.peer_urls))
@@ -152,7 +155,7 @@ class Dialer:
         )
 
     async def dial(self, to: int, **purpose: Any) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        """Connect to a server, for a purpose in `Handshake`.
+        """Connect to a server. `purpose` sets the `Handshake` fields that say what the connection is for.
 
         Raises the errors in NO_CONNECTION; PeerError if the server refuses.
         """
@@ -211,7 +214,7 @@ class Dialer:
     async def confirm(self, sender: Member, token: int) -> str:
         """Return the first URL of a server at which it confirms that it is opening the connection with this token.
 
-        All are asked at once, because an old URL may not answer in time. Raises PeerError if none confirms.
+        All URLs are tried at once, because an old URL may not respond in time. Raises PeerError if none confirms.
         """
         question = self._handshake(sender.number, NO_EPOCHS, token_to_confirm=token)
 
@@ -282,7 +285,7 @@ async def shake_hands(
 async def ask(
     url: str, question: protocol.Handshake, tls: ssl.SSLContext | None, resolver: Resolver | None = None
 ) -> protocol.HandshakeAnswer:
-    """Return the answer to a handshake, and close the connection. Errors of the network are refusals."""
+    """Send a handshake, return the answer, and close the connection. Network errors are returned as refusals."""
     try:
         _, writer, answer = await shake_hands(url, question, tls, resolver or Resolver())
     except protocol.NO_CONNECTION as error:

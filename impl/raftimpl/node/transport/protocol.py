@@ -1,6 +1,6 @@
-"""The protocol between servers: frames, and the messages of the handshake at the beginning of a connection.
+"""The peer protocol: framing, and the handshake messages that open a connection.
 
-A frame is a length in four bytes, big-endian, then that number of bytes.
+A frame is a four-byte big-endian length, followed by that many bytes.
 """
 
 import asyncio
@@ -50,17 +50,21 @@ class Handshake(
     The purpose is to send messages, unless one of these fields is set:
 
     - `snapshot`: to send the snapshot with this name
-    - `question`: to get the answer to it (`Node.ask_leader`)
+    - `question`: to ask this question on behalf of `Node.ask_leader`
     - `measures_read`: to ask how many seconds a linearizable read takes
     - `token_to_confirm`: to ask whether `to` is opening the connection with this token
     - `joins_at`: to ask for the identity of the new member with these peer URLs
     - `initial_member`: to ask whether this member, which has no data directory, has run before
 
-    `epochs` and `generation` are those of the sender's directory (see `raftimpl.node.storage.data_dir`), `client_urls`
-    are its URLs for clients, `token` is a random number that identifies this connection. `member` describes the sender
-    to a receiver that does not know it. `unique_id` is that of the sender's cluster. Without it, the sender
-    `awaits_id`, or an earlier version has bootstrapped its cluster. With a `challenge`, the sender has met the receiver
-    before, and asks it to prove that: see `EpochProof`.
+    The other fields describe the sender:
+
+    - `epochs`, `generation`: from the sender's data directory (see `raftimpl.node.storage.data_dir`)
+    - `client_urls`: the sender's client URLs
+    - `token`: a random number that identifies this connection
+    - `member`: the sender's member record, for a receiver that does not know the sender
+    - `unique_id`: the id of the sender's cluster. If it is missing, either the sender is still waiting for the id
+      (`awaits_id`), or an earlier version bootstrapped the cluster
+    - `challenge`: set if the sender has met the receiver before, and wants the receiver to prove it (see `EpochProof`)
     """
 
     version: int
@@ -96,11 +100,11 @@ class VersionedHandshake(msgspec.Struct, frozen=True):
 
 
 class HandshakeAnswer(msgspec.Struct, frozen=True):
-    """The answer to a handshake: the reason of a refusal, "" if the connection is accepted.
+    """The answer to a handshake, with the reason for a refusal, or "" if the connection is accepted.
 
-    `is_distrusted` means that the reason is the data directory or the identity of the connecting server, `is_removed`
-    that its removal is committed. A server that joins the cluster gets the members with its own number. `proof` answers
-    the `challenge` of the handshake. Earlier versions do not set `accepts_reports`, and get no `ReplicaReport`.
+    `is_distrusted` means that the connecting server was refused because of its data directory or identity. `is_removed`
+    means that its removal is committed. A joining server receives the member list and its own number. `proof` answers
+    the handshake's `challenge`. Earlier versions do not set `accepts_reports`, and are sent no `ReplicaReport`.
     """
 
     refusal: str = ""
@@ -114,8 +118,8 @@ class HandshakeAnswer(msgspec.Struct, frozen=True):
 class EpochProof(NamedTuple):
     """Shows a server that an answer comes from the data directory that it has met before, not just from that address.
 
-    Both know an `epoch` of that directory. Neither value reveals it, and both are valid only for the connection with
-    this `token`.
+    Both servers know an `epoch` of that directory. Neither the challenge nor the response reveals the epoch, and both
+    are valid only for the connection with this `token`.
     """
 
     epoch: int
@@ -142,7 +146,7 @@ class PeerError(RaftError):
 
 
 class DistrustedError(PeerError):
-    """A server's data directory is not the last known one, or it is no member. Trying again will not help."""
+    """A server is not a member, or its data directory is not the one last seen. Retrying will not help."""
 
 
 class RemovedPeerError(DistrustedError):
@@ -164,7 +168,7 @@ decode_message = decoder(ClockedMessage, "not a message")
 
 
 def read_handshake(encoded: bytes | bytearray, names: Mapping[int, str]) -> Handshake:
-    """Return a handshake of this version; `names` are those of the servers. Raises PeerError for anything else."""
+    """Decode a handshake. Raises PeerError if it is invalid or from another version. `names` holds the server names."""
     try:
         found = decode_version(encoded)
         if found.version != VERSION:

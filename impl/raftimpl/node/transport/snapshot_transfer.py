@@ -1,10 +1,11 @@
-"""The transfer of a snapshot, on a connection of its own.
+"""Transfer a snapshot over a dedicated connection.
 
-The sender writes a frame for each chunk, an empty frame, and the InstallSnapshot message. The receiver acknowledges
-each chunk with an empty frame, or refuses the snapshot with the reason. It closes the connection after loading it.
+The sender writes one frame per chunk, then an empty frame, then the InstallSnapshot message. The receiver acknowledges
+each chunk with an empty frame, or replies with its reason for refusing the snapshot. It closes the connection once it
+has loaded the snapshot.
 
-There is no timeout: sending, verifying and loading all take longer for a larger state, and another attempt would take
-as long. If a machine or the network fails, TCP ends the connection: see `detect_broken_network`.
+There is no timeout, because sending, verifying and loading all take longer as the state grows, and a retry would be
+just as slow. If a host or the network fails, TCP ends the connection: see `detect_broken_network`.
 """
 
 import asyncio
@@ -54,8 +55,8 @@ async def send_snapshot(
 class SnapshotReceiver:
     """Stores and loads the snapshots of other servers.
 
-    Once a snapshot has arrived, it no longer needs its connection. While it `is_loading`, the caller must refuse other
-    snapshots: if each new attempt replaced the last, a slow `restore` might never end.
+    Once a snapshot has arrived, loading continues even if the connection ends. While `is_loading` is true, the caller
+    must refuse other snapshots, because a slow `restore` might never finish if each new attempt replaced the last.
     """
 
     def __init__(self, directory: DataDir) -> None:
@@ -71,10 +72,10 @@ class SnapshotReceiver:
     ) -> None:
         """Store a snapshot, then deliver its InstallSnapshot message.
 
-        It is loaded before it becomes durable: a server could not restart from an invalid snapshot. A machine that
-        belongs to one thread gets its part later, from the driver.
+        The snapshot is loaded before it is made durable, because a server could not restart from an invalid snapshot.
+        If the state machine is bound to one thread, the driver restores the machine's part later.
 
-        Raises MalformedInputError for such a snapshot, and the errors of the connection and the disk.
+        Raises MalformedInputError for an invalid snapshot. Connection and disk errors propagate.
         """
         last: protocol.ClockedMessage | None = None
 

@@ -5,11 +5,11 @@ if there is no connection, or if the receiver is slow to read earlier messages. 
 
 A connection begins with a handshake, which names the cluster and both servers. With TLS, the certificate must be for
 the named server or its host. With or without TLS, the receiver then asks the named server, at its configured address,
-to confirm the connection. So an attacker who reaches the peer port cannot impersonate a server without controlling its
-address. `raftimpl.node.transport.admission` has the rules, and their exception for servers without a leader.
+to confirm the connection, so an attacker who reaches the peer port cannot impersonate a server without controlling its
+address. `raftimpl.node.transport.admission` defines the rules, including an exception for servers without a leader.
 
-Then come frames, each a message with its sender's logical clock, in MessagePack. Each snapshot has a separate
-connection: see `raftimpl.node.transport.snapshot_transfer`. So does each question that is not part of Raft.
+After the handshake, each frame carries one message and the sender's logical clock, in MessagePack. Each snapshot uses a
+separate connection (see `raftimpl.node.transport.snapshot_transfer`), as does each query that is not part of Raft.
 """
 
 import asyncio
@@ -276,7 +276,7 @@ class TcpTransport:
         return await self._ask_seconds(to, protocol.HANDSHAKE_TIMEOUT_S, question=question)
 
     async def measure_read(self, to: int) -> float | None:
-        """Ask a server for the seconds that a linearizable read takes there; None if it does not answer in time."""
+        """Ask a peer how many seconds a linearizable read takes there. Return None if it does not answer in time."""
         timeout_s = 2 * MAX_READ_ELECTION_TIMEOUTS * self.driver.timing.election_timeout  # half of it to connect
         # The receiver looks at `measures_read` only in a handshake that asks a question.
         return await self._ask_seconds(to, timeout_s, measures_read=True, question=0)
@@ -487,7 +487,7 @@ class TcpTransport:
 
 
 def with_certified_urls(sender: Member, certificate: Any) -> Member:
-    """Return a server with those of its URLs that its certificate permits. Raises PeerError if there are none."""
+    """Return `sender` with only the URLs that its certificate permits. Raises PeerError if no URL is left."""
     urls = []
     refusal = protocol.PeerError(f"{admission.name_of(sender)} has no valid peer URL")
     for url in valid_urls(sender):

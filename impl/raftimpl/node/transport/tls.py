@@ -1,4 +1,4 @@
-"""TLS: checks of the certificate files, and of other servers' certificates."""
+"""Validate this server's TLS files and the certificates that its peers present."""
 
 import ssl
 from collections.abc import Mapping
@@ -17,7 +17,10 @@ CERTIFICATE_HAS_EXPIRED = 10
 
 
 def require_usable(files: TlsFiles, option: str) -> None:
-    """Raise ConfigurationError for an unusable file. `option` names them, with {} for cert, key or trusted-ca."""
+    """Raise ConfigurationError if a TLS file is unusable.
+
+    `option` is the option name for error messages, with {} as a placeholder for cert, key or trusted-ca.
+    """
     cert = f"{option.format('cert')} {files.cert}"
     key = f"{option.format('key')} {files.key}"
     require_certificates(cert, files.cert)
@@ -72,8 +75,8 @@ def is_expired(files: TlsFiles) -> bool:
 def require_certificate_for(certificate: Mapping[str, Any] | None, member: str, host: str) -> None:
     """Raise PeerError unless a certificate names a member or its host.
 
-    `certificate` is the result of `ssl.SSLSocket.getpeercert`; None and {} mean that none was requested, and pass.
-    `host` is that of the member's peer URL, so the certificate that the member listens with is valid here too.
+    `certificate` is the result of `ssl.SSLSocket.getpeercert`. None and {} are accepted, because they mean that no
+    certificate was requested. `host` comes from the member's peer URL, so its server certificate is valid here too.
     """
     if not certificate:
         return
@@ -95,5 +98,5 @@ def matches_host(name: str, host: str) -> bool:
 
 
 def client_context(files: TlsFiles | None) -> ssl.SSLContext | None:
-    """Return the context for outgoing connections. It shows this server's certificate, and verifies the other one's."""
+    """Return the context for outgoing connections, which presents this server's certificate and verifies the peer's."""
     return files.context(ssl.PROTOCOL_TLS_CLIENT) if files else None
