@@ -1,10 +1,10 @@
-"""Raft as a library: replicate your own `StateMachine` with a `Node`. docs/guides/library.md is the guide.
+"""Raft as a library: replicate your own `StateMachine` with a `Node`. See docs/guides/library.md.
 
-The names in `__all__` are public. The layers behind them, from the top; each imports only from those below it:
+The names in `__all__` are public. The modules form layers, and each layer imports only from the layers below it:
 
-    blocking, metrics        `BlockingNode`, for threads; the collector for Prometheus
+    blocking, metrics        `BlockingNode`, for threaded programs; the Prometheus collector
     api                      `Node`: start, requests and shutdown
-    backups, status          backup and restore; the figures of a node
+    backups, status          backup and restore; node status and readiness
     bootstrap, changes       the first start of a member; membership changes
     transport/               TCP and TLS between nodes, and the admission of peers
     driver/                  runs the core; `driver.interfaces` defines its disk and its transport

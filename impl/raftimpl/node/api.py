@@ -43,7 +43,7 @@ T = TypeVar("T")
 
 
 class Parts(NamedTuple):
-    """The classes of a node, and its access to the system. Mutants and simulations replace some."""
+    """The component classes and system calls that a node uses. Mutants and simulations replace some of them."""
 
     raft: type[Raft] = Raft
     driver: type[Driver] = Driver
@@ -55,7 +55,13 @@ class Parts(NamedTuple):
 
 
 class Leadership(NamedTuple):
-    """The leader of a term as a node knows it, None during an election; and whether that is the node itself."""
+    """A node's view of who leads the cluster.
+
+    Attributes:
+        term: The latest term that the node has seen.
+        leader: The leader of that term, or None if the node knows of no live leader, as during an election.
+        is_leader: Whether the node itself is the leader.
+    """
 
     term: int
     leader: Member | None
@@ -63,15 +69,17 @@ class Leadership(NamedTuple):
 
 
 class Node(Generic[Machine]):
-    """One member of a cluster. `start` returns one, and `async with` stops it. It belongs to one event loop.
+    """One member of a Raft cluster, bound to a single asyncio event loop.
 
-    Any node accepts any request. A request that fails raises RequestRefusedError if it has had no effect, and
-    OutcomeUnknownError if it may have: after `Timing.request_timeout`, or when the node stops. A member is named by its
-    name or by its id.
+    Create a node with `start`, and use it in an `async with` block to stop it on exit.
+
+    You can send requests to any node, not just the leader. A failed request raises RequestRefusedError if it had no
+    effect. It raises OutcomeUnknownError if it may have taken effect, which happens when `Timing.request_timeout`
+    expires or the node stops. Methods that take a member accept either the member's name or its id.
 
     Attributes:
-        configuration: With the members that its data directory has.
-        driver: Its inner state, for simulations and tests. It is not part of the public API.
+        configuration: The node's configuration, including the members recorded on disk.
+        driver: The node's internals, exposed for simulations and tests. Not part of the public API.
     """
 
     def __init__(
@@ -109,34 +117,34 @@ class Node(Generic[Machine]):
         limits: Limits | None = None,
         force_new_cluster: bool = False,
     ) -> "Node[Machine]":
-        """Start a node, with the state in its data directory. It does not wait for a leader.
+        """Start a node and recover its state from the data directory. Returns without waiting for a leader.
 
         Args:
-            machine: The class of your `StateMachine`, or any function that returns a new one. That of a `DiskMachine`
-                takes one argument: a directory within `data_dir`.
+            machine: Your `StateMachine` class, or any function that returns a new state machine. For a `DiskMachine`,
+                the class or function takes one argument: a directory inside `data_dir`.
             name: The name of this node.
-            peers: The URL of each initial member by its name, with this one: "http://host:port", with `tls` "https://".
-                Once the data directory exists, it has the members, and these only tell where they are. If this node's
-                URL has changed, it tells the cluster.
-            data_dir: The directory for the log and the snapshots. It is created at the first start, and must then be
-                kept.
-            join: Whether the first start joins a running cluster, after `add_member`. `peers` then needs this node and
-                at least one other.
-            listen: The URL to listen on, if not the one in `peers`, such as "http://0.0.0.0:2380".
-            tls: This node's certificate and key. With `trusted_ca`, other nodes must show a certificate, too. Without
-                it, anyone who reaches the port is a risk.
-            token: A name for the cluster, the same at all initial members. It keeps new clusters apart until each has
-                its own `cluster_id`.
-            timing: Heartbeats and timeouts.
-            limits: The sizes of batches and queues, and the distance between snapshots.
-            force_new_cluster: Make this node the only member, after a majority is lost permanently. The cluster loses
-                the commands that this node lacks. Pass it for one start only. The start is refused while the members
-                that answer could still form a quorum.
+            peers: Maps the name of each initial member, including this node, to its URL: "http://host:port", or
+                "https://host:port" with `tls`. Once the data directory exists, the membership is read from disk, and
+                `peers` only supplies addresses. If this node's URL has changed, the node announces it to the cluster.
+            data_dir: The directory for the log and the snapshots. It is created on the first start, and must be
+                preserved across restarts.
+            join: Whether to join a running cluster on the first start. Call `add_member` on that cluster first, and
+                list this node and at least one other member in `peers`.
+            listen: The URL to listen on, such as "http://0.0.0.0:2380". Defaults to this node's URL in `peers`.
+            tls: This node's certificate and key. If `trusted_ca` is set, other nodes must also present a certificate.
+                Otherwise, anyone who can reach the port is a security risk.
+            token: A name for the cluster, which must be the same on all initial members. The token keeps new clusters
+                apart until each has chosen its own `cluster_id`.
+            timing: The heartbeat interval and the timeouts.
+            limits: Batch and queue sizes, and how often to take snapshots.
+            force_new_cluster: Make this node the only member, to recover from the permanent loss of a majority.
+                Commands that never reached this node are lost. Pass this option for one start only. The node refuses to
+                start if the members that respond could still form a quorum.
 
         Raises:
             ConfigurationError: An argument is invalid, the port is in use, or the cluster refuses this node.
             DiskError: The data directory is unusable.
-            StateMachineError: The machine has failed on the snapshot or the commands in the data directory.
+            StateMachineError: The state machine failed to restore the stored snapshot or to replay the log.
         """
         configuration = bootstrap.configuration_for(name, peers, data_dir, listen, tls, token, join)._replace(
             timing=bootstrap.valid(timing or Timing(), Timing),
@@ -149,7 +157,7 @@ class Node(Generic[Machine]):
     async def open(
         cls, machine: Callable[..., Machine], configuration: NodeConfiguration, parts: Parts
     ) -> "Node[Machine]":
-        """Like `start`, for a program that makes the configuration itself, as the etcd server does."""
+        """Like `start`, but for programs that build their own `NodeConfiguration`, such as the etcd server."""
         system = parts.system
         machine = bootstrap.valid_machine(machine)
         members, is_new = await bootstrap.identity(machine, configuration, parts.directory, system)
@@ -220,7 +228,7 @@ class Node(Generic[Machine]):
                     await asyncio.wrap_future(on_disk.thread.finish())
 
     async def _resign_when_unfit(self) -> None:
-        """Let another node lead while this one's state machine has diverged, or holds up the cluster's writes."""
+        """Transfer leadership whenever this node's state machine has diverged or is blocking the cluster's writes."""
         driver = self.driver
         while True:
             applied_index = driver.replica.applied_index
@@ -245,9 +253,10 @@ class Node(Generic[Machine]):
             await asyncio.sleep(self.driver.timing.heartbeat_interval)
 
     async def wait_joined(self) -> None:
-        """Wait until a new node has caught up, and votes; or, if it was added as a `learner`, can be promoted.
+        """Wait until this newly added node has caught up and become a voter.
 
-        It has no timeout. Raises RequestRefusedError if the node stops or diverges.
+        If the node was added with `learner=True`, wait only until it can be promoted. There is no timeout. Raises
+        RequestRefusedError if the node stops or its state diverges.
         """
         self.driver.require_own_loop()
         me = self.configuration.me
@@ -261,9 +270,9 @@ class Node(Generic[Machine]):
                     await self.driver.wait_for_change()
 
     async def stop(self, transfer: bool = True) -> None:
-        """Stop, and release the port and the data directory. Raises like `wait_stopped`.
+        """Stop the node, and release its port and data directory. Raises the same errors as `wait_stopped`.
 
-        With `transfer`, a leader first lets another node lead, so that clients need not wait for an election.
+        If `transfer` is true, a leader first transfers leadership, so that clients need not wait for an election.
         """
         self.driver.require_own_loop()
         try:
@@ -276,7 +285,7 @@ class Node(Generic[Machine]):
     async def wait_stopped(self) -> None:
         """Wait until the node has stopped.
 
-        Raises the error that has stopped it, if any: StateMachineError, DiskError or RemovedError.
+        If an error stopped the node, that error is raised: StateMachineError, DiskError or RemovedError.
         """
         self.driver.require_own_loop()
         await asyncio.wait([self._running])  # unlike a plain await, a cancelled caller does not cancel the node
@@ -291,21 +300,22 @@ class Node(Generic[Machine]):
     # Commands and reads
 
     async def propose(self, command: Any, *, request_id: str | None = None) -> Any:
-        """Commit a command, and return the result of `apply` at this node.
+        """Commit a command, and return the result of applying it to this node's state machine.
 
-        The node repeats it after lost messages and elections; it is applied at most once. After a timeout or a
-        cancellation, the node never sends it again. Concurrent commands are applied in any order.
+        The node resends the command after message loss or an election, but the command is applied at most once. Once
+        the call times out or is cancelled, the node stops resending. Concurrent commands may be applied in any order.
 
         Args:
-            command: A value of the type that `apply` takes.
+            command: The command, which must be of the type that the state machine's `apply` method accepts.
             request_id: A unique string of at most 128 bytes, such as a UUID. If the id is among the last
-                `Limits.request_ids` that the cluster has applied, the command is not applied, and the call returns the
-                first result. So a retry with the same id is safe, at any node (thesis 6.3).
+                `Limits.request_ids` ids that the cluster has applied, the command is skipped and the call returns the
+                original result. This makes it safe to retry with the same id on any node (thesis 6.3).
 
         Raises:
-            RequestRefusedError: This call has had no effect; for example, the command has another type.
-            OutcomeUnknownError: It may have. Retry with the same `request_id`, or let `read` at this node decide.
-            AlreadyAppliedError: An earlier call with this `request_id` has, and its result was not kept.
+            RequestRefusedError: This call had no effect, for example because the command is of the wrong type.
+            OutcomeUnknownError: The command may or may not have been applied. Retry with the same `request_id`, or call
+                `read` on this node to find out.
+            AlreadyAppliedError: This `request_id` was already applied, but its result was not stored.
         """
         result = await self.driver.propose(command, request_id)
         self._readiness.on_served()
@@ -318,22 +328,23 @@ class Node(Generic[Machine]):
     async def read(self, function: Callable[[Machine], T]) -> T: ...
 
     async def read(self, function: Callable[[Machine], T] | None = None) -> Machine | T:
-        """Read the state machine, once it has all commands that were committed before the call (thesis 6.4).
+        """Perform a linearizable read of the state machine (thesis 6.4).
 
-        So the read is linearizable. It also decides each command that has timed out or was cancelled at this node
-        before, even before a restart: the machine has the command, or never will.
+        The read waits until every command that was committed before the call has been applied. It also settles the
+        outcome of earlier commands that timed out or were cancelled on this node, even before a restart: each of those
+        commands either has been applied by now or never will be.
 
         Args:
-            function: It gets the machine, in the machine's thread, and no command is applied meanwhile. It must not
-                change the machine. An exception of it goes to the caller.
+            function: Called with the state machine, in the machine's thread. No command is applied while the function
+                runs. The function must not modify the machine. Any exception that it raises propagates to the caller.
 
         Returns:
-            A deep copy of the function's result. Without a function, the machine itself: use it before your next
-            `await`, because commands change it, and a snapshot replaces it.
+            A deep copy of the function's result, or the state machine itself if no function is given. In that case,
+            finish using the machine before your next `await`, because commands modify it and a snapshot can replace it.
 
         Raises:
-            RequestFailedError: No quorum has answered in time, or the node has stopped.
-            TypeError: There is no function, and the machine is a `DiskMachine`; or its result cannot be copied.
+            RequestFailedError: No quorum responded in time, or the node has stopped.
+            TypeError: No function was given for a `DiskMachine`, or the function's result cannot be copied.
         """
         await self.driver.confirm_read()
         self.driver.require_serving()  # a later command may have left the machine half changed
@@ -351,53 +362,55 @@ class Node(Generic[Machine]):
 
     @property
     def machine(self) -> Machine:
-        """The state machine as it is now. It may lack committed commands, or have diverged: see `read`."""
+        """The local state machine, which may be stale or may have diverged. Use `read` for a linearizable read."""
         if self.driver.replica.on_disk:
             raise TypeError("a disk machine belongs to its own thread: use read(function)")
         return self.driver.replica.machine  # type: ignore[no-any-return]
 
     async def backup(self, file: str | os.PathLike[str]) -> None:
-        """Write the state to a file, with all commands that were committed before the call. Commands continue.
+        """Write a backup file that reflects every command committed before the call.
 
-        `restore_backup` begins a new cluster with the file. A call that is cancelled may still write the file.
+        The node keeps applying commands during the backup. Use `restore_backup` to create a new cluster from the file.
+        The file may still be written if the call is cancelled.
 
         Raises:
-            RequestFailedError: No quorum has answered in time, or the node has stopped.
-            DiskError: The file cannot be written. The node continues, and an earlier file of this name is intact.
-            StateMachineError: The machine has failed to make a snapshot.
+            RequestFailedError: No quorum responded in time, or the node has stopped.
+            DiskError: The file cannot be written. The node keeps running, and any existing file is left intact.
+            StateMachineError: The state machine failed to take a snapshot.
         """
         await back_up(self.driver, Path(file).absolute(), self._system)
 
     async def wait_for_change(self) -> None:
-        """Wait until this node applies an entry, learns of a change of the leader, or stops."""
+        """Wait until this node applies an entry, learns of a leader change, or stops."""
         if self.driver.is_stopping:
             await asyncio.sleep(self.driver.timing.heartbeat_interval)  # a caller's loop must not hold the event loop
         else:
             await self.driver.wait_for_change()
 
     def status(self) -> NodeStatus:
-        """Return the figures for health checks, logs and metrics. Any thread may call this, also after a stop."""
+        """Return the node's status, for health checks, logs and metrics. Thread-safe, and works on a stopped node."""
         return status_of(self.driver, self._readiness)
 
     # Leadership
 
     @property
     def term(self) -> int:
-        """The latest term that this node knows."""
+        """The latest term that this node has seen."""
         return self.driver.state.current_term
 
     @property
     def leadership(self) -> Leadership:
-        """The leader as this node knows it. That is no lock: another one may have been elected just now."""
+        """This node's view of who leads. Do not use it as a lock: a new leader may already have been elected."""
         state = self.driver.state
         leader_id = self.driver.live_leader
         leader = None if leader_id is None else self.driver.membership_view.members.get(leader_id)
         return Leadership(state.current_term, leader, leader_id == state.id)
 
     async def next_leadership(self, known: Leadership | None, timeout: float | None = None) -> Leadership:
-        """Return the leadership as soon as it differs from the `known` one, even if it changed before the call.
+        """Wait until the leadership differs from `known`, and return the new leadership.
 
-        After `timeout` seconds, return the unchanged leadership. Raises RequestRefusedError if the node has stopped.
+        Returns immediately if the leadership changed before the call. If `timeout` seconds pass without a change,
+        returns the unchanged leadership. Raises RequestRefusedError if the node has stopped.
         """
         self.driver.require_running()
         with suppress(TimeoutError):
@@ -408,7 +421,7 @@ class Node(Generic[Machine]):
         return self.leadership
 
     async def watch_leadership(self) -> AsyncIterator[Leadership]:
-        """Yield the current leadership, and then each new one, until the node stops. A slow reader skips some."""
+        """Yield the current leadership, then each change, until the node stops. A slow consumer may miss changes."""
         last = None
         while not self.driver.is_stopping:
             if self.leadership != last:
@@ -418,14 +431,17 @@ class Node(Generic[Machine]):
                 await self.driver.wait_for_change()
 
     async def transfer_leadership(self, to: int | str) -> None:
-        """Let a voter lead; return when another node does (thesis 3.10). Only the leader accepts this request."""
+        """Transfer leadership to the voter `to` (thesis 3.10).
+
+        Only the leader accepts this request. The call returns once another node has become the leader.
+        """
         number = self.driver.membership_view.find(to).number
         if number not in self.driver.membership_view.configuration.voters:
             raise RequestRefusedError(Reason.NOT_A_VOTER, str(to))
         await self.driver.move_leader(number)
 
     async def resign(self) -> None:
-        """If this node leads, try to let the voter with the longest log lead."""
+        """If this node is the leader, try to transfer leadership to the voter with the longest log."""
         self.driver.require_own_loop()
         state = self.driver.state
         voters = self.driver.raft.configuration(state).voters - {state.id} - self.driver.comparison.unfit_peers
@@ -437,7 +453,10 @@ class Node(Generic[Machine]):
                 logger.warning("failed to transfer leadership", error=str(error))
 
     async def ask_leader(self, question: int) -> float:
-        """Return what the leader's function `answer` gives for a question, such as a time that only it measures."""
+        """Call the leader's `answer` hook with `question`, and return the result. See `set_hooks`.
+
+        Use this for values that only the leader knows, such as the time left on a lease.
+        """
         self.driver.require_own_loop()
         try:
             async with asyncio.timeout(self.driver.timing.request_timeout):
@@ -454,7 +473,12 @@ class Node(Generic[Machine]):
             raise OutcomeUnknownError(Reason.TIMED_OUT) from None
 
     def set_hooks(self, answer: Callable[[int], float | None], on_sync: Callable[[float], None]) -> None:
-        """Set the `answer` for `ask_leader`, which is None to be asked again. `on_sync` gets each fsync's seconds."""
+        """Install the node's two callbacks.
+
+        Args:
+            answer: Answers a question from `ask_leader`. If the callback returns None, the question is asked again.
+            on_sync: Called with the duration of each fsync, in seconds.
+        """
         self.driver.answer = answer
         self.driver.on_sync = on_sync
 
@@ -462,32 +486,34 @@ class Node(Generic[Machine]):
 
     @property
     def cluster_id(self) -> int:
-        """The id of the cluster, an unsigned 64-bit number. Its first leader chooses it at random.
+        """The cluster's id, an unsigned 64-bit number that the first leader chooses at random.
 
-        Until this node has applied that entry, and in a cluster that an earlier version has bootstrapped, the id
-        derives from the names of the initial members and the token.
+        Until this node has applied the log entry that records the id, the id is derived from the token and the names of
+        the initial members. Clusters that were bootstrapped by an earlier version keep this derived id.
         """
         members = self.configuration.members
         return members.unique_id or self.driver.replica.cluster_id or members.cluster_id
 
     def members(self) -> tuple[Member, ...]:
-        """Return the members as this node knows them, ordered by id. After `read`, they are up to date."""
+        """Return the members known to this node, ordered by id. Call `read` first to get an up-to-date list."""
         return self.driver.membership_view.listed()
 
     @property
     def is_learner(self) -> bool:
-        """Whether this node does not vote. A new one does not until it has caught up."""
+        """Whether this node is a non-voting member. A newly added node cannot vote until it has caught up."""
         return self.driver.state.id not in self.driver.membership_view.configuration.all_voters
 
     def client_urls(self, member: Member) -> tuple[str, ...]:
-        """Return the `client_urls` in the configuration of a member, if it has announced them."""
+        """Return the client URLs that a member has announced, or an empty tuple if it has announced none."""
         is_me = member.id == self.configuration.me.id
         return self.configuration.client_urls if is_me else self._transport.client_urls.get(member.number, ())
 
     async def add_member(self, *urls: str, learner: bool = False) -> Member:
-        """Add a member, which you then start with `join`. Return it; it has no name before its first start.
+        """Add a member with the given peer URLs to the cluster, and return the new `Member`.
 
-        It becomes a voter when it has caught up. A `learner` waits for `promote_member` or `change_voters`.
+        Afterwards, start the new node with `join=True`. The member has no name until its first start, and becomes a
+        voter once it has caught up. With `learner=True`, it remains a learner until you call `promote_member` or
+        `change_voters`.
         """
         id = self.driver.random.randrange(1, 2**64)
         valid = valid_urls(*urls)
@@ -496,24 +522,25 @@ class Node(Generic[Machine]):
         return replace(added.member, is_learner=True)
 
     async def promote_member(self, member: int | str) -> None:
-        """Make a learner a voter. That is refused until it has caught up."""
+        """Promote a learner to a voter. The request is refused if the learner has not caught up yet."""
         read_s = await self._changes.measure_read(member)
         timeout_s = self.driver.timing.election_timeout
         await self._changes.commit(lambda view: membership.promotion(view, member, read_s, timeout_s))
 
     async def remove_member(self, member: int | str) -> None:
-        """Remove a member permanently. It stops with RemovedError."""
+        """Remove a member permanently. The removed node stops with RemovedError."""
         await self._changes.commit(lambda view: membership.removal(view, member))
 
     async def update_member(self, member: int | str, *urls: str) -> None:
-        """Change the URLs of a member."""
+        """Replace a member's peer URLs."""
         valid = valid_urls(*urls)
         await self._changes.commit(lambda view: membership.update(view, member, valid))
 
     async def change_voters(self, add: Collection[int | str] = (), remove: Collection[int | str] = ()) -> None:
         """Promote some learners and remove some voters in one step, by joint consensus (section 6 of the paper).
 
-        So a server can be replaced without a moment with more voters, or fewer. The learners must have caught up.
+        This lets you replace a server without temporarily changing the number of voters. The learners in `add` must
+        have caught up.
         """
         if isinstance(add, str) or isinstance(remove, str):
             raise TypeError("expected lists of members, such as add=['d']")

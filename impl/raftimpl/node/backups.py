@@ -1,6 +1,6 @@
-"""Backups of the replicated state, and new clusters that begin with one.
+"""Back up the replicated state, and create a new cluster from a backup.
 
-A backup is a line with the format, a snapshot, and the SHA-256 of both.
+A backup file consists of a line that identifies the format, a snapshot, and the SHA-256 of both.
 """
 
 import asyncio
@@ -62,7 +62,7 @@ async def back_up(driver: Driver, path: Path, system: SystemCalls) -> None:
 
 
 def write_backup(files: Files, path: Path, snapshot: Generator[bytes, None, None]) -> None:
-    """Write a backup durably. After an error, an earlier file of this name is intact. Raises DiskError."""
+    """Write a backup durably. On failure, raises DiskError and leaves any existing file at `path` intact."""
     unique = files.system.random.randbytes(4).hex()  # others may write the same backup
     unfinished = path.parent / f"{path.name}.{unique}{TEMPORARY_SUFFIX}"
     header = next(snapshot)  # only a generator that has begun passes `close` on
@@ -95,22 +95,24 @@ def restore_backup(
     token: str = "",
     system: SystemCalls = SYSTEM_CALLS,
 ) -> None:
-    """Create the data directory of one node of a new cluster, which begins with the state in a file of `Node.backup`.
+    """Create the data directory for one node of a new cluster, from a file that `Node.backup` wrote.
 
-    Restore every node of the new cluster from the same file, and then start them. They refuse the nodes of the old
-    one. The request ids of the backup are still known.
+    Restore every node of the new cluster from the same file, and then start the nodes. The new cluster refuses
+    connections from the old cluster's nodes. It still recognizes the request ids that are recorded in the backup.
 
     Args:
-        file: The backup.
-        name: As for `Node.start`.
-        peers: The members of the new cluster. They need not be those of the old one.
-        data_dir: A new or empty directory.
-        token: As for `Node.start`. Give a new one each time that you restore the same file.
-        system: The access to files, which simulations replace.
+        file: The path of the backup file.
+        name: The name of the node to restore, which must be a key of `peers`.
+        peers: Maps the name of each member of the new cluster to its URL. The members may differ from the old
+            cluster's.
+        data_dir: The data directory to create. If the directory exists, it must be empty.
+        token: A name for the new cluster, as in `Node.start`. Use a different token for each cluster that you restore
+            from the same file.
+        system: The file system interface, which simulations replace.
 
     Raises:
         ConfigurationError: An argument is invalid.
-        DiskError: The file is no backup, or is damaged; or the directory has data.
+        DiskError: The file is damaged or is not a backup, or `data_dir` already contains data.
     """
     urls = peer_urls(name, peers)
 
@@ -130,7 +132,7 @@ def restore_backup(
 
 
 def verified_snapshot(backup: File) -> Iterator[bytes]:
-    """Yield the snapshot in a backup. Raises DiskError: at its end, if the file is damaged."""
+    """Yield the snapshot in a backup, in pieces. A checksum mismatch raises DiskError only after the last piece."""
     start, chunks = split(backup.chunks(), len(FORMAT))
     if start != FORMAT:
         raise DiskError(f"{backup.path} is no backup: expected a file of `Node.backup`")

@@ -1,4 +1,4 @@
-"""`BlockingNode`: a `Node` for programs with threads, such as those of Flask and Django."""
+"""`BlockingNode`: a synchronous `Node` for threaded programs, such as Flask and Django applications."""
 
 import asyncio
 import os
@@ -21,13 +21,13 @@ T = TypeVar("T")
 P = ParamSpec("P")
 
 Reply = SimpleQueue[asyncio.Task[Any] | None]
-"""Gets the finished task of a call; None if the node has stopped before that began."""
+"""Receives a call's finished task, or None if the node stopped before the call began."""
 
 
 def blocking(
     method: Callable[Concatenate[Node[Any], P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate["BlockingNode[Any]", P], T]:
-    """Return a method that runs a coroutine of `Node` in the node's loop, and waits for it."""
+    """Wrap an async `Node` method so that it runs in the node's event loop while the caller blocks."""
 
     @wraps(method)
     def call(self: "BlockingNode[Any]", /, *arguments: P.args, **options: P.kwargs) -> T:
@@ -37,11 +37,13 @@ def blocking(
 
 
 class BlockingNode(Generic[Machine]):
-    """A `Node` with an event loop in a thread of its own. `start` returns one, and `with` stops it.
+    """A synchronous `Node`, which runs its event loop in a background thread.
 
-    It has the methods of `Node`, without `await`; in place of `watch_leadership`, call `next_leadership` in a loop. Any
-    thread may call them, and so may a signal handler. A state machine and a function of `read` may not: the node would
-    wait for itself. A forked process is refused.
+    Create a node with `start`, and use it in a `with` block to stop it on exit. Call the methods as you would on a
+    `Node`, but without `await`. Instead of `watch_leadership`, call `next_leadership` in a loop.
+
+    You can call the methods from any thread or from a signal handler. You cannot call them from the state machine or
+    from a function passed to `read`, because the node would deadlock. Calls from a forked process are refused.
     """
 
     # There is no lock here: a signal handler that stops the node may interrupt any call.
@@ -71,7 +73,7 @@ class BlockingNode(Generic[Machine]):
         data_dir: str | os.PathLike[str],
         **options: Any,
     ) -> "BlockingNode[Machine]":
-        """Start a node. The arguments and the errors are those of `Node.start`."""
+        """Start a node. Takes the same arguments and raises the same errors as `Node.start`."""
         return BlockingNode(lambda: Node.start(machine, name, peers, data_dir, **options))
 
     # In the node's thread
@@ -142,13 +144,13 @@ class BlockingNode(Generic[Machine]):
         return task.result()  # type: ignore[no-any-return]
 
     def stop(self, transfer: bool = True) -> None:
-        """Like `Node.stop`."""
+        """Stop the node, and release its port and data directory. See `Node.stop`."""
         with suppress(RequestRefusedError):  # it has stopped; `wait_stopped` refuses a wrong caller again
             self._call(lambda: self._node.stop(transfer))
         self.wait_stopped()
 
     def wait_stopped(self) -> None:
-        """Like `Node.wait_stopped`."""
+        """Block until the node has stopped, and raise the error that stopped it, if any. See `Node.wait_stopped`."""
         self._require_other_thread()
         self._thread.join()
         if self._failure is not None:
@@ -161,7 +163,10 @@ class BlockingNode(Generic[Machine]):
         self.stop(transfer=kind is None)
 
     def read(self, function: Callable[[Machine], T]) -> T:
-        """Like `Node.read`. The function is required, because the machine changes while the caller runs."""
+        """Perform a linearizable read, and return a deep copy of `function(machine)`. See `Node.read`.
+
+        The function is required here, because the state machine keeps changing while the calling thread runs.
+        """
         if not callable(function):
             raise TypeError(f"expected a function of the machine, got {function!r}")
         raised: list[BaseException] = []
@@ -178,31 +183,31 @@ class BlockingNode(Generic[Machine]):
         return result
 
     def status(self) -> NodeStatus:
-        """Like `Node.status`. It does not wait for the node's thread."""
+        """Return the node's status without waiting for the node's thread. See `Node.status`."""
         return self._node.status()
 
     @property
     def leadership(self) -> Leadership:
-        """Like `Node.leadership`."""
+        """This node's view of who leads, which may be stale. See `Node.leadership`."""
         return self._node.leadership
 
     @property
     def term(self) -> int:
-        """Like `Node.term`."""
+        """The latest term that this node has seen."""
         return self._node.term
 
     @property
     def cluster_id(self) -> int:
-        """Like `Node.cluster_id`."""
+        """The cluster's id, an unsigned 64-bit number. See `Node.cluster_id`."""
         return self._node.cluster_id
 
     @property
     def is_learner(self) -> bool:
-        """Like `Node.is_learner`."""
+        """Whether this node is a non-voting member. See `Node.is_learner`."""
         return self._node.is_learner
 
     def members(self) -> tuple[Member, ...]:
-        """Like `Node.members`."""
+        """Return the members known to this node, ordered by id. See `Node.members`."""
         return self._node.members()
 
     propose = blocking(Node.propose)

@@ -1,4 +1,4 @@
-"""The ways in which a server becomes a member at its start: it bootstraps a cluster, joins one, or survives one."""
+"""How a server becomes a member at startup: by bootstrapping a cluster, joining one, or forcing a new cluster."""
 
 import asyncio
 import os
@@ -75,7 +75,7 @@ def configuration_for(
 
 
 def peer_urls(name: str, peers: Mapping[str, str]) -> dict[str, list[Url]]:
-    """Return the URLs in the argument `peers`. Raises ConfigurationError."""
+    """Parse the URLs in the `peers` argument. Raises ConfigurationError."""
     if not (isinstance(peers, Mapping) and all(isinstance(text, str) and text for text in (*peers, *peers.values()))):
         raise ConfigurationError(f"invalid peers {peers!r}: expected URLs by name, such as {{'a': 'http://host:2380'}}")
     if name not in peers:
@@ -89,7 +89,7 @@ def require_type(name: str, value: object, kind: type | UnionType, expected: str
 
 
 def valid(numbers: Numbers, kind: type[Numbers]) -> Numbers:
-    """Return times or limits. Raises ConfigurationError unless a node can work with them."""
+    """Validate and return a `Timing` or a `Limits`. Raises ConfigurationError if a node cannot use the values."""
     require_type(kind.__name__.lower(), numbers, kind, f"{kind.__name__}(...)")
     for name, number in numbers._asdict().items():
         if not (isinstance(number, float | int if isinstance(numbers, Timing) else int) and number > 0):
@@ -108,9 +108,10 @@ def is_disk_machine(machine: Callable[..., Any]) -> bool:
 
 
 def valid_machine(machine: Callable[..., Any]) -> Callable[..., Any]:
-    """Return the class or function that makes the machines. Raises ConfigurationError.
+    """Validate a state machine factory, and return the factory to use. Raises ConfigurationError.
 
-    A wrong machine must not bootstrap or join a cluster. So one is made now, and is the first to be used.
+    A node with an invalid machine must not bootstrap or join a cluster. An in-memory machine is therefore created now,
+    and the returned factory hands out that instance first.
     """
     if not callable(machine):
         raise ConfigurationError(f"invalid machine {machine!r}: expected its class, not an instance")
@@ -126,7 +127,7 @@ def valid_machine(machine: Callable[..., Any]) -> Callable[..., Any]:
 
 @contextmanager
 def opened_machine(machine: Callable[..., Any], directory: DataDir, system: SystemCalls) -> Iterator[NewMachine]:
-    """Open a `DiskMachine` while its data directory is locked. Others need nothing."""
+    """Keep a `DiskMachine` open while its data directory is locked. Other kinds of machine need no setup."""
     if is_disk_machine(machine):
         with closing(MachineThread(machine, directory.machine_directory(), system.threads(1, "machine"))) as thread:
             yield partial(OnDisk, thread)
@@ -137,7 +138,7 @@ def opened_machine(machine: Callable[..., Any], directory: DataDir, system: Syst
 async def identity(
     machine: Callable[..., Any], configuration: NodeConfiguration, directory_class: type[DataDir], system: SystemCalls
 ) -> tuple[Members, bool]:
-    """Return the identity with which a server opens its data directory, and whether that is a new one."""
+    """Return the identity with which a server opens its data directory, and whether the directory is new."""
     members = configuration.members
     if is_new_directory(configuration.data_dir, system):
         return await first_identity(configuration), True
@@ -162,9 +163,9 @@ async def first_identity(configuration: NodeConfiguration) -> Members:
 
 
 async def bootstrap(configuration: NodeConfiguration) -> Members:
-    """Return the identity in the options, unless another server has seen this one before.
+    """Return the identity that the options define, after checking that no peer has seen this server before.
 
-    As in etcd, servers that do not answer are no obstacle: in a new cluster, they may not have started yet.
+    As in etcd, peers that do not respond are ignored, because in a new cluster they may not have started yet.
     """
     own = configuration.members
     question = Handshake(VERSION, own.cluster_id, own.number, NO_SERVER, NO_EPOCHS, initial_member=own.me)
@@ -270,8 +271,9 @@ async def force_new_cluster(
 ) -> Members:
     """Make this server the only member of its cluster; return its new identity. The directory must then be reopened.
 
-    Unlike etcd, it also keeps the entries that it does not know to be committed: the lost leader may have acknowledged
-    them. The result is a snapshot, so that later members never apply a change that has removed this server.
+    Unlike etcd, this also keeps entries that are not known to be committed, because the lost leader may have
+    acknowledged them. The state is saved as a snapshot, so that later members never apply a change that removed this
+    server.
 
     Raises DiskError and StateMachineError. After an error or a crash, the call can be repeated.
     """
@@ -328,7 +330,7 @@ def abandon_interrupted_force(directory: DataDir, own: Members, replica: Replica
 
 
 def has_moved(configuration: NodeConfiguration, system: SystemCalls) -> bool:
-    """Return whether the options give this server other URLs than its data directory has recorded."""
+    """Return whether this server's configured URLs differ from the URLs recorded in its data directory."""
     me = configuration.me
     recorded = recorded_members(configuration.data_dir, system)
     return bool(recorded and me.name in configuration.given_urls and set(recorded.me.peer_urls) != set(me.peer_urls))

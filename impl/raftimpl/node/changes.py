@@ -1,4 +1,4 @@
-"""Membership changes, from the request to the commit. `raftimpl.node.membership` has the decisions."""
+"""Carry out membership changes, from request to commit. `raftimpl.node.membership` decides which are allowed."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
@@ -27,7 +27,7 @@ Decision = TypeVar("Decision", Proposal, JointChange)
 
 
 class MemberChanges:
-    """Requests changes through one node. The coroutines raise RequestFailedError."""
+    """Requests membership changes through one node. The async methods raise RequestFailedError."""
 
     def __init__(self, configuration: NodeConfiguration, driver: Driver, transport: TcpTransport) -> None:
         self._configuration = configuration
@@ -35,7 +35,7 @@ class MemberChanges:
         self._transport = transport
 
     async def commit(self, decide: Callable[[MembershipView], Decision]) -> Decision:
-        """Decide on a change, and commit it; decide again if another change comes first. Return the change."""
+        """Commit and return the change that `decide` produces. If another change commits first, call `decide` again."""
         driver = self._driver
         async with self._in_time():
             while True:
@@ -91,7 +91,7 @@ class MemberChanges:
             await asyncio.sleep(self._driver.timing.heartbeat_interval)
 
     async def measure_read(self, member: int | str) -> float | None:
-        """Return the seconds that a linearizable read takes at a member; None if it fails."""
+        """Return how many seconds a linearizable read takes on a member, or None if the read fails."""
         me = self._configuration.me
         if member in (me.id, me.name):
             return await self._driver.measure_read()
@@ -115,7 +115,7 @@ class MemberChanges:
 
 
 def valid_urls(*urls: str) -> tuple[str, ...]:
-    """Return the peer URLs of a member, each in its one spelling. Raises RequestRefusedError unless they are valid."""
+    """Return a member's peer URLs in canonical form. Raises RequestRefusedError if they are invalid."""
     try:
         valid = tuple(str(parse_url("URL", url)) for url in urls)
     except ConfigurationError as error:

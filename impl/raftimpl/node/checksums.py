@@ -1,7 +1,7 @@
 """Checksums of a replica's results and state, which `raftimpl.node.driver.comparison` compares between nodes.
 
-Equal values must give equal checksums in every process, or the nodes would raise a false alarm. Whatever has no such
-canonical encoding is therefore left out.
+Equal values must produce equal checksums in every process, or the nodes would raise a false alarm. Values without a
+canonical encoding are therefore excluded from the checksum.
 """
 
 import dataclasses
@@ -42,11 +42,11 @@ MAX_DECIMAL_EXPONENT = 1_000
 
 
 class ResultTooLargeError(Exception):
-    """A result exceeds MAX_COMPARED_VALUES or MAX_COMPARED_DEPTH; it may contain itself."""
+    """A result exceeds MAX_COMPARED_VALUES or MAX_COMPARED_DEPTH, possibly because it is cyclic."""
 
 
 class ResultChecksum:
-    """A running CRC-32 of the results since the last comparison point. `select` picks what to compare of each."""
+    """A running CRC-32 of the results since the last comparison point. `select` picks the compared part of a result."""
 
     def __init__(self, select: Callable[[Any], Any] | None) -> None:
         self._select = select
@@ -58,7 +58,7 @@ class ResultChecksum:
         self._remaining_values = 0  # of MAX_COMPARED_VALUES, for the current result
 
     def add(self, result: Any) -> None:
-        """Add a result now, because it may be a part of the state, which the next command changes."""
+        """Add a result to the checksum immediately, because it may refer to state that the next command modifies."""
         try:
             value = self._select(result) if self._select else result
             kind = type(value)
@@ -91,7 +91,7 @@ class ResultChecksum:
         self.batch.clear()
 
     def take(self) -> int | None:
-        """Return the checksum, and begin the next one. Return None if there were no results, or unknown ones."""
+        """Return the checksum and reset it. Return None if there were no results, or if some results were unknown."""
         checksum = self._checksum if self._is_complete else None
         self._checksum = None
         self._is_complete = True
@@ -165,7 +165,7 @@ def compared_fields(kind: type) -> tuple[str, ...] | None:
 
 
 def canonical_scalar(value: object) -> object:
-    """Return one spelling for values that a snapshot may turn into each other, such as 1 and 1.0."""
+    """Return a canonical form for values that a snapshot round trip may interchange, such as 1 and 1.0."""
     match value:
         case int():
             return int(value)

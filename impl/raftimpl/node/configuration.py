@@ -1,4 +1,4 @@
-"""The configuration of a node, and the members with which a cluster begins."""
+"""A node's configuration, and the initial members of a cluster."""
 
 import hashlib
 from collections.abc import Mapping, Sequence
@@ -30,7 +30,7 @@ class Url(NamedTuple):
 
     @property
     def is_loopback(self) -> bool:
-        """Whether only this machine can reach it."""
+        """Whether the URL is reachable only from this host."""
         try:
             return ip_address(self.host).is_loopback
         except ValueError:
@@ -41,14 +41,14 @@ class NodeConfiguration(NamedTuple):
     """The complete and valid configuration of a node.
 
     Attributes:
-        members: Those in the data directory, or else those of a new cluster.
-        joins: Whether it must first ask the other servers for the members.
-        force_new_cluster: Whether it makes itself the only member, after the loss of a majority.
-        keeps_quorum: Whether it refuses membership changes that could cost the quorum.
-        max_learners: Of those that remain learners until they are promoted.
-        client_urls: They are announced to the other servers.
-        given_urls: The peer URLs in the options, by name. The members may have moved there.
-        listen_option: How errors name `listen_urls`.
+        members: The members recorded in the data directory, or else the initial members of a new cluster.
+        joins: Whether the node must first ask the other servers for the member list.
+        force_new_cluster: Whether the node makes itself the only member, after the loss of a majority.
+        keeps_quorum: Whether the node refuses membership changes that could cost the cluster its quorum.
+        max_learners: The maximum number of members that remain learners until they are explicitly promoted.
+        client_urls: The client URLs that the node announces to the other servers.
+        given_urls: The peer URLs from the options, by member name. Members may have moved to these URLs.
+        listen_option: The option name that error messages use for `listen_urls`.
     """
 
     members: Members
@@ -72,7 +72,7 @@ class NodeConfiguration(NamedTuple):
 
 
 def parse_url(option: str, text: str) -> Url:
-    """Return a URL. Raises ConfigurationError, with the name of the option."""
+    """Parse a URL. Raises ConfigurationError, naming the option, if the URL is invalid."""
     try:
         parts = urlsplit(str(text).strip())
         port = parts.port
@@ -91,9 +91,9 @@ def parse_url(option: str, text: str) -> Url:
 
 
 def initial_members(option: str, urls: Mapping[str, Sequence[Url]], name: str, token: str) -> Members:
-    """Return the members of a new cluster, for the one with a name. Its ids derive from the names and the `token`.
+    """Return a new cluster's members, as seen by the server `name`. Ids are derived from the names and `token`.
 
-    They are sorted by name, so that all servers use the same numbers. Raises ConfigurationError, naming the `option`.
+    Members are sorted by name, so that all servers number them alike. Raises ConfigurationError, naming the `option`.
     """
     addresses = [address for each in urls.values() for address in each]
     for address in addresses:
@@ -120,7 +120,7 @@ def urls_by_name(members: Members) -> dict[str, tuple[str, ...]]:
 
 
 def at_new_urls(recorded: Members, given: Members) -> Members:
-    """Return the members of an existing data directory. The options only tell where they are now."""
+    """Return the members recorded in a data directory, with their URLs updated from the options."""
     urls = urls_by_name(given)
     known = (replace(server, peer_urls=urls.get(server.name, server.peer_urls)) for server in recorded.servers)
     return replace(recorded, servers=tuple(known))

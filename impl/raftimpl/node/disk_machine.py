@@ -1,7 +1,8 @@
-"""A state machine that keeps its state in files (thesis 5.2), and so has it after a restart.
+"""State machines that keep their state in files (thesis 5.2), so that it survives a restart.
 
-The node numbers the commands. The machine stores the index of the last one with its effects, and the node skips the
-commands up to there. The log and the snapshots remain the truth: the node restores a machine that is behind them.
+The node numbers the commands. The machine stores the index of its last command together with that command's effects,
+and the node skips all commands up to that index. The log and the snapshots remain the source of truth: if the machine
+is behind, the node brings it up to date from them.
 """
 
 import threading
@@ -20,49 +21,55 @@ T = TypeVar("T")
 METHODS = ("applied_index", "apply", "snapshot", "restore", "close")
 
 MARK = b"on disk:"
-"""A snapshot has this mark, the index of its last command, and then the pieces of the machine."""
+"""A snapshot consists of this marker, the index of its last command, and the pieces that the machine yields."""
 
 INDEX_BYTES = 8
 
 
 class DiskMachine(Protocol):
-    """A state machine in files, such as a database. The node makes it from one argument: the `Path` of its directory.
+    """A state machine that stores its state in files, such as a database.
 
-    All calls, also that of the constructor, come from one thread of its own. They may take long.
+    The node constructs the machine with one argument: the `Path` of the directory for its files. All calls, including
+    the constructor, run in one dedicated thread, so they may block.
 
-    It need not fsync each command. After a crash it may have any earlier state, if its index is that of this state.
+    The machine does not need to fsync each command. After a crash it may recover to any earlier state, as long as
+    `applied_index` matches that state.
     """
 
     def applied_index(self) -> int:
-        """Return the index of the last command in the files; 0 in an empty directory."""
+        """Return the index of the last command that the files reflect, or 0 if the directory is empty."""
 
     def apply(self, command: Any, index: int, /) -> Any:
-        """Like `StateMachine.apply`. Store the index and the effects of the command in one atomic write.
+        """Apply a command like `StateMachine.apply`, and store its effects and `index` in one atomic write.
 
-        Commands have the indexes 1, 2, 3 and so on. They are not those of the log, whose entries are batches.
+        Commands are numbered 1, 2, 3 and so on. These indexes differ from log indexes, because a log entry holds a
+        whole batch of commands.
         """
 
     def snapshot(self) -> Iterator[bytes]:
-        """Yield the state and its index in pieces, of about a megabyte each.
+        """Yield the state, including its applied index, in pieces of about a megabyte.
 
-        Commands are applied between the pieces, but all must be of the state at the first one. No other snapshot
-        and no `restore` begins before the iterator has ended. By the first piece, `applied_index` must return the
-        index of the last command. After an exception, the node logs a warning and tries again later.
+        Commands are applied between pieces, but every piece must reflect the state as it was at the first piece. By the
+        time the first piece is yielded, `applied_index` must return the index of the last command. The node starts no
+        other snapshot and no `restore` until the iterator has finished. If this method raises an exception, the node
+        logs a warning and tries again later.
         """
 
     def restore(self, pieces: Iterator[bytes], /) -> None:
-        """Replace the state by that in a snapshot, atomically. The pieces have any size."""
+        """Atomically replace the state with the contents of a snapshot. The pieces can be of any size."""
 
     def close(self) -> None:
-        """Close the files. This is the last call."""
+        """Close the machine's files. The node calls no other method afterwards."""
 
 
 class MachineThread:
-    """A `DiskMachine` in its thread. Raises ConfigurationError if it is none, and StateMachineError.
+    """Runs a `DiskMachine` in a dedicated thread.
+
+    Raises ConfigurationError if the object is not a disk machine, and StateMachineError if the machine fails.
 
     Attributes:
-        applied: The index of the last command that the machine has.
-        streamed: Done unless a snapshot or a state hash is being read.
+        applied: The index of the last command that the machine has applied.
+        streamed: A future that is pending while a snapshot or a state hash is being read.
     """
 
     def __init__(self, new_machine: Callable[[Path], DiskMachine], directory: Path, thread: Executor) -> None:
@@ -82,7 +89,7 @@ class MachineThread:
             raise
 
     def submit(self, work: Callable[..., T], *arguments: object) -> Future[T]:
-        """Run a function in the thread, after all earlier ones."""
+        """Run a function in the machine's thread, after all previously submitted work."""
         return self._thread.submit(self._run, work, *arguments)
 
     def call(self, work: Callable[..., T], *arguments: object) -> T:
@@ -106,12 +113,12 @@ class MachineThread:
             self._caller.is_inside = False
 
     def begin_hash(self, pieces: Iterator[bytes]) -> None:
-        """Exclude snapshots and restores until `end_stream`, which closes the pieces."""
+        """Block snapshots and restores until `end_stream` is called, which also closes `pieces`."""
         self.streamed = Future()
         self._pieces = pieces
 
     def finish(self) -> Future[None]:
-        """Let a restore or a snapshot end at its next piece. The result is done when the submitted work is."""
+        """Abort any restore or snapshot at its next piece. Return a future that completes after all submitted work."""
         self._is_ending = True
         return self.submit(lambda: None)
 
@@ -183,7 +190,7 @@ class MachineThread:
         return piece
 
     def next_piece(self) -> bytes | None:
-        """Return None at the end of the snapshot."""
+        """Return the next piece of the snapshot, or None at the end."""
         if self._is_ending:
             raise DiskError("the node has stopped")
         piece: object = self._guarded("snapshot", next, self._pieces, None)
@@ -200,11 +207,11 @@ class MachineThread:
 
 
 class OnDisk:
-    """The machine in a `MachineThread` as a `SteppedMachine`. Successive replicas share that machine.
+    """Adapts a `MachineThread` to the `SteppedMachine` interface. Successive replicas share the same disk machine.
 
     Attributes:
-        index: That of the last command that this replica has passed.
-        size_on_disk: The bytes of its last snapshot since the start.
+        index: The index of the last command that this replica has applied or skipped.
+        size_on_disk: The size in bytes of the last snapshot taken since startup.
     """
 
     skips_invalid_commands = False
@@ -218,7 +225,10 @@ class OnDisk:
 
     @property
     def is_ahead(self) -> bool:
-        """Whether the machine has later commands. After a power failure, a node may not know them to be committed."""
+        """Whether the disk machine has applied commands that this replica has not reached yet.
+
+        After a power failure, the node may not know that those commands are committed.
+        """
         return self.thread.applied > self.index
 
     def apply_in_steps(self, command: Any, is_awaited: bool) -> Steps[Any]:
@@ -259,7 +269,7 @@ class OnDisk:
                 self.thread.call(self.thread.end_stream)
 
     def restore_from_pieces(self, pieces: Iterable[bytes]) -> None:
-        """Take the index of a snapshot. The machine gets its state only if it is behind."""
+        """Adopt a snapshot's index, and restore the disk machine only if it is behind that index."""
         start, rest = split(pieces, len(MARK) + INDEX_BYTES)
         if not start.startswith(MARK):
             raise ConfigurationError("the snapshot is of a machine in memory: expected one of a disk machine")

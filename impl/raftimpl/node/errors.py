@@ -1,4 +1,4 @@
-"""The errors that stop a node, and those of single requests."""
+"""Fatal errors, which stop a node, and request errors, which affect a single call."""
 
 import enum
 
@@ -10,18 +10,19 @@ SALVAGE_ADVICE = (
 
 
 class ConfigurationError(RaftError):
-    """Invalid options. The text names the option and the expected value."""
+    """An option is invalid. The message names the option and the expected value."""
 
 
 class DiskError(RaftError):
-    """The disk is unusable, for example full, damaged, or in use. The text says where, and what to do.
+    """The storage is unusable, for example because it is full, damaged, or in use by another process.
 
-    A running node must then stop, because it does not know which of its last writes are durable.
+    The message names the path and says what to do. A running node must stop when its data directory fails, because it
+    cannot know which of its latest writes are durable.
     """
 
 
 class DamageError(DiskError):
-    """A file of the data directory is damaged or missing. `description` says where, without the advice."""
+    """A file in the data directory is damaged or missing. `description` is the message without the recovery advice."""
 
     def __init__(self, description: str, advice: str = "") -> None:
         super().__init__(description, advice)
@@ -33,23 +34,23 @@ class DamageError(DiskError):
 
 
 class RemovedError(RaftError):
-    """This server is no longer a member, so its data directory is of no use."""
+    """This node was removed from the cluster, so its data directory can no longer be used."""
 
 
 class MissingSnapshotError(DiskError):
-    """There is no snapshot with this name: it was never stored, or a newer one has replaced it. The disk is intact."""
+    """The requested snapshot was never stored, or a newer snapshot has replaced it. The disk is intact."""
 
 
 class StateMachineError(RaftError):
-    """The state machine has raised an exception, which is the `__cause__`.
+    """The state machine raised an exception, which is available as `__cause__`.
 
-    The node stops, because the machine may be half changed. The log keeps all commands, and a corrected machine gets
-    them at the next start.
+    The node stops, because the state machine may be partially updated. No command is lost: once you fix the state
+    machine and restart the node, the commands are replayed from the log.
     """
 
 
 class Reason(enum.Enum):
-    """Why a request has failed."""
+    """The reason why a request failed, as stored in `RequestFailedError.reason`."""
 
     # The request has had no effect
     INVALID_COMMAND = "invalid command"
@@ -77,7 +78,7 @@ class Reason(enum.Enum):
 
 
 class RequestFailedError(RaftError):
-    """A request to a node has failed, for a `reason`."""
+    """Base class for failed requests. The `reason` attribute is a `Reason` that identifies the cause."""
 
     def __init__(self, reason: Reason, detail: str = "") -> None:
         super().__init__(reason, detail)
@@ -89,15 +90,20 @@ class RequestFailedError(RaftError):
 
 
 class RequestRefusedError(RequestFailedError):
-    """The request has had no effect, and never will."""
+    """The request was refused. It has not taken effect and never will."""
 
 
 class OutcomeUnknownError(RequestFailedError):
-    """The request may have taken effect, or may still do so, at most once. The node does not send it again.
+    """The request may or may not have taken effect, and it may still take effect later.
 
-    For a command, the next `Node.read` at the same node decides: it has the command, or the command is never applied.
+    The node does not resend the request, so it takes effect at most once. To learn the outcome of a command, call
+    `Node.read` on the same node: if the state that you read does not reflect the command, the command will never be
+    applied.
     """
 
 
 class AlreadyAppliedError(RequestFailedError):
-    """A command with this request id was applied. Its result was too large to keep, or msgspec cannot encode it."""
+    """A command with this request id was already applied, but its result was not stored.
+
+    This happens when the result was too large to store, or when msgspec could not encode it.
+    """

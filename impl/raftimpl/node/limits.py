@@ -4,12 +4,15 @@ from typing import NamedTuple
 
 
 class Timing(NamedTuple):
-    """Times in seconds. Each election timeout is random, between one and two times `election_timeout`.
+    """A node's intervals and timeouts, in seconds.
 
-    `heartbeat_interval` should be several times shorter. `request_timeout` limits how long a client waits; the default
-    is etcd's, 5 seconds and two elections. Long work of the state machine runs for `work_slice`, and then leaves
-    `work_pause` to all others: a request needs several rounds of the event loop. While a batch of commands is not
-    applied yet, the next one collects commands for `batch_interval`.
+    Attributes:
+        heartbeat_interval: The time between heartbeats. It should be several times shorter than `election_timeout`.
+        election_timeout: The minimum election timeout. Each timeout is random, between one and two times this value.
+        request_timeout: How long a client waits for a request. The default is etcd's: 5 seconds plus two elections.
+        work_slice: How long the state machine may work on a long task before it yields to the event loop.
+        work_pause: The pause between work slices. It lets other requests finish, which takes several loop iterations.
+        batch_interval: How long a new batch collects commands while an earlier batch is still waiting to be applied.
     """
 
     heartbeat_interval: float = 0.1
@@ -21,21 +24,25 @@ class Timing(NamedTuple):
 
 
 class Limits(NamedTuple):
-    """Limits on the queues and batches of a node.
+    """Size limits for a node's batches, queues and log.
 
-    - `batch_requests`, `batch_bytes`: requests in one log entry
-    - `proposed_batches`: such entries of this node that are not applied yet
-    - `append_entries`: entries in one AppendEntries message; twice as many may be in flight to a follower
-    - `waiting_requests`, `waiting_bytes`: waiting writes; `waiting_requests` also limits the waiting reads, separately
-    - `inputs`: inputs to handle before an fsync
-    - `input_bytes`: waiting messages of other servers
-    - `unapplied_rounds`, `unapplied_bytes`: how far the state machine may fall behind the committed entries before
-      the node accepts no new ones. A round contains the entries that were committed together
-    - `snapshot_entries`, `snapshot_bytes`: log entries or bytes between snapshots
-    - `catch_up_entries`, `catch_up_bytes`: older entries to keep, so that slow followers do not need a whole snapshot
-    - `retained_entries`, `retained_bytes`: by how much a leader's log may exceed its usual size while a connected
-      follower still needs the entries, as after a snapshot. The limit in bytes is at least the size of the state
-    - `request_ids`: how many of the latest request ids the cluster remembers; give all nodes the same number
+    - `batch_requests`, `batch_bytes`: the maximum size of a batch, which is the group of requests in one log entry
+    - `proposed_batches`: how many of this node's batches may be proposed but not yet applied
+    - `append_entries`: the maximum number of entries in one AppendEntries message; twice as many may be in flight to a
+      follower
+    - `waiting_requests`, `waiting_bytes`: the maximum number and total size of pending writes; `waiting_requests` also
+      limits pending reads, which are counted separately
+    - `inputs`: the maximum number of inputs, such as messages and timeouts, that the node handles before an fsync
+    - `input_bytes`: the maximum total size of queued messages from other servers
+    - `unapplied_rounds`, `unapplied_bytes`: how far the state machine may fall behind the commit index before the node
+      stops accepting new entries. A round is a group of entries that were committed together
+    - `snapshot_entries`, `snapshot_bytes`: how much the log grows between snapshots
+    - `catch_up_entries`, `catch_up_bytes`: how much of the log to keep after taking a snapshot, so that slow followers
+      can catch up without a snapshot transfer
+    - `retained_entries`, `retained_bytes`: how far a leader's log may exceed its usual size while a connected follower
+      still needs the entries, for example after receiving a snapshot. The effective byte limit is at least the size of
+      the state
+    - `request_ids`: how many recent request ids the cluster remembers; use the same value on all nodes
     """
 
     batch_requests: int = 512

@@ -18,7 +18,7 @@ from raftimpl.steps import Steps
 T = TypeVar("T")
 
 MAX_COMMAND_BYTES = 12 << 20
-"""With the rest of its batch, such a command fits into one message."""
+"""The maximum encoded size of a command, chosen so that the command and the rest of its batch fit in one message."""
 
 SPARE_NESTING = b"\x91" * 400
 """The beginning of 400 nested arrays. How deep a decoder can go depends on its caller's stack, and no node may fail on
@@ -29,17 +29,19 @@ MAX_PLAINLY_FLAT_BYTES = 64
 
 
 class StateMachine(Protocol):
-    """The state that every node has a copy of. A new instance has the initial state.
+    """The interface for your replicated state. Each node holds a copy, and a new instance is in the initial state.
 
-    All calls come from the node's event loop. For a state that does not fit into memory, see `DiskMachine`.
+    The node calls every method from its event loop. If the state does not fit in memory, use a `DiskMachine`.
 
-    The nodes compare their results at run time. Any kind of machine can refine that with three optional members:
+    Nodes compare their command results at run time to detect divergence. Any kind of state machine can customize this
+    comparison with three optional members:
 
     - `state_hash()` returns bytes, a string or an int that is equal for equal states, in any process. For a large
-      state it can yield pieces instead. Commands are then applied between the pieces, but must not show in them.
+      state, the method can yield pieces instead. Commands are then applied between pieces, but must not affect the
+      pieces that follow.
     - `compared_result(result)` returns the part of a result that must be equal on all nodes.
-    - `comparison_version` is a string or a number. Nodes with different values do not compare themselves, so change it
-      in an upgrade that changes results or the state hash.
+    - `comparison_version` is a string or a number. Nodes with different versions are not compared with each other, so
+      change the version whenever an upgrade changes results or the state hash.
 
     Examples:
         >>> class Counter:
@@ -56,59 +58,70 @@ class StateMachine(Protocol):
     def apply(self, command: Any, /) -> Any:
         """Execute a committed command, and return the result for its client.
 
-        The annotation of `command` is the type of all commands: anything that msgspec can decode, such as a dataclass
-        or a union of tagged Structs. The new state and the result must depend on the state and the command alone: not
-        on clocks, random numbers, files, or the order of a set. An exception stops the node; to refuse a command,
-        return a value that says so. The client gets a deep copy of the result. The annotation of the result says how
-        to decode it for a retry with a request id.
+        The type annotation of `command` defines the command type. It can be anything that msgspec can decode, such as a
+        dataclass or a union of tagged Structs.
+
+        This method must be deterministic: the new state and the result may depend only on the current state and the
+        command, not on clocks, random numbers, files, or set iteration order. An exception stops the node, so to reject
+        a command, return an error value instead.
+
+        The client receives a deep copy of the result. When a client retries with a request id, the node uses the return
+        annotation to decode the stored result.
         """
 
     def snapshot(self) -> bytes:
-        """Return the whole state. Equal states need not have equal bytes."""
+        """Serialize the whole state. Equal states do not have to produce identical bytes."""
 
     def restore(self, snapshot: bytes, /) -> None:
-        """Take the state in a result of `snapshot`. It is called on a new instance."""
+        """Load the state from bytes that `snapshot` returned. The node calls this method on a new instance."""
 
 
 @runtime_checkable
 class SteppedMachine(Protocol):
-    """A state machine for large commands and states, such as etcd's store: no call holds up the event loop for long.
+    """A state machine that works in small steps, so that large commands and states do not block the event loop.
 
-    An optional attribute `result_type` says how to decode results for retries with a request id. Results may depend
-    on `is_awaited`, so the nodes compare them only if the machine defines `compared_result` (see `StateMachine`).
+    The etcd store is an example. The optional attribute `result_type` is used to decode a stored result when a client
+    retries with a request id. Because results may depend on the `is_awaited` argument of `apply_in_steps`, nodes
+    compare results only if the machine defines `compared_result` (see `StateMachine`).
     """
 
     command_type: Any
 
     skips_invalid_commands: bool
-    """Whether to skip a committed batch with a command of another type, or else to stop. Skipping is safe only if all
-    versions of the machine know the same commands."""
+    """Whether to skip a committed batch that contains a command of the wrong type, instead of stopping the node.
+
+    Skipping is safe only if all versions of the state machine accept the same commands.
+    """
 
     @property
     def size(self) -> int:
-        """The approximate bytes of a snapshot. A larger state gets fewer snapshots."""
+        """The approximate size of a snapshot, in bytes. The node takes snapshots less often as the state grows."""
 
     def apply_in_steps(self, command: Any, is_awaited: bool) -> Steps[Any]:
-        """Like `StateMachine.apply`. Readers between the steps must see the state before the command.
+        """Apply a command like `StateMachine.apply`, but as a generator that yields between steps.
 
-        Unless the result `is_awaited`, no client gets it.
+        Reads that run between steps must see the state from before the command. If `is_awaited` is false, no client
+        will receive the result.
         """
 
     def tidy_in_steps(self) -> Steps[None] | None:
-        """Return work that changes no result, such as freeing memory, or None. Commands run between its steps."""
+        """Return a generator that does housekeeping, such as freeing memory, or None if there is nothing to do.
+
+        Commands are applied between the generator's steps, and the housekeeping must not affect their results.
+        """
 
     def snapshot_in_pieces(self) -> Iterator[bytes]:
-        """Return the current state. Another thread reads the pieces, while the machine changes."""
+        """Return the current state as an iterator, which another thread consumes while the machine keeps changing."""
 
     def restore_from_pieces(self, pieces: Iterable[bytes]) -> None:
-        """Like `StateMachine.restore`, but the instance is made and restored in another thread.
+        """Load a snapshot like `StateMachine.restore`. The instance is created and restored in another thread.
 
-        The pieces have any size. Raises MalformedInputError for an invalid snapshot.
+        The pieces can be of any size. Raises MalformedInputError if the snapshot is invalid.
         """
 
 
 class InOneStep:
-    """A `StateMachine` as a `SteppedMachine`. Raises ConfigurationError if it is none."""
+    """Adapts a `StateMachine` to the `SteppedMachine` interface. Raises ConfigurationError for an invalid machine."""
 
     skips_invalid_commands = False
 
@@ -146,7 +159,7 @@ class InOneStep:
 
 
 class UnknownMachine:
-    """A `SteppedMachine` that ignores all commands. Its replica still has the members and the numbers of batches."""
+    """A `SteppedMachine` that ignores all commands. Its replica still tracks members and batch numbers."""
 
     command_type: Any = msgspec.Raw
     skips_invalid_commands = True
@@ -166,7 +179,7 @@ class UnknownMachine:
 
 
 def copied(result: T) -> T:
-    """Return a result for a client. It may be a part of the state, which changes."""
+    """Copy a result for a client, if possible, because the result may refer to state that later commands modify."""
     try:
         return deepcopy(result)
     except Exception:  # only this node would stop
@@ -174,7 +187,10 @@ def copied(result: T) -> T:
 
 
 def result_of_read(function: Callable[[Any], T], machine: object) -> T:
-    """Return a deep copy of what a function reads. Raises TypeError if there is none, and what the function raises."""
+    """Return a deep copy of `function(machine)`. Raises TypeError if the result cannot be copied.
+
+    Exceptions from the function propagate to the caller.
+    """
     try:
         result = function(machine)
     except StopIteration as error:  # a future cannot carry it
@@ -186,7 +202,7 @@ def result_of_read(function: Callable[[Any], T], machine: object) -> T:
 
 
 def takes(function: Callable[..., object], arguments: int) -> bool:
-    """Return whether a function can be called with a number of arguments."""
+    """Return whether a function can be called with the given number of positional arguments."""
     try:
         inspect.signature(function).bind(*range(arguments))
     except TypeError:
@@ -241,7 +257,7 @@ def result_type_of(machine: object) -> Any:
 
 
 class CommandEncoder:
-    """Encodes the commands of a type, and refuses those that the state machine would not get as they are."""
+    """Encodes commands of a given type, and refuses any command that would not reach the state machine unchanged."""
 
     def __init__(self, command_type: Any) -> None:
         self._decode = msgspec.msgpack.Decoder(command_type).decode
@@ -249,7 +265,10 @@ class CommandEncoder:
         self._type = schema_of(command_type)
 
     def encode(self, command: object) -> msgspec.Raw:
-        """Raises RequestRefusedError, also if the `__post_init__` of a command raises TypeError or ValueError."""
+        """Encode a command. Raises RequestRefusedError if the command is invalid.
+
+        That includes a command whose `__post_init__` raises TypeError or ValueError.
+        """
         try:
             encoded = ENCODER.encode(command)
             decoded = self._decode(encoded)

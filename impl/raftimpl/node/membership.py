@@ -1,11 +1,11 @@
-"""The decisions of a server about members, as pure functions: their roles, and the changes that may be proposed.
+"""Membership rules, as pure functions: which role each member has, and which changes may be proposed.
 
-The core's configuration is the only record of roles. Names, ids and URLs are in the replica, and change in the
-same log entries. A `MembershipView` joins the two.
+Roles are recorded only in the core's configuration. Names, ids and URLs are stored in the replica, and are updated by
+the same log entries as the roles. A `MembershipView` combines both sources.
 
-Every change is a compare-and-swap: it names the membership view on which it was decided, and the leader appends it only
-if that is still the latest one (`is_current`). So concurrent operators cannot combine two changes that are only safe
-alone, and a delayed request cannot undo a later one.
+Every change is a compare-and-swap: it names the membership view that it is based on, and the leader appends it only if
+that view is still current (`is_current`). As a result, concurrent operators cannot combine two changes that are only
+safe separately, and a delayed request cannot undo a later request.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -26,11 +26,12 @@ MAX_READ_ELECTION_TIMEOUTS = 2
 
 
 class MembershipView(NamedTuple):
-    """The members, as the server `me` knows them. Its knowledge may be old.
+    """The cluster's membership as the server `me` knows it, which may be stale.
 
-    - `configuration`: the last one that it has applied, so a committed one
-    - `members`: their data by number. A new server that has not applied its own addition has the list of its admission
-    - `pending`: the members in later entries of its log. These changes may never be committed
+    - `configuration`: the last configuration that the server has applied, which is therefore committed
+    - `members`: the member records, by number. Until a new server has applied its own addition, it uses the list that
+      it received when it joined
+    - `pending`: the members in later log entries. These changes may never be committed
     """
 
     me: int
@@ -51,7 +52,7 @@ class MembershipView(NamedTuple):
         return tuple(replace(member, is_learner=member.number not in voters) for member in members)
 
     def find(self, member: int | str) -> Member:
-        """Return the member with an id or a name. Raises RequestRefusedError unless there is exactly one."""
+        """Return the member with the given id or name. Raises RequestRefusedError unless exactly one member matches."""
         found = [each for each in self.members.values() if member in (each.id, each.name)]
         if member and len(found) == 1:
             return found[0]
@@ -59,7 +60,7 @@ class MembershipView(NamedTuple):
         raise RequestRefusedError(Reason.UNKNOWN_MEMBER, f"{member!r}{hint}")
 
     def contacts(self) -> dict[int, Member]:
-        """Return the servers that Raft may need, with all URLs at which they may be, the committed ones first.
+        """Return the servers that Raft may need to reach, each with all its possible URLs, committed URLs first.
 
         Pending changes only add to these: a server whose removal is not committed may be the next leader.
         """
@@ -75,7 +76,7 @@ def membership_view_of(
 ) -> MembershipView:
     """Return the membership view of a server whose data directory was created with the members `first`.
 
-    `configuration` is that after the last entry that `replica` has applied.
+    `configuration` is the configuration as of the last entry that `replica` has applied.
     """
     pending = []
     for index in log.changes:
@@ -94,7 +95,7 @@ def membership_view_of(
 
 
 class Proposal(NamedTuple):
-    """A change: the data of a member afterwards, and its new role. The core keeps a voter that is made a learner."""
+    """A proposed change: a member's new record and role. The core ignores a request to make a voter a learner."""
 
     member: Member
     to: Membership
@@ -105,8 +106,8 @@ def addition(
 ) -> Proposal:
     """Add a member under a number that was never used.
 
-    It is a learner at first, so that a slow or misconfigured server does not count for quorums (thesis 4.2.1). Unless
-    it `remains_learner`, it requests its own promotion.
+    The member starts as a learner, so that a slow or misconfigured server does not count toward quorums (thesis 4.2.1).
+    Unless `remains_learner` is set, the member later requests its own promotion.
     """
     require_unused(view, peer_urls, id)
     if remains_learner and sum(member.is_learner for member in view.members.values()) >= max_learners:
@@ -133,16 +134,16 @@ def naming(view: MembershipView, id: int, name: str) -> Proposal:
 
 
 def move(view: MembershipView, id: int, peer_urls: tuple[str, ...]) -> Proposal:
-    """Publish the URLs at which a member runs now. Another member may have left them, and not have said so yet."""
+    """Publish a member's current URLs. They may still be listed for another member that has moved away from them."""
     return Proposal(replace(view.find(id), peer_urls=peer_urls), Membership.LEARNER)
 
 
 def promotion(view: MembershipView, id: int | str, read_s: float | None, election_timeout_s: float) -> Proposal:
     """Make a learner a voter if it has caught up.
 
-    `read_s` is the time that it has just needed for a linearizable read; None if that failed. Such a read is the last
-    round of thesis 4.2.1: it ends when the learner has all entries that were committed at its start. Unlike a match
-    index, it also shows that the learner is alive, and any server can ask for it.
+    `read_s` is how long a linearizable read just took on the learner, or None if the read failed. That read serves as
+    the last catch-up round of thesis 4.2.1, because it ends when the learner has all entries that were committed at its
+    start. Unlike a match index, it also shows that the learner is alive, and any server can request it.
     """
     member = view.find(id)
     if member.number in view.configuration.voters:
@@ -179,7 +180,7 @@ def require_unused(view: MembershipView, peer_urls: tuple[str, ...], id: int | s
 def require_quorum_after(view: MembershipView, proposal: Proposal | JointChange, connected: Collection[int]) -> None:
     """Refuse a change that could cost the quorum, as etcd's --strict-reconfig-check does.
 
-    `connected` are the numbers of the servers that this one hears, and its own.
+    `connected` contains the numbers of this server and of the servers that it hears from.
     """
     voters = view.configuration.voters
     if isinstance(proposal, JointChange):
@@ -215,8 +216,8 @@ def is_current(change: MemberChange | VotersChange, replica: Replica, log: Log) 
 def lagging_learner_progress(view: MembershipView, before: ServerState, now: ServerState) -> list[int]:
     """Return the number of entries received by each future voter that is more than an election timeout behind.
 
-    `before` and `now` are states of the leader, that time apart. A learner that receives nothing does not count:
-    fewer writes would not help it.
+    `before` and `now` are the leader's states, one election timeout apart. A learner that receives nothing is ignored,
+    because throttling writes would not help it.
     """
     return [
         later - earlier
@@ -229,7 +230,7 @@ def lagging_learner_progress(view: MembershipView, before: ServerState, now: Ser
 def needless_guests(
     raft: Raft, state: ServerState, guests: Collection[int], has_answered: Callable[[int], bool]
 ) -> list[int]:
-    """Return the guests to forget, now that there is a leader: all but those without which there would be none."""
+    """Return the guests to forget now that there is a leader: all except the guests needed to keep a leader."""
     needless = set(guests) - {state.leader_id}
     if state.role is Role.LEADER:
         others = (peer for peer in raft.peers(state) if peer not in needless)

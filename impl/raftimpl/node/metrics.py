@@ -9,7 +9,7 @@ from raftimpl.node.status import NodeStatus
 
 
 class NodeCollector(Collector):
-    """The figures of `status` for prometheus_client: `REGISTRY.register(NodeCollector(node.status))`."""
+    """Exports a node's status to prometheus_client. Usage: `REGISTRY.register(NodeCollector(node.status))`."""
 
     def __init__(self, status: Callable[[], NodeStatus]) -> None:
         self._status = status

@@ -1,4 +1,4 @@
-"""The records of a node in log entries and snapshots, in MessagePack. They are on disk, so they must not change."""
+"""The MessagePack records in a node's log entries and snapshots. They are stored on disk, so they must not change."""
 
 import enum
 from typing import Annotated, Generic, NamedTuple, TypeVar
@@ -15,10 +15,16 @@ class NodeRecord(msgspec.Struct, frozen=True, array_like=True, tag=True):
 
 
 class Member(NodeRecord, frozen=True):
-    """A member of the cluster. `number` is its id in the core; clients know its `id`, an unsigned 64-bit number.
+    """A member of the cluster.
 
-    A member that has never started has no name. `is_learner`: it remains a learner until a client promotes it.
-    That is the request of the operator; the role is in the core's configuration.
+    Attributes:
+        number: The member's server id inside the Raft core.
+        id: The id by which clients refer to the member, an unsigned 64-bit number.
+        name: The member's name, or an empty string if the member has never started.
+        peer_urls: The URLs at which other members reach this member.
+        is_learner: In the result of `Node.members`, whether the member is currently a learner. In stored records,
+            whether the operator asked for it to remain a learner until promoted; the core's configuration holds the
+            actual role.
     """
 
     number: Annotated[int, msgspec.Meta(ge=0)]
@@ -42,7 +48,7 @@ class Batch(NodeRecord, Generic[Command], frozen=True):
 
 
 class BatchWithIds(Batch[Command], Generic[Command], frozen=True, tag="Batch"):
-    """A batch with the request ids of some commands, by their positions. Every `Batch` decodes as one.
+    """A batch that also carries request ids, keyed by command position. Any `Batch` can be decoded as this type.
 
     `window` is the number of request ids to remember. It is in the log, because all replicas must forget the same ones.
     """
@@ -61,7 +67,7 @@ class ClusterId(NodeRecord, frozen=True):
 
 
 class MemberChange(NodeRecord, frozen=True):
-    """The content of a log entry that changes one member: the member after the change.
+    """The content of a log entry that changes one member. `member` is the member's record after the change.
 
     `last_change` is the index of the last change that the sender has applied; `token` makes the request unique.
     """
@@ -79,7 +85,7 @@ class VotersChange(NodeRecord, frozen=True):
 
 
 class Sessions(NodeRecord, frozen=True):
-    """The beginning of a snapshot: the last applied index, and (origin, incarnation, sequence) of the last batches.
+    """A snapshot header: the last applied index, and (origin, incarnation, sequence) of each server's last batch.
 
     `members` are those that have changed since the cluster began, `last_change` is the index of the last change.
     `requests` are the latest request ids with their results.

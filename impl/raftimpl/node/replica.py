@@ -1,8 +1,8 @@
 """One copy of the replicated state: the state machine, the members, and the number of each server's last batch.
 
-A server combines its clients' commands into numbered batches. A batch that occurs twice in the log is recognized by its
-number and skipped the second time (thesis, section 6.3). So is one that a later batch has overtaken. A command
-that a client has sent twice is recognized by its request id, if it has one.
+A server groups its clients' commands into numbered batches. If a batch appears twice in the log, the replica recognizes
+its number and skips the duplicate (thesis, section 6.3). It also skips a batch that a later batch has overtaken. When a
+client sends a command twice, the duplicate is recognized by its request id, if the client gave one.
 """
 
 import reprlib
@@ -88,7 +88,8 @@ class AppliedRequests:
     Results are kept encoded, so a node that got a snapshot gives the same answers.
 
     Attributes:
-        results: By request id, the oldest first. None for a result that is too large, or would not decode as it was.
+        results: The encoded results by request id, oldest first. A result is stored as None if it is too large or would
+            not decode to the same value.
     """
 
     def __init__(self, result_type: Any) -> None:
@@ -106,7 +107,7 @@ class AppliedRequests:
             self.results.popitem(last=False)
 
     def answer_to_retry(self, request_id: str) -> Any:
-        """Return the result of an applied request; an AlreadyAppliedError if it was not kept."""
+        """Return the stored result of an applied request, or an AlreadyAppliedError if the result was not stored."""
         encoded = self.results[request_id]
         if encoded is not None:
             with suppress(Exception):  # another version of the machine may have written it
@@ -115,7 +116,7 @@ class AppliedRequests:
 
 
 class Applied(NamedTuple):
-    """An applied batch, with the result of each command. A repeated batch has none."""
+    """An applied batch, with the result of each command. A duplicate batch has no results."""
 
     origin: int
     incarnation: int
@@ -125,7 +126,10 @@ class Applied(NamedTuple):
 
 
 class Replica:
-    """All servers that have applied the same log have equal replicas. Raises ConfigurationError for a wrong machine."""
+    """One server's copy of the replicated state. Servers that have applied the same log have equal replicas.
+
+    Raises ConfigurationError for an invalid state machine.
+    """
 
     def __init__(self, new_machine: NewMachine) -> None:
         made = new_machine()
@@ -192,8 +196,8 @@ class Replica:
     ) -> Steps[Applied | None]:
         """Apply the log entry at an index, which must be the next; `content` is None for a no-op.
 
-        `configuration` is that of an entry that changes it. Between the steps, the machine may be read, but
-        `to_snapshot` must not be called. Unless the entry `is_awaited`, no client of this server needs the results.
+        `configuration` is the new configuration, if the entry changes it. Between steps, the machine may be read, but
+        `to_snapshot` must not be called. If `is_awaited` is false, no client of this server needs the results.
 
         Returns None for all entries but batches, and for an invalid batch, which all servers skip. Raises
         StateMachineError. Raises InvariantViolationError for any other index: applying an entry twice, or skipping one,
@@ -311,7 +315,7 @@ class Replica:
         self.last_change = index
 
     def to_snapshot(self) -> Generator[bytes, None, None]:
-        """Return the encoded state, in pieces, if it `may_snapshot`. The replica may change before they are read."""
+        """Return the encoded state in pieces, which stay valid if the replica changes. Requires `may_snapshot`."""
         sessions = tuple((origin, *number) for origin, number in self.sessions.items())
         members = tuple(self.members.values())
         requests = tuple(self.requests.results.items())

@@ -1,7 +1,8 @@
-"""Copy the usable data of a damaged data directory into a new one, which can only begin a new cluster.
+"""Copy whatever is usable from a damaged data directory into a new directory, for starting a new cluster.
 
-The copy may lack votes and entries that other servers rely on. So it has the file `salvaged`, and a server refuses to
-start with it, except to force a new cluster. The state machine is not needed: commands and snapshots stay bytes.
+Because the copy may lack votes and entries that other servers rely on, it is marked with the file `salvaged`, and a
+server refuses to start from it except to force a new cluster. Salvaging does not need the state machine, because
+commands and snapshots are copied as raw bytes.
 """
 
 from contextlib import closing
@@ -27,7 +28,7 @@ MACHINE_ADVICE = "machine/ is not salvaged, but may contain later commands: keep
 def salvaged_replica(found: Inspection, new_machine: NewMachine) -> Replica:
     """Return the state after all entries that can be saved.
 
-    Raises MalformedInputError if the snapshot is not one of this machine, StateMachineError, and DiskError.
+    Raises StateMachineError, DiskError, or MalformedInputError if the snapshot belongs to a different state machine.
     """
     name = found.log.snapshot.content
     replica = Replica(new_machine)
@@ -39,9 +40,9 @@ def salvaged_replica(found: Inspection, new_machine: NewMachine) -> Replica:
 
 
 def salvage(found: Inspection, target: Path, name: str | None = None, system: SystemCalls = SYSTEM_CALLS) -> Member:
-    """Create a data directory with the log that an inspection has found; return its server.
+    """Create a data directory from the log that an inspection recovered, and return the member that owns it.
 
-    `name` is that of the server; it is needed only if the file `identity` is lost. Raises ConfigurationError for an
+    `name` is the server's name, which is needed only if the `identity` file is lost. Raises ConfigurationError for an
     invalid `name` or `target`. Raises DiskError if nothing can be saved, or if the target contains data.
     """
     if target.resolve().is_relative_to(found.path.resolve()):
@@ -81,7 +82,10 @@ def salvage(found: Inspection, target: Path, name: str | None = None, system: Sy
 
 
 def with_configuration(found: Inspection, replica: Replica) -> Log:
-    """Return a snapshot whose record is lost, with all servers that it knows. The new cluster will remove them."""
+    """Rebuild the configuration of a snapshot whose log record is lost, from all servers that the snapshot knows.
+
+    The new cluster will remove those servers.
+    """
     if not replica.last_change:
         return found.log
     initial = range(found.members.initial_size if found.members else 1)
@@ -90,7 +94,7 @@ def with_configuration(found: Inspection, replica: Replica) -> Log:
 
 
 def new_identity(path: Path, log: Log, replica: Replica, name: str | None, system: SystemCalls) -> data_dir.Members:
-    """Return an identity in place of a lost one: an unused number, and new ids, which all old servers refuse."""
+    """Return a replacement for a lost identity, with an unused number and new ids that all old servers refuse."""
     if not name:
         raise ConfigurationError(f"{path / data_dir.IDENTITY} is lost: expected the name of the server (--name)")
     last = log.configuration_at(log.last_index)

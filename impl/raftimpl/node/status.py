@@ -1,4 +1,4 @@
-"""A node's health, and its figures for health checks, logs and metrics."""
+"""A node's status and readiness, for health checks, logs and metrics."""
 
 import asyncio
 import math
@@ -12,18 +12,21 @@ from raftimpl.node.driver.work_queue import running_clock
 from raftimpl.node.errors import RequestFailedError
 
 READY_ELECTION_TIMEOUTS = 4
-"""How long a successful request vouches for a node. Its probes are one timeout apart, so each may take three."""
+"""How long a node counts as ready after a successful request, in election timeouts.
+
+Probes are one timeout apart, so each probe may take up to three timeouts.
+"""
 
 
 class PeerStatus(NamedTuple):
-    """Another member, as a node sees it.
+    """The status of another member, as seen from this node.
 
     Attributes:
-        id: That of the `Member`.
-        name: Empty if it has never started.
-        is_reachable: Whether it is connected to this node. For a leader, it must also have answered within an
-            election timeout; so only the leader notices a process that hangs.
-        lag: The entries of the log that it has not acknowledged. Only the leader knows that; otherwise it is None.
+        id: The peer's `Member.id`.
+        name: The peer's name, or an empty string if the peer has never started.
+        is_reachable: Whether the peer is connected to this node. A leader also requires a response within the last
+            election timeout, so only the leader notices a peer whose process hangs.
+        lag: The number of log entries that the peer has not acknowledged, or None if this node is not the leader.
         differs: Whether the member's copy of the state is known to differ from this node's, or from the majority's.
     """
 
@@ -35,22 +38,23 @@ class PeerStatus(NamedTuple):
 
 
 class NodeStatus(NamedTuple):
-    """A node at one moment. The indexes are those of its log, in which an entry is a batch of commands.
+    """A node's status at one point in time. Indexes count log entries, each of which can hold a batch of commands.
 
     Attributes:
         role: "leader", "follower", "pre-candidate", "candidate" or "stopped".
-        last_index: The last entry that it has.
-        commit_index: The last entry that it knows to be committed.
-        applied_index: The last entry that its state machine has.
-        pending_commands: Its commands that wait for their result.
-        leader_changes: The new leaders since its start.
-        term: The latest term that it knows.
+        last_index: The index of the last entry in the node's log.
+        commit_index: The index of the last entry that the node knows to be committed.
+        applied_index: The index of the last entry applied to the state machine.
+        pending_commands: The number of commands proposed on this node that are waiting for a result.
+        leader_changes: The number of new leaders that the node has seen since it started.
+        term: The latest term that the node has seen.
         is_ready: Whether the node can serve: it has a live leader, and has recently completed a request.
         peers: The other members, ordered by id.
-        error: The error that has stopped the node; or why its copy of the state is wrong or in doubt; otherwise None.
-        is_diverged: Whether a majority has another copy of the state. The node then refuses requests.
-        warning: What else needs attention, if anything: failing snapshots or state hashes, or a backlog that holds up
-            new entries.
+        error: The error that stopped the node, or the reason why its copy of the state is wrong or in doubt. None if
+            there is no such problem.
+        is_diverged: Whether this node's state differs from the majority's. A diverged node refuses requests.
+        warning: A non-fatal problem that needs attention: failing snapshots, failing state hashes, or a backlog that
+            blocks new entries. None if there is no such problem.
     """
 
     role: str
@@ -73,15 +77,15 @@ class NodeStatus(NamedTuple):
 
     @property
     def has_leader(self) -> bool:
-        """Another name for `is_ready`: a leader through which no request succeeds does not count."""
+        """An alias for `is_ready`, because a leader only counts if requests through it succeed."""
         return self.is_ready
 
 
 class Readiness:
-    """Tells whether a node can serve by trying it, as etcd's /readyz does.
+    """Checks whether a node can serve requests by performing a read, as etcd's /readyz does.
 
     A linearizable read needs a quorum, both directions of the link to the leader, all committed entries, the event loop
-    and the state machine. So one test covers a fault in any of them.
+    and the state machine, so a single probe detects a fault in any of them.
     """
 
     def __init__(self, driver: Driver) -> None:
