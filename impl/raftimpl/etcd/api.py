@@ -1,4 +1,4 @@
-"""The API server: all services on the client addresses of one server, the probes, /version and /metrics."""
+"""The API server, which serves all services, the health probes, /version and /metrics on the client addresses."""
 
 import asyncio
 import json
@@ -119,7 +119,7 @@ class ApiServer:
         await monitors.listen([address], self._tls.context() if with_tls and self._tls else None)
 
     async def start(self) -> None:
-        """Listen. Raises OSError if an address is not available or a certificate cannot be read."""
+        """Start listening. Raises OSError if an address is not available or a certificate cannot be read."""
         context = self._tls.context() if self._tls else None
         try:
             await self._connections.listen(self._listen, context)

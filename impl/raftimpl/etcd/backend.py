@@ -1,4 +1,4 @@
-"""The interface between the API and the server: a node, or only a store in tests."""
+"""The interface between the API and its backend, which is a Raft node or, in tests, a standalone store."""
 
 import asyncio
 from collections.abc import Sequence
@@ -26,9 +26,9 @@ class Measurements(NamedTuple):
 
 
 class Backend(Protocol):
-    """A server of the cluster. Only the coroutines wait for other servers or the disk.
+    """The server behind the API. Only the async methods wait for other servers or the disk.
 
-    They raise RequestError if the request is invalid, if there is no leader, and on timeout.
+    The async methods raise RequestError if the request is invalid, if there is no leader, or on timeout.
     """
 
     member_id: int
@@ -38,7 +38,7 @@ class Backend(Protocol):
 
     @property
     def cluster_id(self) -> int:
-        """It changes once, when a new cluster gets its first leader."""
+        """The cluster's id, which changes once: when a new cluster elects its first leader."""
 
     @property
     def store(self) -> Store:
@@ -54,7 +54,7 @@ class Backend(Protocol):
 
     @property
     def is_learner(self) -> bool:
-        """Whether the server does not vote: a new one before it has caught up, too."""
+        """Whether this server is a non-voting member, which includes a new server that is still catching up."""
 
     async def write(self, request: Write) -> Response:
         """Replicate a write; return its response once this server has applied it."""
@@ -69,7 +69,7 @@ class Backend(Protocol):
         """Wait until the store's revision is greater than `revision`."""
 
     async def remaining_ttl(self, lease: int) -> float:
-        """Return the remaining seconds of a lease, which only the leader knows."""
+        """Return the seconds left on a lease, which only the leader knows."""
 
     def measurements(self) -> Measurements:
         """Return the state of the log, and the counters since the start of the server."""
@@ -78,7 +78,7 @@ class Backend(Protocol):
         """Return all members of the cluster, ordered by id, with their committed roles."""
 
     def client_urls(self, member: Member) -> Sequence[str]:
-        """Return a member's URLs for clients, if it has announced them."""
+        """Return a member's client URLs, if it has announced them."""
 
     async def add_member(self, peer_urls: tuple[str, ...], is_learner: bool) -> Member:
         """Add a learner that has not started yet. Without `is_learner`, it becomes a voter when it has caught up."""
@@ -87,7 +87,7 @@ class Backend(Protocol):
         """Remove a member. Its id is never used again."""
 
     async def update_member(self, member: int, peer_urls: tuple[str, ...]) -> None:
-        """Change a member's URLs for other servers."""
+        """Change a member's peer URLs."""
 
     async def promote_member(self, member: int) -> None:
         """Make a learner a voter."""

@@ -1,4 +1,4 @@
-"""Conversion between protobuf messages and the requests and responses of the store."""
+"""Conversion between protobuf messages and the store's requests and responses."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, islice
@@ -50,7 +50,7 @@ def delete_range_request(message: rpc.DeleteRangeRequest) -> store.DeleteRange:
 
 
 def txn_request(message: rpc.TxnRequest, max_operations: int, level: int = 1) -> store.Txn:
-    """Return the transaction at a nesting level.
+    """Convert a transaction that is nested `level` levels deep.
 
     Raises RequestError for an invalid operation, more than `max_operations` operations in a list, and too many levels.
     These limits are checked first, as converting a message with a million operations would take long.
@@ -88,7 +88,7 @@ def all_operations(message: rpc.TxnRequest) -> Iterator[rpc.RequestOp]:
 
 
 def operation(message: rpc.RequestOp, max_operations: int, level: int) -> store.Operation:
-    """Return an operation of a transaction. If it is missing, the error has the same misleading text as in etcd."""
+    """Convert one operation of a transaction. An empty operation fails with the same misleading message as in etcd."""
     name = message.WhichOneof("request")
     if name is None:
         raise errors.key_not_found()
@@ -102,7 +102,7 @@ def operation(message: rpc.RequestOp, max_operations: int, level: int) -> store.
 
 
 def compare(message: rpc.Compare) -> store.Compare:
-    """Return the condition. Its target selects the field of the operand; unset means 0 or empty."""
+    """Convert a comparison. Its target selects which field holds the operand; an unset field means 0 or empty."""
     try:
         result = store.CompareResult(message.result)
         target = store.CompareTarget(message.target)

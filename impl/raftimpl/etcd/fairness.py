@@ -1,8 +1,8 @@
-"""Fairness between clients: large work in slices, and no more responses for clients that do not read them.
+"""Fairness between clients: large requests run in slices, and responses pause for clients that do not read them.
 
-The server has one event loop. A request that would block it for long does a slice of its work, then waits for its next
-turn. Each round of the loop executes one slice, for any number of large requests. After a step that cannot be divided
-and takes much longer than a slice, all large work pauses for several times as long.
+The server has a single event loop. A request that would block the loop does one slice of its work and then waits for
+its next turn. Each loop iteration runs one slice, no matter how many large requests are waiting. If an indivisible step
+takes much longer than a slice, all large requests pause for several times the duration of that step.
 """
 
 import asyncio
@@ -41,7 +41,7 @@ async def turn() -> None:
 
 
 class Pace:
-    """Ends a slice after SLICE_S. Small work is not divided."""
+    """Splits work into slices of SLICE_S seconds. Shorter work runs without interruption."""
 
     def __init__(self, is_small: bool = False) -> None:
         self._now = asyncio.get_running_loop().time  # so a simulation does not depend on the real clock

@@ -1,6 +1,6 @@
-"""Metrics of a server for Prometheus, with etcd's names where the meaning is the same.
+"""The server's Prometheus metrics, which use etcd's names where the meaning is the same.
 
-A statistic of the Raft node reaches Prometheus through four files, and a new one needs a line in each:
+A Raft statistic passes through four files on its way to Prometheus. To add a statistic, add a line to each file:
 
 1. `node/driver/driver.py` counts it, and `Node.status` returns it.
 2. `server/backend.py` copies it, in `measurements`.

@@ -1,4 +1,4 @@
-"""Probes of a server's health: the pages /health, /livez and /readyz, and the service grpc.health.v1.Health."""
+"""Health probes: the /health, /livez and /readyz endpoints, and the grpc.health.v1.Health service."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -59,7 +59,7 @@ async def unhealthy_reason(backend: Backend, ignores_alarm: bool, is_serializabl
 
 
 async def failure_of(backend: Backend, check: str) -> str | None:
-    """Return why a check fails. A server that answers at all passes `serializable_read`."""
+    """Return why a check fails, or None if it passes. Any server that responds passes `serializable_read`."""
     if check == "data_corruption" and backend.diverged.is_set():
         return "alarm activated: CORRUPT"
     if check == "linearizable_read":

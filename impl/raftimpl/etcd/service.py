@@ -1,4 +1,4 @@
-"""The methods of the API, independent of the protocol: gRPC, or JSON over HTTP."""
+"""API methods, independent of whether they are called through gRPC or through JSON over HTTP."""
 
 import asyncio
 import enum
@@ -41,7 +41,7 @@ DEFAULTS = ApiOptions()
 
 
 class CallKind(enum.Enum):
-    """The kind of a method, by its name in metrics."""
+    """Whether a method is unary or streaming. The values are the names used in metrics."""
 
     UNARY = "unary"
     SERVER_STREAM = "server_stream"
@@ -68,7 +68,7 @@ class ApiMethod:
     max_message_bytes: int = DEFAULTS.max_message_bytes
 
     def count(self, code: int) -> None:
-        """Count a call of the gateway as started and ended."""
+        """Count a gateway call as both started and ended."""
         self.started += 1
         self.ended[code] += 1
 
@@ -82,8 +82,8 @@ class ApiMethod:
 def methods_of(service: object, messages: ModuleType = rpc) -> list[ApiMethod]:
     """Return the methods of a service in a .proto file.
 
-    The service's class has a handler for each, with the name in snake case and without the prefix Lease. Looking them
-    up by name makes a missing handler an error at the start of the server.
+    The service's class must define a handler for each method, named in snake case and without the Lease prefix. Because
+    handlers are looked up by name here, a missing handler causes an error at startup.
     """
     described = messages.DESCRIPTOR.services_by_name[type(service).__name__.removesuffix("Service")]
     methods = []
@@ -109,12 +109,15 @@ def header(backend: Backend, revision: int) -> rpc.ResponseHeader:
 
 
 def not_supported(feature: str) -> RequestError:
-    """Return the error for a feature that etcd has and this server has not."""
+    """Return the error for an etcd feature that this server does not implement."""
     return RequestError(Code.UNIMPLEMENTED, f"raftproof: not supported: {feature}")
 
 
 def no_authentication(method: str) -> RequestError:
-    """Return the error for users, roles and passwords. That for `Authenticate` lets clients continue without them."""
+    """Return the error for calls that involve users, roles or passwords.
+
+    For `Authenticate`, the error tells clients that they can continue without credentials.
+    """
     if method.lower() == "authenticate":
         return RequestError(Code.FAILED_PRECONDITION, "etcdserver: authentication is not enabled")
     return not_supported("authentication by users and roles")
@@ -149,7 +152,7 @@ class LeaderMonitor:
 
     @property
     def present(self) -> bool:
-        """Whether there is a leader, or there has been none yet: clients may reconnect soon after the start."""
+        """Whether there is a leader. Also true before the first leader is known, so clients can reconnect early."""
         return self._backend.leader != 0 or self._backend.measurements().leader_changes == 0
 
     def require(self) -> None:

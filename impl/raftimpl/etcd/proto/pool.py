@@ -1,7 +1,7 @@
 """A separate protobuf pool for our message types.
 
-Protobuf's default pool is global, and each name can be defined only once. Client libraries of etcd define
-`etcdserverpb` there. With a separate pool, both can be used in one process.
+Protobuf's default pool is global, and each name can be defined only once. Because etcd client libraries define
+`etcdserverpb` there, we need a separate pool to run a client and this server in the same process.
 """
 
 from google.protobuf.descriptor_pb2 import FileDescriptorProto

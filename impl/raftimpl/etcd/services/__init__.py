@@ -1,5 +1,5 @@
-"""The services of the API, except Watch, independent of the wire protocol.
+"""All API services except Watch, independent of the wire protocol.
 
-To add a call, declare it in `proto/rpc.proto`, run `make proto`, and give the service's class a method with its name in
-snake case. A new service must also be listed in `api.ApiServer`.
+To add an RPC, declare it in `proto/rpc.proto`, run `make proto`, and add a method to the service's class, named after
+the RPC in snake case. A new service must also be listed in `api.ApiServer`.
 """

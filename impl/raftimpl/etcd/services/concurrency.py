@@ -1,7 +1,8 @@
-"""The services Lock and Election, built on transactions, leases and watches as in etcd's package `concurrency`.
+"""The Lock and Election services, built on transactions, leases and watches like etcd's `concurrency` package.
 
-Each client writes the key NAME/LEASE, with its lease in hexadecimal. These keys form a queue, ordered by their create
-revisions. The first one holds the lock, or is the leader. Clients that write such keys themselves share the queue.
+Each client writes the key NAME/LEASE, where LEASE is its lease id in hexadecimal. These keys form a queue, ordered by
+create revision, and the owner of the first key holds the lock or is the leader. Clients that write such keys directly
+join the same queue.
 """
 
 import asyncio
@@ -34,7 +35,7 @@ Ticket = election.LeaderKey
 
 
 class KeyQueues:
-    """The common part of both services."""
+    """The key queue logic that the Lock and Election services share."""
 
     def __init__(self, backend: Backend, kv: KVService, watch: WatchService) -> None:
         self._backend = backend
@@ -164,7 +165,7 @@ class ElectionService(KeyQueues):
         return election.LeaderResponse(header=self._header(found.revision), kv=conversion.key_value(found.kvs[0]))
 
     async def observe(self, message: election.LeaderRequest) -> AsyncGenerator[election.LeaderResponse, None]:
-        """Yield the leader's key and its later versions, then those of the next leader."""
+        """Yield each version of the current leader's key, and then continue with the next leader's key."""
         await self._backend.confirm_read()
         while True:
             found = await self._read(message.name)

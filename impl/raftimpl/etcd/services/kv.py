@@ -1,4 +1,4 @@
-"""The service KV: reads and writes of keys."""
+"""The KV service, which reads and writes keys."""
 
 import asyncio
 
@@ -104,7 +104,7 @@ class KVService:
             asyncio.get_running_loop().call_later(PAUSE_RATIO * work * KEY_S, self._large_txn.release)
 
     async def compact(self, message: rpc.CompactionRequest) -> rpc.CompactionResponse:
-        """Compact old revisions. They stop counting for the quota before the response, `physical` or not."""
+        """Compact old revisions. Their quota is freed before the response is sent, with or without `physical`."""
         response = await self._backend.write(Compaction(message.revision))
         return rpc.CompactionResponse(header=header(self._backend, response.revision))
 

@@ -1,4 +1,4 @@
-"""The service Lease: keys that expire unless their owner renews the lease."""
+"""The Lease service, for keys that expire unless their owner renews the lease."""
 
 import asyncio
 import secrets
@@ -31,7 +31,7 @@ STARTS_PER_TURN = 10
 
 
 class LeaseService:
-    """Grants and revokes leases through the log. The leader measures their time."""
+    """Grants and revokes leases through the log. The leader tracks when they expire."""
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend

@@ -1,4 +1,4 @@
-"""The services Cluster, Auth and Maintenance: the members; status, hashes and snapshots of a server."""
+"""The Cluster, Auth and Maintenance services: membership, server status, hashes and snapshots."""
 
 import asyncio
 import hashlib
@@ -97,7 +97,7 @@ class MaintenanceService:
         return header(self._backend, self._backend.store.revision)
 
     async def alarm(self, message: rpc.AlarmRequest) -> rpc.AlarmResponse:
-        """Return the alarms, or raise or end one."""
+        """List the alarms, or activate or deactivate an alarm."""
         activates = message.action == rpc.AlarmRequest.ACTIVATE
         if activates and message.alarm != rpc.AlarmType.NOSPACE:
             raise not_supported("other alarms than NOSPACE")
@@ -140,7 +140,7 @@ class MaintenanceService:
         return rpc.DefragmentResponse()
 
     async def hash(self, _: rpc.HashRequest) -> rpc.HashResponse:
-        """Return the hash of all keys; etcd returns that of the file, which differs by server."""
+        """Return a hash of all keys. etcd instead hashes its database file, which differs between servers."""
         response = await self.hash_kv(rpc.HashKVRequest())
         return rpc.HashResponse(header=response.header, hash=response.hash)
 
@@ -153,7 +153,7 @@ class MaintenanceService:
             return response
 
     async def snapshot(self, _: rpc.SnapshotRequest) -> AsyncIterator[rpc.SnapshotResponse]:
-        """Yield a snapshot in our own format, followed by its SHA-256 hash. It has every acknowledged write."""
+        """Yield a snapshot with every acknowledged write, in our own format, followed by its SHA-256 hash."""
         try:
             await self._backend.confirm_read()
         except RequestError as error:

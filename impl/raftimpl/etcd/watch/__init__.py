@@ -1,6 +1,6 @@
-"""The service Watch.
+"""The Watch service.
 
-Each call (`service`) has a `stream` with any number of watches. A watch is in one of two places. If it is up to date,
-it is in the `hub`, which reads each new revision once for all watches. If it is behind, it is in its stream, which
-reads the missed events from the store's history. Both find the watches of a key with an `index`.
+Each Watch call (`service`) owns a `stream` with any number of watches. Watches that are up to date are served by the
+`hub`, which reads each new revision once for all of them. A watch that has fallen behind is served by its stream, which
+reads the missed events from the store's history. The hub and the streams use an `index` to find the watches on a key.
 """

@@ -1,4 +1,4 @@
-"""The task that all watches of a server share: it reads new events from the store."""
+"""The task that reads new events from the store on behalf of all watches on a server."""
 
 import asyncio
 from collections import deque
@@ -29,7 +29,7 @@ class SyncWaiter(NamedTuple):
 class WatchHub:
     """Sends new events to the watches that are up to date; others catch up in `WatchStream`.
 
-    `revision` is the last one sent, or being sent.
+    `revision` is the latest revision that the hub has sent or is sending.
     """
 
     def __init__(self, backend: Backend) -> None:
@@ -43,7 +43,7 @@ class WatchHub:
         """The last revision that all watches here have received. While one is being sent, it is behind `revision`."""
 
     def join(self, watcher: Watcher) -> bool:
-        """Add a watch if it has received all events up to `revision`; return whether it has."""
+        """Add a watch if it has received all events up to `revision`. Return whether the watch was added."""
         if self._following is None:
             self.revision = self._backend.store.revision
             self._synced = self.revision
@@ -56,7 +56,7 @@ class WatchHub:
         return True
 
     def leave(self, watcher: Watcher) -> None:
-        """Remove a watch. Without any watch, the task ends."""
+        """Remove a watch. The hub's task ends when no watch is left."""
         self._index.discard(watcher)
         if not self._index and self._following is not None:
             self._following.cancel()
@@ -65,7 +65,7 @@ class WatchHub:
             self._report()
 
     def when_synced(self, report: Callable[[int], None]) -> None:
-        """Call a function with the current revision, once the watches here have all events up to it, and none later."""
+        """Call `report` with the current revision, once the hub's watches have received exactly the events up to it."""
         revision = self._backend.store.revision
         if self._following is None or self._synced >= revision:
             report(revision)

@@ -1,4 +1,4 @@
-"""Watches, and an index to find those of a key."""
+"""Watches, and an index for finding the watches that cover a key."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ class Watcher:
 
 
 class WatchIndex:
-    """Finds the watches of a key, in time independent of the number of other watches."""
+    """Finds the watches that cover a key, in time independent of the number of other watches."""
 
     def __init__(self) -> None:
         self._groups: dict[tuple[bytes, bytes], dict[Watcher, None]] = {}
@@ -95,7 +95,7 @@ class WatchIndex:
         return found
 
     async def matching_any(self, events: Sequence[KeyEvent], pace: Pace) -> dict[Watcher, None]:
-        """Return the watches of any of the events. Watches added in the meantime may be missing."""
+        """Return the watches that match any of the events. Watches added during the call may be missed."""
         found: dict[Watcher, None] = {}
         for event in events:
             found.update(dict.fromkeys(self.matching(event.kv.key)))
@@ -105,7 +105,7 @@ class WatchIndex:
 
 
 class EventBatch(NamedTuple):
-    """Events in chronological order. `order` has their positions sorted by key, to find those of a watch fast."""
+    """Events in chronological order. `order` lists their positions by key, for finding a watch's events quickly."""
 
     events: Sequence[KeyEvent]
     order: Sequence[int]

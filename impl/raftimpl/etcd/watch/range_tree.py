@@ -1,7 +1,7 @@
-"""Key ranges, with a fast search for those that contain a key.
+"""A set of key ranges that quickly finds the ranges containing a given key.
 
-A search takes time proportional to its result and to the logarithm of the number of ranges. The package intervaltree
-compares the key with all ranges that overlap some point, possibly all of them.
+Search time is proportional to the number of matches and to the logarithm of the number of ranges. By contrast, the
+intervaltree package compares the key with all ranges that overlap some point, which may be every range.
 
 The tree is a treap (Seidel and Aragon, 1996): sorted by range, and a heap by random priority, which keeps it balanced
 for any ranges. Each node stores the greatest end in its subtree, so that a search can skip subtrees.
@@ -54,7 +54,7 @@ Subtree = RangeNode[Value] | None
 
 
 class RangeTree(Generic[Value]):
-    """A value for each range, from `start` to before `range_end`."""
+    """Maps key ranges to values. A range includes `start` and excludes `range_end`."""
 
     def __init__(self) -> None:
         self._root: Subtree[Value] = None
@@ -92,7 +92,7 @@ def position_of(start: bytes, range_end: bytes) -> Position:
 
 
 def split(tree: Subtree[Value], position: Position) -> tuple[Subtree[Value], Subtree[Value]]:
-    """Return the trees of lower and of greater ranges."""
+    """Split a tree at a position, and return the trees of the lower and the greater ranges."""
     if tree is None:
         return None, None
     if tree.position < position:

@@ -1,4 +1,4 @@
-"""The service Watch: changes of keys, from now on or from an earlier revision on."""
+"""The Watch service, which streams key changes, starting now or from an earlier revision."""
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Iterator
@@ -78,7 +78,7 @@ async def end_on_failure(stream: WatchStream, work: Awaitable[None]) -> None:
 
 
 async def take_requests(stream: WatchStream, requests: AsyncIterator[rpc.WatchRequest]) -> None:
-    """Process the requests of a stream. New watches without an id get the numbers from 0 that are not in use."""
+    """Process a stream's requests. A new watch without an id gets the next unused number, counting from 0."""
     ids = count()
     number = 0
     async for request in requests:

@@ -1,10 +1,10 @@
-"""The watches of one client stream, and the queue of their responses.
+"""The watches on one client stream, and their response queue.
 
-The queue is limited. If it is full, events are not queued: the watch falls behind. Once the client has read enough
-responses, the watch reads the missed events from the store's history.
+The queue is bounded. When it is full, new events are not queued and the watch falls behind. Once the client has read
+enough responses, the watch reads the missed events from the store's history.
 
-The queue refers to the events of the store. Each message is a copy of them, so it is only built when the client has
-read the previous one, and when the budget of all clients has memory for it.
+The queue holds references to the store's events. Building a message copies those events, so a message is built only
+when the client has read the previous message and the memory budget shared by all clients has room.
 """
 
 import asyncio
@@ -41,7 +41,7 @@ NO_WATCH = -1
 
 
 class QueuedResponse(NamedTuple):
-    """A response whose `events` are not in the `message` yet. `size` is that of both, in bytes."""
+    """A response whose `events` have not been copied into `message` yet. `size` is their combined size in bytes."""
 
     message: rpc.WatchResponse
     size: int = RESPONSE_BYTES
@@ -51,7 +51,7 @@ class QueuedResponse(NamedTuple):
     fragment_bytes: float = inf
 
     def messages(self) -> Steps[deque[rpc.WatchResponse]]:
-        """Return the message with its events, in fragments of at most `fragment_bytes`, except for larger events."""
+        """Build the response in fragments of at most `fragment_bytes`. A single large event may exceed that limit."""
         if not self.events:
             return deque([self.message])
         fragments: deque[rpc.WatchResponse] = deque()

@@ -1,4 +1,7 @@
-"""The client port: HTTP/2 (gRPC, pages, JSON gateway) and HTTP/1.1, with or without TLS, up to a maximum number."""
+"""The client port, which accepts a limited number of connections, with or without TLS.
+
+It speaks HTTP/1.1 and HTTP/2. HTTP/2 carries gRPC as well as the plain pages and the JSON gateway.
+"""
 
 import asyncio
 import re
@@ -31,9 +34,9 @@ KEEPALIVE_IDLE_S = 30
 
 
 class Connections:
-    """Accepts connections, and keeps the open ones by protocol.
+    """Accepts client connections, and tracks the open connections by protocol.
 
-    There are at most `max_connections`, as many as the limit of file descriptors allows. `refused` counts the others.
+    `max_connections` is derived from the file descriptor limit. `refused` counts the connections beyond that maximum.
     """
 
     def __init__(self, application: Application, accept: Accept) -> None:
@@ -105,7 +108,7 @@ class Connections:
 
 
 class ProtocolSniffer(asyncio.Protocol):
-    """A new connection. Its first bytes show its protocol; with TLS, ALPN may show it earlier.
+    """Detects a new connection's protocol from its first bytes, or earlier through ALPN if TLS is used.
 
     If the first line belongs to neither protocol, the connection is closed without a response, as in etcd.
     """

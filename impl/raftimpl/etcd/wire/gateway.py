@@ -152,7 +152,7 @@ class Gateway:
 
 
 async def body_of(response: Message) -> bytes:
-    """Return a message as JSON. Other requests are served in between."""
+    """Encode a message as JSON, in slices, so that other requests are served meanwhile."""
     body = bytearray()
     pace = Pace()
     for piece in pieces(response):

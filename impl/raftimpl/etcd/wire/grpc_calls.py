@@ -1,6 +1,6 @@
 """gRPC calls on HTTP/2 streams.
 
-Each message starts with a compression flag and its length, in five bytes. The response's trailers contain the status.
+Each message has a five-byte prefix with a compression flag and the length. The status is sent in the response trailers.
 """
 
 import asyncio
@@ -94,7 +94,7 @@ def end_with_error(stream: Stream, refusal: RequestError) -> None:
 
 
 class GrpcCall(StreamHandler):
-    """A call with one request and one response, and the common part of all calls."""
+    """A unary call, with one request and one response. Also the base class for streaming calls."""
 
     def __init__(
         self,

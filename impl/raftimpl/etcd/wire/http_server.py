@@ -1,4 +1,4 @@
-"""Pages and JSON over HTTP, with whole or streaming responses: HTTP/1.1 (h11), WebSocket (wsproto) and HTTP/2."""
+"""Serve pages and JSON, complete or streamed, over HTTP/1.1 (h11), WebSocket (wsproto) and HTTP/2."""
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
@@ -151,9 +151,9 @@ class HttpConnection(asyncio.Protocol):
     # Input and output
 
     def data_received(self, data: bytes) -> None:
-        """Pass bytes to the task; stop reading while it answers.
+        """Pass received bytes to the connection's task, and pause reading while the task responds.
 
-        During a streaming response, no further request is accepted: only reading shows that the client has gone.
+        A streaming response accepts no further request, but keeps reading, because only reading detects a disconnect.
         """
         if self._is_streaming and self._websocket is None:
             if data.strip():

@@ -1,8 +1,9 @@
-"""Messages as JSON, compatible with etcd's gateway.
+"""JSON encoding and decoding of API messages, compatible with etcd's gateway.
 
-Protobuf's `json_format` writes them. It cannot read them, because it accepts other requests than etcd does: for example
-1e3 as an integer and base64 without padding, but no list of numbers as bytes. The reader here refuses the same requests
-as etcd, with texts of its own. Field names may be in snake case or camel case; unknown fields are ignored.
+Encoding uses protobuf's `json_format`. Decoding does not, because `json_format` and etcd disagree on what is valid: for
+example, `json_format` accepts 1e3 as an integer and unpadded base64, but rejects a list of numbers as bytes. Our
+decoder rejects the same requests as etcd, although with different error messages. Field names may be in snake case or
+camel case, and unknown fields are ignored.
 """
 
 import json
@@ -67,7 +68,7 @@ def from_json(kind: type[AnyMessage], text: str) -> AnyMessage:
 
 
 def all_from_json(kind: type[AnyMessage], text: str) -> Iterator[AnyMessage]:
-    """Yield the messages before the first invalid one. Raises InvalidJsonError if it is the first."""
+    """Yield the messages in a text, stopping at an invalid message. Raises InvalidJsonError if the first is invalid."""
     first = after_space(text, 0)
     position = first
     while position < len(text):
@@ -161,7 +162,7 @@ def set_field(message: Message, field: FieldDescriptor, value: object, level: in
 
 
 def invalid_field(field: FieldDescriptor, expected: str) -> InvalidJsonError:
-    """Return the error for the value of a field. It does not repeat the value, which may have megabytes."""
+    """Return the error for an invalid field value. The message omits the value, which may be megabytes long."""
     return InvalidJsonError(f"invalid JSON in field {field.name}: expected {expected}")
 
 
