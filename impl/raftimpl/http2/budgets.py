@@ -1,8 +1,8 @@
-"""Budgets of clients: all limits on untrusted connections are here.
+"""Resource budgets for clients. All limits on untrusted connections are defined here.
 
-No request may take unlimited memory, time or CPU. Flow control and backpressure slow down clients that send or request
-a lot. A client that still exceeds a budget loses the call, or the connection: GOAWAY with the code ENHANCE_YOUR_CALM
-and the name of the budget. /metrics counts these cases.
+No request may use unlimited memory, time or CPU. Flow control and backpressure slow down clients that send or request a
+lot of data. If a client still exceeds a budget, the server either ends the call, or closes the connection with a GOAWAY
+frame that carries the code ENHANCE_YOUR_CALM and the budget's name. /metrics counts these cases.
 """
 
 import asyncio
@@ -100,7 +100,7 @@ CLOSE_TIMEOUT_S = 5.0
 
 
 class Rate(NamedTuple):
-    """A rate limit: `burst` events at once, then `per_second` and `per_response` more."""
+    """A rate limit: `burst` events at once, plus `per_second` each second and `per_response` per response."""
 
     budget: BudgetName
     burst: int
@@ -222,7 +222,7 @@ class LimitedConnection(Protocol):
 
 
 class SharedBudgets:
-    """The memory and the turns of all connections; `exceeded` counts how often clients have exceeded each budget."""
+    """The memory and scheduling budgets that all connections share. `exceeded` counts violations of each budget."""
 
     def __init__(self, connections: Callable[[], Collection[LimitedConnection]]) -> None:
         self.request_bytes = 0
@@ -250,7 +250,7 @@ class SharedBudgets:
             self._memory_freed.set()
 
     async def reserve(self, size: int, turn: Callable[[], Awaitable[None]]) -> None:
-        """Count a response before it is built. While the budget is exceeded, callers wait, in order.
+        """Reserve memory for a response before it is built. While the budget is exceeded, callers wait in order.
 
         Only the first of them waits for a `turn`, so that other large work is not queued behind all of them.
         """
@@ -262,7 +262,7 @@ class SharedBudgets:
             self.count_responses(size)
 
     def may_send(self, size: int) -> bool:
-        """Return whether there is memory for a response of `size` bytes, even if read late."""
+        """Return whether there is memory to hold a response of `size` bytes, even if the client is slow to read it."""
         return size <= SMALL_RESPONSE_BYTES or self.response_bytes <= MAX_RESPONSE_BYTES
 
     def _watch_stalled(self) -> None:

@@ -1,7 +1,7 @@
 """HPACK, the header compression of HTTP/2 (RFC 7541): a fast decoder and a simple encoder.
 
-The table and the Huffman code are from the library `hpack`. Its decoder takes tens of microseconds for each
-request. This one is faster for references to the table, which are most of the headers.
+The header table and the Huffman code come from the `hpack` library, whose own decoder takes tens of microseconds per
+request. Our decoder is faster for table references, which make up most headers.
 """
 
 from collections.abc import Iterable, Mapping
@@ -33,7 +33,7 @@ class HeaderError(ConnectionFailure):
 
 
 class HeaderDecoder:
-    """Decodes the header blocks of a connection. Most are equal, so the last result is kept until the table changes."""
+    """Decodes a connection's header blocks. Most repeat, so the last result is cached until the table changes."""
 
     def __init__(self) -> None:
         self._last_block = b""

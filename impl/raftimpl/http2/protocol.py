@@ -1,7 +1,7 @@
-"""The server's side of an HTTP/2 connection (RFC 9113), without I/O: bytes in, events out, and bytes to send.
+"""The server side of an HTTP/2 connection (RFC 9113), as a state machine without I/O.
 
-`Http2Protocol.receive` takes bytes, `events` returns the requests in them, and `Stream` sends the responses. Flow
-control is done here: data waits in its stream until the client's windows allow sending it.
+`Http2Protocol.receive` accepts bytes, `events` returns the requests parsed from them, and `Stream` sends the responses.
+This module also implements flow control: each stream buffers its data until the client's windows have room.
 """
 
 from collections import OrderedDict, deque
@@ -27,7 +27,7 @@ OUR_SETTINGS = {
 
 @dataclass(eq=False, slots=True)
 class Stream:
-    """A request, and the means to answer it. Header blocks come from `headers.encode`."""
+    """An HTTP/2 stream: one request, and methods for sending its response. Header blocks come from `headers.encode`."""
 
     connection: "Http2Protocol"
     id: int
@@ -95,7 +95,7 @@ class Stream:
 
 
 class RequestReceived(NamedTuple):
-    """The headers of a new request; it may be complete with them."""
+    """The headers of a new request have arrived. A request without a body may already be complete."""
 
     stream: Stream
     headers: Headers
@@ -103,7 +103,7 @@ class RequestReceived(NamedTuple):
 
 
 class DataReceived(NamedTuple):
-    """A part of a request's body, perhaps the last one."""
+    """Part of a request's body has arrived, possibly the last part."""
 
     stream: Stream
     data: bytes
@@ -111,13 +111,13 @@ class DataReceived(NamedTuple):
 
 
 class StreamReset(NamedTuple):
-    """The end of a stream before its response is complete."""
+    """A stream has ended before its response was complete."""
 
     stream: Stream
 
 
 class DataSent(NamedTuple):
-    """The end of a wait for windows: the stream has no more pending data."""
+    """A stream that was blocked by flow control has now sent all its pending data."""
 
     stream: Stream
 
@@ -134,7 +134,7 @@ class PartialHeaders(NamedTuple):
 
 
 class Http2Protocol:
-    """An HTTP/2 connection of a client. `write` takes the bytes to send."""
+    """The protocol state of one client's HTTP/2 connection. `write` is called with the bytes to send."""
 
     def __init__(self, write: Callable[[bytes], None], shared: SharedBudgets) -> None:
         self.write = write
@@ -239,9 +239,9 @@ class Http2Protocol:
                     yield event
 
     def check_arrival(self) -> Iterator[StreamReset]:
-        """End the requests that were incomplete at the last check already, REQUEST_TIMEOUT_S ago.
+        """End the requests that were already incomplete at the previous check, REQUEST_TIMEOUT_S ago.
 
-        Raises BudgetExceededError if a frame or headers are.
+        Raises BudgetExceededError if a frame or a header block has been incomplete for that long.
         """
         before = self._incomplete
         self._incomplete = {

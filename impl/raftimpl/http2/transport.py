@@ -27,7 +27,7 @@ class StreamHandler:
         """Process the end of the request."""
 
     def stop(self) -> None:
-        """End a response that does not end by itself, as the server stops."""
+        """End a response that would otherwise continue indefinitely, because the server is stopping."""
 
     def reset(self) -> None:
         """Cancel the task: the client has cancelled the request or disconnected."""
