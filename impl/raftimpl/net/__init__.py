@@ -1,1 +1,1 @@
-"""The parts that the ports for peers and for clients share: sockets, TLS, warnings, threads, and safety at a fork."""
+"""Networking code shared by the peer port and the client port: sockets, TLS, warnings, threads and fork safety."""

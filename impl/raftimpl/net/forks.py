@@ -1,9 +1,10 @@
-"""Descriptors that a forked child does not keep: "close on fork", which Linux lacks.
+"""Emulate "close on fork" for file descriptors, which Linux does not provide.
 
-A child that kept them would hold the lock of the data directory, the port, connections and deleted files after the
-death of its parent. In the child, each of them becomes /dev/null. It is not closed, because the child's copies of our
-objects still have its number, and must never close or change a later file with that number. The parent notices nothing:
-its lock and its entries in epoll belong to the open files, which stay open.
+A child that inherited our descriptors would keep the data directory lock, the port, connections and deleted files open
+after its parent died. In the child, each descriptor is therefore redirected to /dev/null. Closing it would be unsafe,
+because the child's copies of our objects still store the descriptor's number, and could close or modify a later file
+that reuses the number. The parent is unaffected: its lock and its epoll registrations belong to the open files, which
+stay open.
 """
 
 import os
@@ -32,7 +33,7 @@ class PrivateDescriptors:
 
     @contextmanager
     def changing(self) -> Iterator[None]:
-        """Delay forks in other threads while a descriptor is open, but not listed."""
+        """Block forks in other threads while a descriptor is open but not registered here."""
         with self._changed:
             self._changes += 1
         try:

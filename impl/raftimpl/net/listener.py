@@ -1,4 +1,4 @@
-"""Listening sockets. Unlike the servers of asyncio, they leave file descriptors for the disk and for other servers."""
+"""Listening sockets that, unlike asyncio's servers, keep file descriptors in reserve for storage and peers."""
 
 import asyncio
 import socket

@@ -1,4 +1,4 @@
-"""TCP sockets by host name. Unlike those of asyncio, they need no default executor, and forked children lose them."""
+"""Open TCP sockets by host name, without using asyncio's default executor. Forked children do not keep the sockets."""
 
 import asyncio
 import errno
@@ -32,7 +32,7 @@ SocketAddresses = Sequence[tuple[Any, ...]]
 
 
 class SimulatedNetwork:
-    """The base of event loops that have hosts of their own, and no sockets."""
+    """Base class for simulated event loops, which provide virtual hosts instead of real sockets."""
 
     async def look_up(self, host: str, port: int) -> SocketAddresses:
         """Stand in for a name lookup. Simulated connections use host names, so only a delay or an error matters."""
@@ -136,7 +136,7 @@ async def connect_to(family: int, kind: int, protocol: int, _name: str, address:
 
 
 async def listen(host: str, port: int) -> list[PrivateSocket]:
-    """Listen at all addresses of a host that this machine has. Raises OSError if there is none, or one is in use."""
+    """Listen on each local address that `host` resolves to. Raises OSError if there is none, or if one is in use."""
     sockets = []
     failure = OSError(f"{host} has no address")
     with ExitStack() as unless_bound:

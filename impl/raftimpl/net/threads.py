@@ -1,4 +1,4 @@
-"""Threads of our own. The default executor of asyncio belongs to the program, which may keep all its threads busy."""
+"""Run work in our own threads, because the application may keep every thread in asyncio's default executor busy."""
 
 import asyncio
 import threading
@@ -17,9 +17,9 @@ MAX_THREADS = 64
 
 
 class ThreadPool(Executor):
-    """A pool whose threads all run already, because later the process may be unable to start any.
+    """A pool that starts all its threads up front, because the process may be unable to start threads later.
 
-    Unlike a ThreadPoolExecutor, it still works in a function of `atexit`, where programs stop their node. Raises
+    Unlike a ThreadPoolExecutor, this pool still works in an `atexit` handler, where programs stop their node. Raises
     RuntimeError if a thread cannot be started.
     """
 
@@ -68,7 +68,7 @@ def resolve(future: Future[T], work: Callable[[], T]) -> None:
 
 
 class ThreadPerCall(Executor):
-    """Runs each call in a new thread; in the caller's thread if the process cannot start one."""
+    """Runs each call in a new thread, or in the caller's thread if the process cannot start another thread."""
 
     def submit(self, function: Callable[..., T], /, *arguments: Any, **options: Any) -> Future[T]:
         if sum(thread.name == THREAD_NAME for thread in threading.enumerate()) >= MAX_THREADS:

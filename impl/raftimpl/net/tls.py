@@ -9,18 +9,27 @@ from raftimpl.logs import logger
 
 
 class TlsFiles(NamedTuple):
-    """PEM files: this server's certificate and key, and the CA of the other side, which then needs a certificate."""
+    """The paths of a node's TLS files, in PEM format.
+
+    Attributes:
+        cert: This node's certificate.
+        key: The certificate's private key.
+        trusted_ca: The CA used to verify the other end of a connection. If set, that end must present a certificate.
+    """
 
     cert: Path
     key: Path
     trusted_ca: Path | None = None
 
     def context(self, protocol: Any = ssl.PROTOCOL_TLS_SERVER) -> ssl.SSLContext:
-        """Return a context for asyncio, by default that of a server. Raises OSError for an invalid file."""
+        """Return an SSL context for asyncio that reloads the files when they change.
+
+        The default is a server-side context. Raises OSError if a file is invalid.
+        """
         return RenewingContext(protocol, self)
 
     def load(self, protocol: Any) -> ssl.SSLContext:
-        """Return a context with the current files; unlike that of `context`, it never reads them again."""
+        """Return an SSL context built from the files as they are now. Use `context` to pick up renewed files."""
         context = ssl.SSLContext(protocol)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         context.load_cert_chain(self.cert, self.key, password="")  # never ask the terminal
@@ -34,14 +43,14 @@ class TlsFiles(NamedTuple):
         return context
 
     def contents(self) -> list[bytes] | None:
-        """Return the bytes of the files; None if one cannot be read."""
+        """Return the contents of the files, or None if any file cannot be read."""
         with suppress(OSError):
             return [path.read_bytes() for path in self if path]
         return None
 
 
 class RenewingContext(ssl.SSLContext):
-    """Gives each new connection of asyncio the context of the last files that were valid together."""
+    """An SSL context that gives each new asyncio connection the most recent valid set of TLS files."""
 
     def __init__(self, protocol: Any, files: TlsFiles) -> None:
         self._files = files
