@@ -1,9 +1,9 @@
-"""The etcd server: a node (`raftimpl.node`) whose state machine is the store. `process.run` starts one.
+"""The etcd server: a node (`raftimpl.node`) whose state machine is the store. `process.run` is the entry point.
 
-The layers, from the top. Each imports only from those below it:
+The modules form layers, and each layer imports only from the layers below it:
 
     process             start and shutdown; connects all parts
     backend, backups    the API's view of the node; restore
-    config/             etcd's options. The members in a data directory override them
-    leases, compactor   the work of a leader: it ends expired leases, and compacts the history
+    config/             etcd's options; the membership recorded in a data directory takes precedence
+    leases, compactor   the leader's duties: revoking expired leases and compacting the history
 """

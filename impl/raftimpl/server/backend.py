@@ -1,4 +1,4 @@
-"""A node as the backend of the etcd API (`raftimpl.etcd.backend`): its requests, with etcd's errors."""
+"""Implement the etcd API's backend (`raftimpl.etcd.backend`) on a node, translating failures into etcd's errors."""
 
 from collections.abc import Awaitable, Sequence
 from typing import TypeVar
@@ -108,7 +108,7 @@ class NodeBackend:
             await self.node.wait_for_change()
 
     async def expire_leases(self) -> None:
-        """End expired leases while this server leads, until it is cancelled."""
+        """Revoke expired leases whenever this server is the leader. Runs until cancelled."""
         await self._leases.expire()
 
     async def remaining_ttl(self, lease: int) -> float:

@@ -1,4 +1,4 @@
-"""Backups: read the files that `etcdctl snapshot save` writes, and begin a new cluster with their content."""
+"""Read the backup files that `etcdctl snapshot save` writes, and create a new cluster from them."""
 
 import hashlib
 import os

@@ -1,4 +1,4 @@
-"""Automatic compaction of the store's history, as by etcd's --auto-compaction-retention."""
+"""Automatic compaction of the store's history, like etcd's --auto-compaction-retention."""
 
 import asyncio
 from collections import deque
@@ -14,7 +14,7 @@ MAX_INTERVAL_S = 300.0
 
 
 class Retention(NamedTuple):
-    """The history that automatic compaction keeps: a time or a number of revisions. With neither, it keeps all."""
+    """How much history automatic compaction keeps: a duration, a number of revisions, or all if neither is set."""
 
     seconds: float = 0
     revisions: int = 0

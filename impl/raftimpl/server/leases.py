@@ -1,4 +1,4 @@
-"""Lease expiry: the leader measures the time, and ends leases through the log."""
+"""Lease expiry: the leader keeps time, and revokes expired leases through the log."""
 
 import asyncio
 from collections.abc import Callable, Iterator
@@ -20,7 +20,7 @@ MIN_STALE_DEADLINES = 1_000
 
 
 class Deadline(NamedTuple):
-    """When the lease `id` ends. Out of date if the lease has had more renewals than `renewal`."""
+    """The time at which lease `id` expires. The deadline is stale if the lease has been renewed since `renewal`."""
 
     end: float
     id: int
@@ -28,7 +28,7 @@ class Deadline(NamedTuple):
 
 
 class Lessor:
-    """The deadline of each lease, by the leader's clock. Followers measure no time.
+    """Tracks each lease's deadline by the leader's clock. Followers do not track deadlines.
 
     The leader learns of grants and renewals when it applies them, so no lease ends before the time granted to its
     client. As in etcd, a new leader gives every lease its full time again, because it does not know the old deadlines.
@@ -40,7 +40,7 @@ class Lessor:
         self.on_role_change(Store(), is_leader=False)
 
     def on_role_change(self, store: Store, is_leader: bool) -> None:
-        """Start the full time of every lease in the store if this server leads now; otherwise forget all deadlines."""
+        """Restart every lease's full TTL if this server is now the leader. Otherwise, forget all deadlines."""
         self._store = store
         now = self._clock()
         deadlines = {}
@@ -72,12 +72,12 @@ class Lessor:
         return lease is not None and lease.renewal == deadline.renewal
 
     def remaining(self, id: int) -> float:
-        """Return the remaining seconds of a lease; 0 if it has expired or is unknown."""
+        """Return the seconds left on a lease, or 0 if the lease has expired or is unknown."""
         deadline = self._deadlines.get(id)
         return max(0.0, deadline.end - self._clock()) if deadline else 0.0
 
     def expired(self) -> Iterator[LeaseExpire]:
-        """Yield a request to end each expired lease. `retry_if_alive` makes it yield one again."""
+        """Yield a revocation request for each expired lease. A request is repeated only after `retry_if_alive`."""
         now = self._clock()
         while self._queue and self._queue[0].end <= now:
             deadline = heappop(self._queue)
@@ -92,7 +92,7 @@ class Lessor:
 
 
 class LeaseKeeper:
-    """Runs a `Lessor` while a node leads. To notice a new leadership late only makes leases longer."""
+    """Runs a `Lessor` while the node is the leader. Noticing a leader change late can only lengthen leases."""
 
     def __init__(self, node: Node[StoreMachine]) -> None:
         self._node = node
@@ -106,7 +106,7 @@ class LeaseKeeper:
         return self._lessor.remaining(id) if self._led else None
 
     async def expire(self) -> None:
-        """End expired leases through the log, until it is cancelled. A renewal that is applied first prevents that."""
+        """Revoke expired leases through the log, until cancelled. A lease survives if a renewal is applied first."""
         async with asyncio.TaskGroup() as tasks:
             while True:
                 self._follow_leadership()

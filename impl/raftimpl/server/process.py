@@ -1,4 +1,4 @@
-"""A server process: a node with the store as its machine, and the API, from start to shutdown."""
+"""Run a server process from startup to shutdown: a node that replicates the store, and the API in front of it."""
 
 import asyncio
 import gc
@@ -65,7 +65,7 @@ EXIT_CONTRADICTION = 70
 
 
 class Build(NamedTuple):
-    """The classes of a server. Mutants replace one of them; simulations replace the listener."""
+    """The component classes of a server. Mutants replace one of them; simulations replace the listener."""
 
     raft: type[Raft] = Raft
     driver: type[Driver] = Driver
@@ -77,7 +77,7 @@ class Build(NamedTuple):
 
 
 class StartedServer(NamedTuple):
-    """A started server, without its addresses for clients. The task `running` ends if it must stop."""
+    """A started server without its client listeners. The `running` task ends when the server must stop."""
 
     configuration: ServerConfiguration
     node: Node[StoreMachine]
@@ -90,7 +90,7 @@ class StartedServer(NamedTuple):
 
 
 def in_etcd_words(text: str) -> str:
-    """Return a text of the library with the commands and options of this server in place of the library's calls."""
+    """Rewrite a library message so that it names this server's commands and options instead of library calls."""
     for call, command in ETCD_WORDS.items():
         text = text.replace(call, command)
     return text
@@ -99,7 +99,7 @@ def in_etcd_words(text: str) -> str:
 def run(configuration: ServerConfiguration, build: Build | None = None) -> int:
     """Run a server until SIGTERM or SIGINT, and log errors. Return the exit code.
 
-    It is EXIT_UNUSABLE for unusable options, disks or addresses, and EXIT_CONTRADICTION for a broken invariant.
+    The code is EXIT_UNUSABLE for unusable options, disks or addresses, and EXIT_CONTRADICTION for a broken invariant.
     """
     configure(configuration.options.log_level, in_etcd_words, server=configuration.me.name)
     try:
@@ -153,9 +153,9 @@ async def started(
     system: SystemCalls = SYSTEM_CALLS,
     open_trace: Callable[[Members], StepRecorder | None] | None = None,
 ) -> AsyncIterator[StartedServer]:
-    """Run a member of a cluster within a context. Real and simulated servers both start and stop here.
+    """Run a cluster member for the duration of the context. Both real and simulated servers start and stop here.
 
-    Raises RaftError if it cannot start; and at the end, if an error has stopped it.
+    Raises RaftError on entry if the server cannot start, and on exit if an error has stopped the server.
     """
     open_trace = open_trace or partial(recorder_for, configuration.options.trace)
     parts = Parts(build.raft, build.driver, build.directory, build.transport, build.listener, system, open_trace)

@@ -1,4 +1,4 @@
-"""The ways in which etcd gets its options: sections of its file, variables, older names, and options without effect."""
+"""Compatibility with etcd's configuration: file sections, environment variables, old names and ignored options."""
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
@@ -57,7 +57,7 @@ def flattened(given: Mapping[Any, Any]) -> Iterator[tuple[Any, Any]]:
 
 
 def from_environment(environment: Mapping[str, str], own: Iterable[str]) -> tuple[dict[str, str], list[str]]:
-    """Return the options in variables such as ETCD_DATA_DIR, and the names of such variables that are no options."""
+    """Return the options set by variables such as ETCD_DATA_DIR, and the names of unrecognized ETCD_ variables."""
     options = {}
     unknown = []
     for variable, value in environment.items():
@@ -71,7 +71,7 @@ def from_environment(environment: Mapping[str, str], own: Iterable[str]) -> tupl
 
 
 def duration_s(text: str, default_unit: str) -> float | None:
-    """Return the seconds of a duration as Go writes it, such as 1h30m, or of a plain number; None if it is invalid."""
+    """Convert a Go duration such as 1h30m, or a plain number, to seconds. Return None if the text is invalid."""
     text += default_unit if text.isdecimal() else ""
     if not re.fullmatch(f"(?:{DURATION_PART})+", text):
         return None

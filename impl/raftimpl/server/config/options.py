@@ -1,4 +1,4 @@
-"""The options of a server, with etcd's names, from the command line or a file."""
+"""Server options, read from the command line or a file. They use the same names as etcd's options."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
@@ -33,8 +33,9 @@ MAX_REQUEST_BYTES = 10 << 20
 class ServerOptions(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_unknown_fields=True):
     """The options of a server, with etcd's names and meanings. Lists of URLs are separated by commas.
 
-    Times are in milliseconds, sizes in bytes. The default for "" depends on other options. `trace` does not exist in
-    etcd: the file to which the server writes a trace of all its steps. `notes` are warnings about other options.
+    Times are in milliseconds, and sizes are in bytes. An empty string selects a default that depends on other options.
+    `trace`, which etcd lacks, names the file in which the server records all its steps. `notes` holds warnings about
+    other options.
     """
 
     name: str = "default"
@@ -168,7 +169,7 @@ def options_in(content: bytes, source: str) -> Mapping[str, Any]:
 
 
 def options_of(given: Mapping[Any, Any], source: str, unknown_variables: Sequence[str] = ()) -> ServerOptions:
-    """Return the options with their types. Raises ConfigurationError."""
+    """Convert raw option values to their declared types. Raises ConfigurationError."""
     own = {}
     notes = [f"the variable {name} is ignored: there is no such option" for name in unknown_variables]
     for name, value in flattened(given):
@@ -230,15 +231,15 @@ def configuration_of(options: ServerOptions, system: SystemCalls = SYSTEM_CALLS)
 
 
 def gives_peer_urls(options: ServerOptions) -> bool:
-    """Return whether the options tell where servers are. As in etcd, they need not after the first start."""
+    """Return whether the options specify peer URLs. As in etcd, these are optional after the first start."""
     default = ServerOptions().initial_advertise_peer_urls
     return bool(options.initial_cluster) or options.initial_advertise_peer_urls != default
 
 
 def with_options(recorded: Members, options: ServerOptions) -> Members:
-    """Return the members of an existing data directory. The options only tell where they are now.
+    """Return the members recorded in a data directory, with their URLs updated from the options.
 
-    A single server that never got a name, as after a restore with --data-dir alone, takes the one in the options.
+    A single server that was never named, as after a restore with --data-dir alone, takes its name from the options.
     """
     if len(recorded.servers) == 1 and recorded.me.name == ServerOptions().name:
         recorded = recorded.with_me(replace(recorded.me, name=options.name))
@@ -283,8 +284,8 @@ def data_dir_of(options: ServerOptions) -> Path:
 def members_of(options: ServerOptions, restored: str = "") -> Members:
     """Return the members of a new cluster. Raises ConfigurationError.
 
-    All ids also depend on `restored`, the SHA-256 of the snapshot with which a restored cluster begins, "" for other
-    clusters. So it never mixes with the old cluster, even if all options are the same.
+    `restored` is the SHA-256 of the snapshot that the cluster is restored from, or "" otherwise. All ids depend on it,
+    so a restored cluster never mixes with the old cluster, even if all options are the same.
     """
     for problem in problems(options):
         raise ConfigurationError(problem)
@@ -297,7 +298,7 @@ def members_of(options: ServerOptions, restored: str = "") -> Members:
 
 
 def problems(options: ServerOptions) -> Iterator[str]:  # noqa: C901 - one condition for each value
-    """Yield a message for each invalid value that can be judged alone."""
+    """Yield an error message for each option value that is invalid on its own."""
     for name in options.__struct_fields__:
         text = str(getattr(options, name))
         if "\0" in text or text.encode(errors="ignore").decode() != text:
