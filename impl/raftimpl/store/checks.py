@@ -1,6 +1,6 @@
-"""Checks of requests that do not depend on the store's content. As in etcd, they are made before a request is proposed.
+"""Request validation that does not depend on the store's contents. As in etcd, it runs before a request is proposed.
 
-After etcd's api/v3rpc/key.go: checkRangeRequest, checkPutRequest, checkTxnRequest, checkIntervals.
+Based on etcd's api/v3rpc/key.go: checkRangeRequest, checkPutRequest, checkTxnRequest, checkIntervals.
 """
 
 from bisect import bisect_right
@@ -40,7 +40,7 @@ def check(request: Write | Range) -> None:
 
 
 def added_bytes(request: Write | Range) -> int:
-    """Return the bytes that a request adds to the store at most; 0 for reads and deletions."""
+    """Return an upper bound on the bytes that a request adds to the store, which is 0 for reads and deletions."""
     if isinstance(request, Put):
         return len(request.key) + len(request.value) + VERSION_OVERHEAD_BYTES
     if isinstance(request, Txn):

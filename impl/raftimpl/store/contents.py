@@ -4,8 +4,8 @@
 version, and each key has a list of its changes, so a binary search finds its version at any revision. A compaction
 removes the oldest changes.
 
-A write of many keys takes many steps, and reads happen between them. They read at `revision`, so they do not see its
-uncommitted changes.
+A write to many keys takes many steps, and reads can run between those steps. Because reads use `revision`, they do not
+see the write's uncommitted changes.
 """
 
 from array import array
@@ -46,7 +46,7 @@ mod_revision = attrgetter("kv.mod_revision")
 class Lease(msgspec.Struct):
     """A lease: its TTL in seconds, the number of its last grant or renewal, and its keys.
 
-    A key belongs to at most one lease, that of its last put.
+    A key belongs to at most one lease, which its latest put determines.
     """
 
     ttl: int
@@ -201,7 +201,10 @@ class Contents:
             self.deleted.discard(key)
 
     def set_compact_revision(self, revision: int) -> None:
-        """Count the versions that this revision has replaced as free: a deletion and its compaction must make space."""
+        """Set the compact revision, and count the versions that this revision replaced as free space.
+
+        This ensures that deleting keys and then compacting at that revision frees space.
+        """
         self.compact_revision = revision
         is_known = self.history and self.first_revision == revision
         self.obsolete_size = self._freed_bytes[0] if is_known else 0
@@ -268,12 +271,12 @@ class Contents:
     def range_at(
         self, key: bytes, range_end: bytes, revision: int, limit: int | None
     ) -> Steps[tuple[list[StoredKeyValue], int]]:
-        """Return at most `limit` keys of a range at a revision, and the number of all its keys.
+        """Return at most `limit` keys of a range at a revision, and the total number of keys in the range.
 
         The store may change between the steps. Raises RequestError if the revision is compacted meanwhile.
 
-        At the newest revision, the time is proportional to the number of returned keys. At an older one, it also
-        reads every key in the range or every later change: the smaller number of the two.
+        At the newest revision, the time is proportional to the number of returned keys. At an older revision, the
+        method also reads either every key in the range or every later change, whichever is fewer.
         """
         if not range_end:
             kv = self.at(key, revision)

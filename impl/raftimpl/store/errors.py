@@ -1,6 +1,7 @@
-"""The errors of the store and of a server, with the codes and texts of etcd, because clients compare them.
+"""Store and server errors. They use etcd's exact codes and messages, because clients match on them.
 
-After etcd's api/v3rpc/rpctypes/error.go. Each call makes a new error, because a raised one keeps its traceback.
+Based on etcd's api/v3rpc/rpctypes/error.go. Each call creates a new exception, because an exception that has been
+raised keeps its traceback.
 """
 
 import enum

@@ -45,7 +45,10 @@ class StoreMachine:
         return self.store.collect_garbage() if self.store.has_garbage else None
 
     def snapshot_in_pieces(self) -> Iterator[bytes]:
-        """Equal stores have equal encodings. Takes about 0.1 us per key; reading the pieces takes longer."""
+        """Return the encoded store in pieces. Equal stores have equal encodings.
+
+        The call takes about 0.1 us per key; reading the pieces takes longer.
+        """
         return self.store.to_snapshot().chunks()
 
     def restore_from_pieces(self, pieces: Iterable[bytes]) -> None:

@@ -1,4 +1,4 @@
-"""The execution of requests. After etcd's etcdserver/apply.go, mvcc/kvstore_txn.go and lease/lessor.go.
+"""Execute store requests. Based on etcd's etcdserver/apply.go, mvcc/kvstore_txn.go and lease/lessor.go.
 
 The caller commits the changes. If a request raises RequestError, it may have made changes: the caller must roll back.
 """
@@ -113,7 +113,7 @@ def revoke_lease(contents: Contents, request: api.LeaseRevoke | api.LeaseExpire)
 
 
 def keep_lease_alive(contents: Contents, request: api.LeaseKeepAlive) -> api.LeaseResponse:
-    """Renew a lease; return its TTL, 0 if it does not exist. The leader measures the time."""
+    """Renew a lease, and return its TTL, or 0 if the lease does not exist. The leader tracks the deadline."""
     lease = contents.leases.get(request.id)
     if lease:
         contents.leases.renew(request.id)
@@ -121,7 +121,7 @@ def keep_lease_alive(contents: Contents, request: api.LeaseKeepAlive) -> api.Lea
 
 
 def expire_lease(contents: Contents, request: api.LeaseExpire) -> Steps[api.EmptyResponse]:
-    """Remove a lease, unless it was renewed or no longer exists: then nothing changes."""
+    """Remove an expired lease. Do nothing if the lease was renewed or no longer exists."""
     lease = contents.leases.get(request.id)
     if not lease or lease.renewal != request.renewal:
         return api.EmptyResponse(contents.revision)

@@ -1,11 +1,12 @@
-"""The requests and responses of the store, with the names of etcd's v3 API.
+"""The store's request and response types, named as in etcd's v3 API.
 
-Keys and values are bytes. A `range_end` of b"" means a single key, b"\\0" all keys from `key` on, anything else the
-keys from `key` up to, but not including, `range_end`. Revisions start at 1, for the empty store; 0 in a request means
-the newest. The `revision` of a response is that of the store when it answered. Lease ids are signed 64-bit numbers, 0
-for none.
+Keys and values are bytes. A `range_end` of b"" selects a single key, and b"\\0" selects all keys from `key` on. Any
+other value selects the keys from `key` up to, but not including, `range_end`.
 
-Requests are immutable. Log entries contain them in MessagePack.
+The empty store is at revision 1, and revision 0 in a request means the latest revision. A response's `revision` is the
+store's revision at the time of the response. Lease ids are signed 64-bit numbers, where 0 means no lease.
+
+Requests are immutable, and are stored in log entries as MessagePack.
 """
 
 import enum
@@ -67,7 +68,7 @@ FIELDS = {
 
 
 class StoreMessage(msgspec.Struct, frozen=True, array_like=True, tag=True):
-    """The base of requests and responses. Logs and snapshots contain the tag, so a renamed class keeps its old one."""
+    """Base class for requests and responses. Tags are stored on disk, so a renamed class must keep its old tag."""
 
 
 # Requests
@@ -92,7 +93,7 @@ class Range(StoreMessage, frozen=True):
 
 
 class Put(StoreMessage, frozen=True):
-    """Write a key. `ignore_value` and `ignore_lease` keep the current ones of an existing key."""
+    """Write a key. `ignore_value` and `ignore_lease` keep an existing key's current value and lease, respectively."""
 
     key: bytes
     value: bytes = b""
@@ -121,7 +122,7 @@ class Compare(StoreMessage, frozen=True):
 
 
 class Txn(StoreMessage, frozen=True):
-    """Execute `success` if all conditions hold, otherwise `failure`; at one revision."""
+    """Execute `success` if all conditions hold, and `failure` otherwise. All changes share one revision."""
 
     compare: tuple[Compare, ...] = ()
     success: tuple["Range | Put | DeleteRange | Txn", ...] = ()
@@ -148,7 +149,7 @@ class LeaseRevoke(StoreMessage, frozen=True):
 
 
 class LeaseKeepAlive(StoreMessage, frozen=True):
-    """Renew a lease: its time starts again."""
+    """Renew a lease, which restarts its TTL."""
 
     id: int
 
@@ -165,7 +166,7 @@ class LeaseExpire(StoreMessage, frozen=True):
 
 
 class Alarm(StoreMessage, frozen=True):
-    """Raise or end the alarm NOSPACE of a member, by its id. While there is one, writes that add data are refused."""
+    """Activate or deactivate a member's NOSPACE alarm. While any alarm is active, writes that add data are refused."""
 
     member: Annotated[int, msgspec.Meta(ge=0)]
     is_active: bool
@@ -189,7 +190,7 @@ class StoredKeyValue(StoreMessage, frozen=True, gc=False, tag="KeyValue"):
 
 
 class RangeResponse(StoreMessage, frozen=True):
-    """The keys, at most `limit`; whether there are more; the number of all keys in the range."""
+    """Up to `limit` keys, with a flag for whether there are more, and the total number of keys in the range."""
 
     revision: int
     kvs: Sequence[StoredKeyValue] = ()

@@ -1,7 +1,7 @@
 """Snapshots of the store: encoding and decoding.
 
 A snapshot contains the oldest known version of each key, and all changes since. Everything else is derived from these.
-It is a stream of records in MessagePack, each after its length. The stream may be cut into pieces of any size.
+The format is a stream of length-prefixed MessagePack records, which may be split into pieces of any size.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -48,7 +48,7 @@ class SnapshotHeader(SnapshotRecord, frozen=True, tag="Header"):
 
 
 class Alarms(SnapshotRecord, frozen=True):
-    """The members whose alarm NOSPACE is active. Without one, there is no such record."""
+    """The members with an active NOSPACE alarm. This record is omitted if there are no alarms."""
 
     members: tuple[Annotated[int, msgspec.Meta(ge=0)], ...]
 
@@ -68,7 +68,7 @@ class Written(msgspec.Struct, frozen=True, array_like=True):
 
 
 class RevisionChanges(SnapshotRecord, frozen=True, tag="Changes"):
-    """The changes of some consecutive revisions; a key alone is a deletion."""
+    """The changes in a run of consecutive revisions. A bare key represents a deletion."""
 
     revisions: tuple[tuple[Written | bytes, ...], ...]
 
@@ -106,7 +106,7 @@ def decode_frames(pieces: Iterable[bytes]) -> Iterator[SnapshotRecord]:
 
 
 class StoreSnapshot:
-    """The state of a store at one time. It can be encoded, also in another thread, while the store changes."""
+    """A point-in-time view of a store. It can be encoded, even in another thread, while the store changes."""
 
     def __init__(self, contents: Contents) -> None:
         """Copy the maps and lists of the store, not their immutable content."""
@@ -199,7 +199,7 @@ def _batches(items: Iterable[T], size_of: Callable[[T], int]) -> Iterator[tuple[
 def from_records(stream: Iterator[SnapshotRecord]) -> Contents:
     """Return the store for the records of a snapshot.
 
-    Raises MalformedInputError, also for a state that no sequence of requests can cause.
+    Raises MalformedInputError for invalid records, including a state that no sequence of requests could produce.
     """
     header = next(stream, None)
     if not isinstance(header, SnapshotHeader) or header.format != FORMAT:

@@ -1,6 +1,6 @@
 """The store: etcd's data model. Its state depends only on the applied requests, so it is equal on all servers.
 
-It may be used by one thread only. Responses and snapshots never change afterwards.
+The store is not thread-safe. Responses and snapshots do not change once they have been returned.
 """
 
 from collections.abc import Sequence
@@ -100,7 +100,7 @@ class Store:
         return operations.work_of(self._contents, request)
 
     def changes(self, from_revision: int, limit: int) -> Sequence[tuple[int, Sequence[KeyEvent]]]:
-        """Return the changes from a revision on, by revision: only complete ones, with about `limit` changes in total.
+        """Return about `limit` changes from `from_revision` on, grouped by revision. Revisions are never split.
 
         If there are any changes, at least one revision is returned. Every event contains the previous version of its
         key. Takes time proportional to the result. Raises RequestError if the revision is compacted; the changes of the
