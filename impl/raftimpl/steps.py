@@ -1,4 +1,4 @@
-"""Long work as a generator, so that an event loop can serve others between its steps."""
+"""Long-running work written as a generator, so that the event loop can run other tasks between steps."""
 
 from collections.abc import Generator, Iterable, Iterator
 from itertools import chain
@@ -20,7 +20,7 @@ def result_of(work: Steps[Result]) -> Result:
 
 
 def split(pieces: Iterable[bytes], length: int) -> tuple[bytes, Iterator[bytes]]:
-    """Return the first bytes of a stream, fewer only if it ends before; and the rest, which is not read yet."""
+    """Return the first `length` bytes of a stream (fewer if it ends early), and an iterator over the rest."""
     rest = iter(pieces)
     start = bytearray()
     while len(start) < length and (piece := next(rest, None)) is not None:

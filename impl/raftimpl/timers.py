@@ -147,11 +147,11 @@ class Timers:
         return self.raft.is_quorum(state, {state.id, *answering})
 
     def has_answered(self, timers: TimerState, peer: int, election_timeouts: float = 1) -> bool:
-        """Whether a peer has answered this leader within some time, or has not had that much time yet."""
+        """Whether a peer has answered this leader within `election_timeouts` timeouts, or has not had that long yet."""
         return dict(timers.silences).get(peer, 0) <= election_timeouts * self.election_timeout
 
     def note_answer(self, timers: TimerState, peer: int) -> TimerState:
-        """End the silence of a leader's peer."""
+        """Record that a peer has answered this leader, which resets the peer's silence timer."""
         return replace(timers, silences=tuple(sorted((dict(timers.silences) | {peer: 0}).items())))
 
     # Stickiness (thesis 4.2.3)
@@ -172,7 +172,7 @@ class Timers:
         return is_long and not self.hears_leader(timers, state)
 
     def live_leader(self, timers: TimerState, state: core.ServerState) -> int | None:
-        """Return the leader, unless it has long been silent, or is this server and has lost its quorum.
+        """Return the leader, or None if it has long been silent, or if this server leads but has lost its quorum.
 
         The core remembers such a leader if this server is a learner, or if its rounds wait for a hanging disk.
         """
@@ -182,7 +182,7 @@ class Timers:
     # Events
 
     def on_message(self, timers: TimerState, state: core.ServerState, sender: int, message: core.Message) -> TimerState:
-        """Note that a message has arrived. The time that it then waits in a queue is not the leader's silence."""
+        """Record a message's arrival, so that the time it spends in a queue does not count as leader silence."""
         is_from_leader = sender == state.leader_id and isinstance(message, core.AppendEntries | core.InstallSnapshot)
         return replace(timers, leader_silence=0) if is_from_leader else timers
 
@@ -220,5 +220,5 @@ class Timers:
 
 
 def timers_of(rules: type[Raft]) -> type[Timers]:
-    """Return the timing rules that belong to a class of rules: its attribute `timers`, by default `Timers`."""
+    """Return the timing rules for a `Raft` class: its `timers` attribute, or `Timers` by default."""
     return getattr(rules, "timers", Timers)

@@ -1,6 +1,6 @@
-"""Steps of servers as JSON, in the format of `raftproof judge trace` (docs/reference/traces.md).
+"""Encode server steps as JSON, in the format that `raftproof judge trace` reads (docs/reference/traces.md).
 
-A message is recorded with its sender, receiver and content, so both servers record it alike.
+A message is recorded as its sender, receiver and content, so both servers produce the same record for it.
 """
 
 from collections.abc import Mapping, Sequence
@@ -108,7 +108,7 @@ def state_record(names: Sequence[str], state: core.ServerState) -> Json:
 
 
 def log_change(names: Sequence[str], known: core.Log, after: core.ServerState) -> Json:
-    """Return the field `log`; nothing if the log is unchanged or only its snapshot is new."""
+    """Return a record's `log` field, which is omitted if the log is unchanged or only its snapshot is new."""
     if known == after.log or known.snapshot != after.log.snapshot:
         return {}
     change = persist_change(known, after)
