@@ -1,8 +1,8 @@
-"""A register on majorities (Attiya, Bar-Noy and Dolev, "Sharing Memory Robustly in Message-Passing Systems", 1995).
+"""A quorum register (Attiya, Bar-Noy and Dolev, "Sharing Memory Robustly in Message-Passing Systems", 1995).
 
     python examples/abd.py [--wrong]
 
-With --wrong, a read does not write its value back, as in many quorum stores. A later read can then be older.
+With --wrong, a read does not write its value back, as in many quorum stores, so a later read can return an older value.
 With two servers and two clients, Stateright's example has 544 states.
 """
 

@@ -3,7 +3,7 @@
     python examples/chain_replication.py [--wrong]
 
 Writes enter at the head; the tail answers all requests. As in the paper, links are reliable queues, and failures are
-detected. With --wrong, the head does not repeat its writes after the failure. That is safe, but clients wait forever.
+detected. With --wrong, the head does not resend its writes after the failure. That is safe, but clients wait forever.
 """
 
 import sys

@@ -2,7 +2,7 @@
 
     python examples/primary_backup.py [--wrong]
 
-With --wrong, the primary answers reads without asking the backup. It may have been removed, and not know it.
+With --wrong, the primary answers reads without asking the backup, although it may have been removed without knowing.
 """
 
 import sys

@@ -1,4 +1,4 @@
-"""A replicated SQLite database. Start it three times, as a, b and c. Each reads SQL, one statement on each line.
+"""A replicated SQLite database. Start three copies, named a, b and c. Each copy reads one SQL statement per line.
 
 To use it in a program, copy this file and start a node with `Database`:
 

@@ -1,7 +1,7 @@
 """The coffee can (Gries, "The science of programming", 1981).
 
-Take two beans from a can. If they have the same colour, put a black one back, and otherwise the white one. The last
-bean is white exactly if the number of white ones was odd.
+Repeatedly take two beans from a can. If they have the same colour, put a black bean in; otherwise put the white bean
+back. The last bean is white if and only if the initial number of white beans was odd.
 """
 
 from typing import NamedTuple

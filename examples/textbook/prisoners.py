@@ -1,7 +1,7 @@
 """The prisoners and the two switches, a puzzle.
 
-One at a time, prisoners visit a room, and must move one of two switches, whose first positions they do not know. One of
-them counts. Each of the others raises the first switch twice, and the counter lowers it.
+Prisoners visit a room one at a time, and must flip one of two switches, whose initial positions are unknown. One
+prisoner is the counter. Every other prisoner raises the first switch twice, and the counter lowers it.
 """
 
 from functools import partial

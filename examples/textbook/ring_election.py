@@ -1,6 +1,6 @@
 """Leader election in a ring (Chang and Roberts, 1979).
 
-Any nodes may be candidates, and send their id around the ring. A candidate swallows greater ids, so the least one wins.
+Any node may be a candidate and send its id around the ring. Candidates discard larger ids, so the smallest id wins.
 """
 
 from functools import partial

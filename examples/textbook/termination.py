@@ -1,7 +1,7 @@
 """Termination detection in a ring (Dijkstra, Feijen and van Gasteren, EWD 840, 1983).
 
-Node 0 sends a token around the ring. A node that may have woken one which the token has passed turns black, and spoils
-the round. Only the token must move: nodes may send or rest whenever they like.
+Node 0 sends a token around the ring. A node turns black, which invalidates the round, if it may have woken a node that
+the token has already passed. Only the token is required to move: nodes may send or go idle at any time.
 """
 
 from functools import partial

@@ -1,7 +1,7 @@
 """Dijkstra's token ring ("Self-stabilizing systems in spite of distributed control", 1974).
 
-Each machine has a counter, and sees only that of its left neighbour. From any values, the ring settles on one token.
-With --set M=2, the counters are too small for that.
+Each machine has a counter, and sees only its own and its left neighbour's. From any initial values, the ring converges
+to a single token. With --set M=2, the counters are too small to guarantee convergence.
 """
 
 from functools import partial
