@@ -2,15 +2,16 @@
 
 From the outside in:
 
-- `api` and `verdict`: the call and its answer. The `suite` spends one budget on all methods.
-- `self_check` tests the adapter, whose `capabilities` say what is possible. `schedules` and `explore` choose events.
-- `recovery` decides liveness.
-- `findings` explains the faults, with `replay` and `shrinking`. `descriptions` puts events into words.
+- `api` and `verdict`: the entry point and the result type. The `suite` divides one budget among all test methods.
+- `self_check` tests the adapter, whose `capabilities` list the supported features. `schedules` and `explore` choose
+  events.
+- `recovery` checks liveness.
+- `findings` explains failed runs, using `replay` and `shrinking`. `descriptions` describes events for reports.
 - `coverage` finds the inputs that were never sent, and the library's code that never ran.
-- `cluster` is the one driver: it sends each event to the adapter, and each step of the response to the oracle.
-  `network` has its messages.
-- `protocol` has the requests and responses, `process` the child process that answers them.
-- `reference` is the adapter of our own implementation, `queued_reference` the same with pending writes.
+- `cluster` is the only driver: it sends each event to the adapter, and each step of the response to the oracle.
+  `network` stores the messages in flight.
+- `protocol` defines the requests and responses, and `process` manages the child process that answers them.
+- `reference` is the adapter for our own implementation, and `queued_reference` is a variant with pending writes.
 """
 
 from importlib import import_module

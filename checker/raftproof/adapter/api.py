@@ -1,4 +1,4 @@
-"""`judge_adapter` and `replay_schedule`."""
+"""The public entry points of the adapter judge: `judge_adapter` and `replay_schedule`."""
 
 import time
 from collections import Counter

@@ -1,4 +1,4 @@
-"""The clocks of a run with ticks: how far they may drift apart, and which timer a tick has fired."""
+"""Server clocks in a tick-driven run: how far they may drift apart, and which timer a tick has fired."""
 
 from collections.abc import Iterable
 from typing import Literal

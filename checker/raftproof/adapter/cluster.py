@@ -1,4 +1,4 @@
-"""The one driver of an adapter: it sends events, keeps the reported states and messages, and has each step judged."""
+"""The adapter driver: sends events, tracks the reported states and messages, and passes each step to the oracle."""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal, NamedTuple, get_args

@@ -1,4 +1,4 @@
-"""Events and steps in words, for the schedule in a report."""
+"""Describe events and steps in English, for the schedules shown in reports."""
 
 import zlib
 from collections.abc import Iterator, Mapping, Sequence

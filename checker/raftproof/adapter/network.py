@@ -1,8 +1,8 @@
 """The messages of a run: their origins, and which of them the network may still deliver.
 
-The simulator's `MessagePool` looks similar, but does another job. There a message is a value, and an old one may be
-forgotten, because the model holds the real network. Here this class is the network: it must find any message again by
-its origin when a schedule is replayed or shrunk, and decide whether that delivery is still legal.
+The simulator's `MessagePool` looks similar, but serves a different purpose. There a message is a value, and an old one
+may be forgotten, because the model holds the real network. Here this class is the network: it must find any message
+again by its origin when a schedule is replayed or shrunk, and decide whether that delivery is still legal.
 """
 
 from collections.abc import Iterable

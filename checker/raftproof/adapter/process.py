@@ -1,4 +1,4 @@
-"""An adapter as a process: JSON lines on stdin and stdout, error texts on stderr."""
+"""Run an adapter as a child process, with JSON lines on stdin and stdout, and error messages on stderr."""
 
 import os
 import select

@@ -1,7 +1,8 @@
-"""The core behind a queue of writes: `python -m raftproof.adapter.queued_reference`.
+"""An adapter for the core with a write queue: `python -m raftproof.adapter.queued_reference`.
 
-Our own driver takes no input while it writes. This server does, as many production libraries do. It shows an adapter
-with pending writes, and the rules that such a library needs; each of its mutants breaks one.
+Our own driver takes no input while it writes. This server keeps taking inputs, as many production libraries do. It
+demonstrates an adapter with pending writes, and the rules that such a library must follow. Each of its mutants breaks
+one of those rules.
 """
 
 import argparse

@@ -1,4 +1,4 @@
-"""The timers of the reference adapter in a run with ticks. The core has none, so they replace those of its driver."""
+"""Timers for the reference adapter in tick-driven runs. They stand in for the driver's timers; the core has none."""
 
 from random import Random
 

@@ -1,4 +1,4 @@
-"""Schedules as plain values, and their replay."""
+"""Represent schedules as plain values, and replay them."""
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

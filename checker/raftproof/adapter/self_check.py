@@ -1,4 +1,4 @@
-"""Test an adapter before its library: short scripts that find the usual mistakes.
+"""Test the adapter itself before judging its library, using short scripts that detect common adapter mistakes.
 
 Many of these mistakes only hide behaviour from the validator, so all other runs would be accepted.
 """

@@ -1,4 +1,4 @@
-"""Shrink a schedule by further runs of the same adapter: fewer events, fewer faults, and fewer servers."""
+"""Shrink a failing schedule to fewer events, faults and servers, by rerunning it on the same adapter."""
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""The verdict about an adapter: its findings, and what was explored completely, sampled, and left out."""
+"""The adapter judge's verdict: the findings, and what was explored exhaustively, sampled or skipped."""
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""What a run of the suite did not see, so that a reader can tell how much its verdict means.
+"""Report what the suite did not cover, so that a reader can tell how much the verdict means.
 
 - `inputs`: the kinds of input that were never sent, and why.
 - `recording`: makes each adapter process record which of its code runs.

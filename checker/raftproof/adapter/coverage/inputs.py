@@ -1,4 +1,4 @@
-"""The kinds of input that the suite has sent, and those that it never sent.
+"""Track which kinds of input the suite has sent, and which kinds it never sent.
 
 The counts come from the events that were executed, not from the scheduler's plans, so they also reveal an input that
 the scheduler fails to generate.

@@ -1,15 +1,15 @@
 """Explore every behaviour of small clusters of another Raft library, through its adapter.
 
-A library cannot be copied or compared from outside. So the adapter runs one server from an empty disk through a
-sequence of inputs, and returns a hash of its whole state. All sequences with the same hash are one state, and each
-input is asked once for each state. The engines then combine the servers' steps without the library. DeMeter has this
-division into local and global exploration (Guo et al., "Practical software model checking via dynamic interface
-reduction", SOSP 2011).
+A library's state cannot be copied or compared from outside. Instead, the adapter starts one server with an empty disk,
+gives it a sequence of inputs, and returns a hash of the server's whole state. Sequences with the same hash count as one
+state, and each input is tried once per state. The engines then combine the servers' steps without calling the library.
+This division into local and global exploration follows DeMeter (Guo et al., "Practical software model checking via
+dynamic interface reduction", SOSP 2011).
 
-- `library`: the states of the library's servers, and the requests that find them. `views` has their visible parts.
-- `audit`: tests the assumption on which a complete exploration rests, that equal hashes have equal futures.
+- `library`: the states of the library's servers, and the requests that find them. `views` extracts their visible parts.
+- `audit`: tests that states with equal hashes behave alike, which a complete exploration assumes.
 - `dumps`: the fields in which states differ, for reports.
-- `process`: a server as a process of the model, with its steps judged. `system` adds bounds, symmetry and properties.
-- `bounds`: the part of some bounds that an adapter can follow.
-- `search`: one exploration. `behaviours` turns its counterexamples and other behaviours into schedules.
+- `process`: wraps a server as a model process, and judges its steps. `system` adds bounds, symmetry and properties.
+- `bounds`: restricts the bounds to what an adapter supports.
+- `search`: runs one exploration. `behaviours` turns its counterexamples and other behaviours into schedules.
 """

@@ -1,7 +1,7 @@
-"""Tests of a library's hashes. HOLDS rests on them: equal hashes must have equal futures.
+"""Test a library's state hashes. The verdict HOLDS is valid only if states with equal hashes behave alike.
 
 A hash can be wrong in two ways. If it leaves out too much, the search misses behaviours; only `audit` can notice that.
-If it has a field that differs between replays, the search never ends. Both raise UnsoundHashError.
+If it includes a field that differs between replays, the search never ends. Both mistakes raise UnsoundHashError.
 """
 
 import random

@@ -1,4 +1,4 @@
-"""Behaviours of a library's model as schedules, which a whole cluster repeats without hashes."""
+"""Convert behaviours of a library's model into schedules, which a whole cluster can replay without hashes."""
 
 from collections import defaultdict, deque
 from collections.abc import Hashable, Iterable, Iterator, Sequence

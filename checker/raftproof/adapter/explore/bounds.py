@@ -1,4 +1,4 @@
-"""The part of some bounds, or of the suite, that an adapter can follow."""
+"""Restrict bounds, or the explorations of the suite, to the features that an adapter supports."""
 
 from dataclasses import replace
 

@@ -1,6 +1,7 @@
 """The states of a library's servers, and the steps between them. The adapter is asked for each step once.
 
-The classes here compare by identity, and each value has one object: a search looks them up millions of times.
+The classes here compare by identity, and each value has exactly one object, because a search looks them up millions of
+times.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence

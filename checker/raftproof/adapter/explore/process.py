@@ -1,6 +1,6 @@
-"""A server of a library as a process of the model. Each of its steps is judged as in a trace.
+"""Wrap a library's server as a model process. Each step is judged in the same way as a step in a trace.
 
-The inputs are events of a schedule, without a server. The number of a proposal or a read is that of its value.
+The inputs are schedule events that name no server. A proposal or a read is numbered by its value.
 """
 
 from collections.abc import Collection, Iterator, Sequence

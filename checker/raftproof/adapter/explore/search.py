@@ -1,4 +1,4 @@
-"""One exploration of a library: the search, the audit of its hashes, and the replay of its counterexamples."""
+"""Run one exploration of a library: search, audit the state hashes, and replay any counterexamples."""
 
 from collections.abc import Collection
 from contextlib import suppress

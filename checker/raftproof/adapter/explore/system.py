@@ -1,4 +1,4 @@
-"""A cluster of a library as a system to explore, with the bounds, the history and the properties of our own Raft."""
+"""Model a library's cluster as a system, using the same bounds, history and properties as for our own Raft."""
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace as with_fields

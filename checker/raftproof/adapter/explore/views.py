@@ -1,4 +1,4 @@
-"""The visible part of a library's server, in the form of our own, so that the same properties apply to both."""
+"""Convert the visible state of a library's server to our own format, so that the same properties apply to both."""
 
 from collections.abc import Sequence
 from typing import NamedTuple

@@ -1,7 +1,7 @@
 """A baseline: the deviations from the specification that a library's maintainers have reviewed and accept.
 
-An entry is as narrow as a step can be described: besides the guard, it has the role of the server and its input. So a
-new bug that makes the same guard false elsewhere is still reported. No baseline hides a violated property.
+Each entry is as specific as possible: it records the guard, the server's role and the input. As a result, a
+new bug that makes the same guard false elsewhere is still reported. A baseline never hides a violated property.
 """
 
 from collections.abc import Collection, Iterable

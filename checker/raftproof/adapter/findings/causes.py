@@ -1,6 +1,6 @@
-"""The cause of a violation: the unsafe deviations in its shrunk schedule that it needs.
+"""Find the cause of a violation: the unsafe deviations in the shrunk schedule that the violation depends on.
 
-The proof says that each safety violation has such a deviation before it. But a library with two bugs may show both in
+The proof says that each safety violation is preceded by such a deviation. But a library with two bugs may show both in
 a schedule in which only one matters. `raftproof.findings.causes` defines which guards a property depends on.
 """
 

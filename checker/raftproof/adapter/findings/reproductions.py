@@ -1,4 +1,4 @@
-"""From a run that has gone wrong to a *reproduction*: a short schedule, repeated, explained and put into words."""
+"""Turn a failed run into a *reproduction*: a short schedule that has been replayed, with an explanation."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress

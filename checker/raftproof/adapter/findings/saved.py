@@ -1,4 +1,4 @@
-"""A schedule as a file, with the steps that an implementation took in it."""
+"""The file format for a schedule and the steps that an implementation took while running it."""
 
 from pathlib import Path
 from typing import Any

@@ -2,7 +2,7 @@
 
 A *recovery* begins in any state. All messages in flight are lost, some servers stay down, and the others restart. From
 then on the schedule is fair. A recovery that does not reach its goals in far more rounds than a correct library needs
-is a *standstill*.
+is a liveness violation, called a *standstill* in the code.
 
 `quorums` decides who must recover, `goals` defines what they must achieve, `fairness` and `ticking` deliver the
 messages and fire the timers, `resignations` finds leaders that step down needlessly, and `run` combines them.

@@ -1,10 +1,10 @@
 """The fair schedule of a recovery.
 
-It consists of rounds. In each round, all messages between live servers arrive in order, all their writes complete,
-their state machines catch up, and timers fire.
+The schedule consists of rounds. In each round, all messages between live servers arrive in order, all their writes
+complete, their state machines catch up, and timers fire.
 
-An election mends almost every fault of a leader, at the price of an outage. So the schedule never deposes an
-*established* leader (see `is_established`): that leader must reach the goals itself.
+A new election hides almost any bug in a leader, at the price of an outage. For that reason, the schedule never deposes
+an *established* leader (see `is_established`): that leader must reach the goals itself.
 """
 
 from abc import ABC, abstractmethod

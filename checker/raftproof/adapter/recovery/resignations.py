@@ -1,4 +1,4 @@
-"""Find a leader that steps down without a reason. Its successor reaches the goals, so they do not reveal this fault."""
+"""Detect a leader that steps down needlessly. The recovery goals miss this bug, because the next leader meets them."""
 
 from collections import defaultdict
 

@@ -1,4 +1,4 @@
-"""The random choice of events in a run, with parameters that change from phase to phase.
+"""Choose the events of a run at random, with parameters that change from phase to phase.
 
 Rare behaviour needs several unusual events in a row: an isolated leader appends entries, another leader is elected, the
 old one returns with a longer log of an older term. If all faults occurred at all times, this would never happen. So
@@ -7,7 +7,7 @@ another delays messages, crashes new leaders, or has no faults at all.
 
 The choices depend only on the seed and the responses of the adapter.
 
-The simulator's scheduler (`raftproof.engine.simulation.scheduler`) has the same idea, and the two share `Rng`. They do
+The simulator's scheduler (`raftproof.engine.simulation.scheduler`) uses the same idea, and the two share `Rng`. They do
 not share their parameters: the simulator knows nothing of Raft and draws one profile for a long walk. Here every
 request is a round trip to another process, so faults aim at leaders and stale logs, and change within a run.
 """

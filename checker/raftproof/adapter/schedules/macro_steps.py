@@ -1,10 +1,11 @@
 """A *macro step* is one line of a test: a server is elected within a group, or a leader replicates within a group.
 
 Figure 8 of the Raft paper has about 30 events in an exact order, which random events rarely hit. But it has only six
-macro steps. Bugs often need one that stops halfway. So the long ones are generators, which yield after each visible
-change: a caller that stops the iteration gets a prefix.
+macro steps. Many bugs appear only when a macro step stops halfway, so the long macro steps are generators, which yield
+after each visible change: a caller that stops the iteration gets a prefix.
 
-A *group* is a sequence of servers. Of the messages that one step has sent, its first server gets its own first.
+A *group* is a sequence of servers. When one step sends several messages, the first server in the group receives its
+message first.
 """
 
 from collections import deque

@@ -1,10 +1,11 @@
-"""The bug of 2015 in changes of single servers, as a script for any adapter that can remove a server.
+"""The 2015 bug in single-server membership changes, as a script for any adapter that can remove a server.
 
 Two configurations that differ in one server have overlapping majorities. But two leaders can each make one change to
 the same configuration, and then their majorities need not overlap. So a leader must commit an entry of its own term
 before it makes a change (Ongaro, "bug in single-server membership changes", raft-dev, 10 July 2015).
 
-A correct library refuses the second change, or uses neither before it is committed. Then the last election fails.
+A correct library refuses the second change, or uses neither change before it is committed. Then the last election
+fails.
 """
 
 from raftproof.adapter.schedules.scripted import ScriptedCluster

@@ -1,4 +1,4 @@
-"""Scripts for libraries whose writes complete later. Each needs a disk that stalls for many steps."""
+"""Scripts for libraries that write to disk asynchronously. Each script stalls a disk for many steps."""
 
 from raftproof.adapter.schedules.scripted import ScriptedCluster
 

@@ -2,7 +2,7 @@
 
 A *script* is a function that gets a `ScriptedCluster` and says what happens: who times out, and which messages arrive.
 It selects messages by their sender, receiver and content, not by their position, so one script can run on libraries
-that send different ones.
+that send different messages.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,6 +1,7 @@
 """Count the elections, writes and restarts of runs.
 
-An adapter that ignores a request violates no property. So a verdict needs these things to have happened.
+An adapter that ignores a request violates no property, so a clean run is meaningful only if these events really
+happened.
 """
 
 from collections import Counter

@@ -1,7 +1,7 @@
 """A *batch* is a few seconds of one part of the suite, for one worker.
 
-It executes its runs and recoveries from their most unusual states, and returns the faults that are new. Its result
-depends only on its fields and on the adapter.
+A batch executes its runs, tests recovery from their most unusual states, and returns any new failures. The result
+depends only on the batch's fields and on the adapter.
 """
 
 import time

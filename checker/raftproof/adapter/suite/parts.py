@@ -1,4 +1,4 @@
-"""The parts of the suite: a way to choose events, and the cluster that gets them."""
+"""The parts of the suite. Each part combines a way to choose events with a cluster to run them on."""
 
 from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Literal, NamedTuple

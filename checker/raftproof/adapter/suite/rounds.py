@@ -1,7 +1,8 @@
 """The suite: test the adapter, then run batches of all parts within one budget, and add up their results.
 
-The batches run in rounds, and after each the new faults are shrunk. A batch knows the results of the earlier rounds,
-but none of its own. So the result is the same with any number of workers, unless the suite ends early.
+The batches run in rounds, and new failures are shrunk after each round. A batch sees the results of earlier rounds, but
+no results from its own round. The overall result is therefore the same with any number of workers, unless the suite
+ends early.
 """
 
 import time

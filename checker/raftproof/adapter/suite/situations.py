@@ -1,11 +1,12 @@
-"""Abstract states: choose the states that get a recovery, and from which further runs continue.
+"""Choose the states from which to test recovery, and the states from which further runs continue.
 
-Both need a replay, so only a few of all states can be chosen. Most bugs involve two servers, for example two that wait
-for each other. So a state is described by a *feature* for each live server and each pair of them, and the states with
-the rarest features come first, as with the coverage of a fuzzer.
+Returning to a state requires a replay, so only a few states can be chosen. Most bugs involve two servers, for example
+two that wait for each other. So a state is described by a *feature* for each live server and each pair of them, and the
+states with the rarest features come first, as in a coverage-guided fuzzer.
 
-There are two levels, which take turns. *Coarse* features have a few hundred values, so each is tried many times, with
-various library options. *Detailed* features have so many values that they would otherwise always be the rarest.
+The choice alternates between two levels of detail. *Coarse* features have a few hundred values, so each is tried many
+times, with various library options. *Detailed* features have so many values that they would otherwise always be the
+rarest.
 """
 
 import heapq
