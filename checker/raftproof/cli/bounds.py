@@ -1,7 +1,7 @@
 """The options for the bounds of a cluster, which `check`, `simulate` and `explorer` share.
 
 Typer reads options from the signature of a function. `with_bounds` adds them to a signature, so that three
-commands need not repeat them. Each has the name, the type and the default of a field of `Bounds`.
+commands need not repeat them. Each option has the name, the type and the default of a field of `Bounds`.
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence

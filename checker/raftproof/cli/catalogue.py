@@ -1,7 +1,7 @@
 """The list of commands.
 
-It names modules instead of importing them. Some need numba or Z3, which a server must not load, and which would delay
-every other command and the help.
+The list names modules instead of importing them. Some commands need numba or Z3, which a server must not load, and
+which would delay every other command and the help.
 """
 
 from collections.abc import Callable

@@ -1,7 +1,8 @@
-"""Exit codes. Each has the same meaning in all commands.
+"""Exit codes, which have the same meaning in every command.
 
-Only 1 says that the subject is wrong, and only 0 that nothing was found. So a limit, an invalid option and a bug of
-ours each have another code: a script must not take them for either answer.
+Only code 1 means that the system under test is wrong, and only code 0 means that no problem was found. Other codes are
+used for a reached limit, an invalid option and a bug in raftproof, so that a script cannot mistake them for either
+answer.
 """
 
 SUCCESS = 0

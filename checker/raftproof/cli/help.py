@@ -1,7 +1,7 @@
-"""The help of the program, of a group of commands, and of a command.
+"""Format the help for the program, for a command group, and for a single command.
 
-Typer's plain help cannot group options, and its rich help draws boxes that cannot be pasted or searched well. So the
-layout is ours. It is the same on a terminal, in a pipe and on the site.
+Typer's plain help cannot group options, and its rich help draws boxes that cannot be pasted or searched well. We
+therefore use our own layout, which is the same on a terminal, in a pipe and on the site.
 """
 
 import re

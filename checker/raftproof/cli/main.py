@@ -1,4 +1,4 @@
-"""The program `raftproof`: find the command, run it, and turn its errors into one line and an exit code."""
+"""The `raftproof` entry point: find the command, run it, and turn errors into a one-line message and an exit code."""
 
 import atexit
 import gc

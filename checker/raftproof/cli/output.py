@@ -1,4 +1,4 @@
-"""Send a report to stdout or to a file, as the options say."""
+"""Send a report to stdout or to a file, depending on the options."""
 
 from pathlib import Path
 from typing import Any, Protocol

@@ -1,1 +1,1 @@
-"""`raftproof check`. `simulate`, `mutants` and `explorer` share its reports of a result and of a model."""
+"""The `raftproof check` command. `simulate`, `mutants` and `explorer` reuse its result and model reports."""

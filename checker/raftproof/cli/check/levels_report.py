@@ -1,4 +1,4 @@
-"""The report of `raftproof check` with bounds: a line for each level, and what to try after an early end."""
+"""The report of `raftproof check` with bounds: a line for each level, and what to try if it stops early."""
 
 import shlex
 from collections.abc import Sequence

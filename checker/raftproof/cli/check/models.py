@@ -1,4 +1,4 @@
-"""The report of `raftproof check` and `simulate` on a model of the user."""
+"""The report of `raftproof check` and `simulate` for a user-defined model."""
 
 import shlex
 from collections.abc import Iterable, Iterator

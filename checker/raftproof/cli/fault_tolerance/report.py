@@ -1,4 +1,4 @@
-"""The report of `raftproof fault-tolerance`: its table compared with the specification, as text and as JSON."""
+"""The text and JSON reports of `raftproof fault-tolerance`, which compare the results with the specification."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple

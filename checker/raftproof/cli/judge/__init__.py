@@ -1,1 +1,1 @@
-"""`raftproof judge history`, `judge trace` and `judge adapter`."""
+"""The `raftproof judge` commands: `history`, `trace`, `adapter`, `threads` and `lab`."""

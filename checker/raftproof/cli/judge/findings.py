@@ -1,4 +1,4 @@
-"""The options and the outputs that the judges with a list of findings share."""
+"""Options and output code shared by the judges that report a list of findings."""
 
 import signal
 from pathlib import Path
