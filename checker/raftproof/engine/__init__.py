@@ -1,7 +1,7 @@
 """Engines that explore every behaviour of a system. No engine knows Raft.
 
 Read these first: `semantics` (the successors of a state), `reference` (the simplest search), `protocol` (the interface
-of all searches), `modes` (which of them runs), and `checking` (`check`, which runs it).
+of all searches), `modes` (how a search is chosen), and `checking` (`check`, which runs the chosen search).
 
 - Faster searches: `bfs`, `subsumption` and `abstraction`. They share `tables`, `symmetry` and `jit`.
 - Properties: `monitor` for safety, `liveness` and `fairness` for liveness and deadlock.

@@ -1,8 +1,8 @@
 """A case split: cases that are explored separately, and together contain every behaviour.
 
-The model says how it can be divided (`Splittable`). `CaseSplit` explores each case as a task, divides
-those again that run out of memory, and saves the finished ones in a `Checkpoint`. `combined` makes one result of them.
-See "Case splits" in docs/design/exploration.md.
+The model says how it can be divided (`Splittable`). `CaseSplit` explores each case as a task, subdivides any case that
+runs out of memory, and saves finished cases in a `Checkpoint`. `combined` merges their results. See "Case splits" in
+docs/design/exploration.md.
 """
 
 import hashlib

@@ -1,7 +1,7 @@
 """`check`: explores a system with one of the engines, and builds the result.
 
 An engine (see `protocol.py`) only searches. Everything that is the same for all engines is done here, in this order:
-check the steps of the start, run the search, decide liveness and deadlock, audit the model, and explain a violation.
+check the initial steps, run the search, decide liveness and deadlock, audit the model, and explain a violation.
 """
 
 import gc

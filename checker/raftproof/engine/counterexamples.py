@@ -1,6 +1,6 @@
 """Turns the events that an engine has found into a `Counterexample`, by executing them again in plain Python.
 
-So the states that a user sees come from the model itself, not from the tables of an engine.
+This ensures that the states that a user sees come from the model itself, not from the tables of an engine.
 """
 
 from collections.abc import Sequence

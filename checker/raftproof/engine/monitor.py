@@ -1,7 +1,8 @@
 """Evaluates properties, each predicate once per distinct argument.
 
-A `StateEvaluator` has one property. The `Monitor` of a search has all of them: an engine shows it each new state and
-step, and it answers with the name of a violated property, and records the witnesses of reachability properties.
+A `StateEvaluator` evaluates one property, and the `Monitor` of a search evaluates all of them. An engine passes each
+new state and step to the monitor, which returns the name of any violated property and records the witnesses of
+reachability properties.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence

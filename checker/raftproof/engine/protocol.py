@@ -1,6 +1,6 @@
 """The interface between `check` and the searches: the options and the results of every engine.
 
-To add an engine, write a class that has the members of `Engine`, and add it to `ENGINES` in `modes.py`.
+To add an engine, write a class that implements `Engine`, and add it to `ENGINES` in `modes.py`.
 """
 
 from collections.abc import Callable, Collection

@@ -1,4 +1,4 @@
-"""Shrinks a behaviour that violates a property, by leaving out events as long as the violation stays.
+"""Shrinks a behaviour that violates a property, by removing events as long as the violation still occurs.
 
 `shrink` is the general algorithm, a form of delta debugging; adapters use it too. `SequenceShrinker` executes its
 candidates for a model, and `shrink_behaviour` joins the two.

@@ -1,7 +1,7 @@
 """Follows one long behaviour, the *tour*, and checks every single step that leaves it, the *detours*.
 
-A search of all behaviours cannot reach a state that is a hundred steps deep. A tour can, and there each process gets
-every input and every message that was sent to it so far. This says nothing about other behaviours.
+An exhaustive search cannot reach a state that is a hundred steps deep. A tour can, and in each state of the tour, each
+process gets every input and every message that was sent to it so far. A tour proves nothing about other behaviours.
 """
 
 from collections import defaultdict

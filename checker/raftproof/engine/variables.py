@@ -1,7 +1,8 @@
 """The search for models of `shared_variables`.
 
-They have one process and no network, so the tables of the other engines would only cost time. This is a breadth-first
-search in plain Python that keeps the whole graph, as numbers. Every kind of property is then decided on that graph.
+These models have one process and no network, so the tables of the other engines would only cost time. This is a
+breadth-first search in plain Python that keeps the whole graph, as numbers. Every kind of property is then decided on
+that graph.
 """
 
 from array import array

@@ -1,14 +1,14 @@
-"""Abstraction mode: explores all states with the same abstraction keys and ghost as one.
+"""Abstraction mode: merges all states that have the same abstraction keys and ghost, and explores them together.
 
-The *key* of a process comes from `System.abstraction_key`. docs/design/exploration.md has the argument for safety.
+The *key* of a process comes from `System.abstraction_key`. docs/design/exploration.md explains why the mode is sound.
 
-An *abstract state* has a set of nodes for each process, and the messages of all its states. It stands for every
+An *abstract state* contains a set of nodes for each process, and the messages of all its states. It stands for every
 vector of these nodes, so it includes unreachable states. The abstract states grow until no step leaves them. Then
 they are an inductive invariant, and a property that is true of them is true of all behaviours (trace partitioning:
 Rival and Mauborgne, "The trace partitioning abstract domain", TOPLAS 2007).
 
 The converse is false: a violation or a witness in an abstract state may be unreachable. So this search reports only
-findings for which it has a real behaviour.
+findings for which it has found a real behaviour.
 
 With `System.clock`, behaviours are sorted by round, and the rounds are explored one after another. A system without a
 clock has a single round.
@@ -20,7 +20,7 @@ an input or a delivery for one process, and a set of messages is a bit mask of e
 - `states`, `names`, `voting`: the abstract states of a round, and how they are told apart.
 - `local_search`: the steps of one process in one abstract state.
 - `rounds`: what earlier rounds leave behind, and the side conditions of sorting.
-- `steps`, `numbering`, `symmetry_check`: the calls of the model.
-- `evaluator`: the properties of states.
+- `steps`, `numbering`, `symmetry_check`: the calls into the model.
+- `evaluator`: evaluates state properties.
 - `confirmation`: real behaviours for alarms and witnesses.
 """

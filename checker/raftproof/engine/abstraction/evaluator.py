@@ -1,4 +1,4 @@
-"""Evaluates a property of states on an abstract state: for every vector of its nodes."""
+"""Evaluates a state property on an abstract state, by checking every vector of the abstract state's nodes."""
 
 from collections.abc import Callable
 from functools import cache

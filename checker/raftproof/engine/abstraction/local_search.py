@@ -1,7 +1,7 @@
 """The steps of one process within one abstract state.
 
 A process sees only its own nodes, its inbox and the ghost. So `LocalSearch.exits` does not depend on the other
-processes, and its result serves all abstract states that agree on these.
+processes, and its result can be reused for all abstract states with the same nodes, inbox and ghost.
 """
 
 from collections import defaultdict

@@ -2,9 +2,10 @@
 
 A step belongs to the round in which it ends. Earlier rounds leave two things behind, and neither is assumed harmless:
 
-- *Stale* messages. Every node of this round gets all messages of the earlier abstract states that lead to its own.
-- *Dormant* nodes, which have not entered this round. Those with the same key and the same views form a class, which is
-  stored as one example. The example can do whatever any node of its class can do.
+- *Stale* messages. Every node in this round receives all messages from the earlier abstract states that lead to the
+  node's abstract state.
+- *Dormant* nodes, which have not entered this round. Dormant nodes with the same key and the same views form a class,
+  which is stored as one example. The example can do whatever any node of its class can do.
 """
 
 from collections import defaultdict

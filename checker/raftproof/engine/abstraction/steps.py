@@ -1,7 +1,7 @@
 """Executes the steps of single processes, checks them, and stores their effects as numbers.
 
 With symmetry, only the representative of each orbit of nodes is executed, and the other nodes get its permuted effects.
-`symmetry_check` verifies afterwards that this was right.
+`symmetry_check` verifies afterwards that this shortcut was valid.
 """
 
 from collections import defaultdict

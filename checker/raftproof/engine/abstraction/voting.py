@@ -1,8 +1,8 @@
-"""The case split over the voting of a round.
+"""Split a round into cases according to how the processes vote.
 
-Votes in the abstraction keys would multiply the abstract states. Without any knowledge of votes, however, a process
-could vote for two candidates. So each case predicts just enough: the first winner of the round, and either a quorum of
-processes that vote for nobody else, or enough processes that do not vote for it to leave no quorum.
+Including votes in the abstraction keys would multiply the abstract states. Without any knowledge of votes, however, a
+process could vote for two candidates. So each case predicts just enough: the first winner of the round, and either a
+quorum of processes that vote for nobody else, or enough processes that do not vote for it to leave no quorum.
 """
 
 import enum

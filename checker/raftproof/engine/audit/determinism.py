@@ -1,8 +1,8 @@
 """Checks that a model is deterministic by repeating its calls before any verdict.
 
-Each function is called once per distinct argument, so otherwise the verdict would be random, and perhaps a wrong
-"holds". The calls are repeated in reverse order, with arguments whose sets iterate in the opposite order. The check can
-miss random results that are equal by chance, and the order of sets that a step creates itself.
+The search calls each function only once per distinct argument, so a nondeterministic model would get a random verdict,
+possibly a wrong "holds". The calls are repeated in reverse order, with arguments whose sets iterate in the opposite
+order. The check can miss random results that are equal by chance, and the order of sets that a step creates itself.
 """
 
 import dataclasses

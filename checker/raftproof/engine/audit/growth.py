@@ -1,7 +1,7 @@
-"""Recognizes a network that grows without bound, so that a search ends before the memory does.
+"""Recognizes a network that grows without bound, so that a search stops before it runs out of memory.
 
-A process that may resend a message forever gives a multiset or a queue endless states. The symptom is that the search
-grows, but finds no new vector of local states. Some finite models have that symptom too, so the detector then
+A process that may resend a message forever gives a multiset or a queue infinitely many states. The symptom is that the
+search grows, but finds no new vector of local states. Some finite models have that symptom too, so the detector then
 looks for evidence: a loop that only adds messages.
 """
 

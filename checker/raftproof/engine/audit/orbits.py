@@ -2,7 +2,7 @@
 
 The *orbit* of a call is the set of its permutations. If each call of an orbit gives the permuted result under the
 generators (a few permutations from which all others can be composed), it does so under all permutations. This costs as
-many calls as the orbit has, often far fewer than there are permutations.
+many calls as the orbit contains, often far fewer than there are permutations.
 """
 
 from collections.abc import Callable, Iterable, Iterator

@@ -1,7 +1,7 @@
 """Finds the variables of a model that change during a search, and resets them.
 
 A process that writes `self.vote` once gives the same results when its calls are repeated. Only a call with the variable
-as it was at the start reveals the mistake. A change alone is no mistake: the variable may be a cache or a counter.
+as it was at the start reveals the mistake. A change alone is not a mistake: the variable may be a cache or a counter.
 """
 
 from collections import deque

@@ -1,4 +1,4 @@
-"""The tables of inboxes and of choices. `inbox_kernels` explains both, and computes their entries."""
+"""The inbox and choice tables. `inbox_kernels` explains both tables and computes their entries."""
 
 from collections.abc import Iterable
 

@@ -1,14 +1,14 @@
 """Decides `recoverable` properties: from every state, a goal is still reachable (AG EF in CTL).
 
-After a complete BFS, this module marks the states with the goal, and then all their ancestors. A state that
-stays unmarked is a *trap*. The counterexample is a shortest path to one.
+After a complete BFS, this module marks the states that satisfy the goal, and then all their ancestors. A state that
+stays unmarked is a *trap*. The counterexample is a shortest path to a trap.
 
-The search stores no transitions, so they are computed again here. Arrays over all states have those of shard 0 first,
-then those of shard 1, and so on.
+The search stores no transitions, so they are computed again here. Arrays over all states list the states of shard 0
+first, then those of shard 1, and so on.
 
 A duplicating network never removes a message: in the search, a lost message is one that is not delivered yet. But the
-goal must be reachable even if the messages are really gone. So there, the marking runs on a second search, which starts
-from every vector with an empty network (`BfsSearch.after_loss`).
+goal must be reachable even if the messages are really gone. For such a network, the marking runs on a second search,
+which starts from every vector with an empty network (`BfsSearch.after_loss`).
 """
 
 from typing import NamedTuple

@@ -1,7 +1,7 @@
 """The BFS: visits every state, breadth first, in compiled code, on all cores.
 
 A state is a pair of numbers: its vector and its network. Each of these is stored once (tree compression, as in
-SPIN's COLLAPSE and in LTSmin). `kernels` has the details, and `tables.search` the work on one batch of states.
+SPIN's COLLAPSE and in LTSmin). `kernels` explains the details, and `tables.search` processes each batch of states.
 
 There is no separate queue. Each shard lists its states in the order of their discovery, so a level is a range in each
 list. `levels[d][shard]` is where the states of depth d start. With two shards:

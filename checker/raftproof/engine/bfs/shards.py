@@ -7,8 +7,8 @@ These arrays take most of the memory of a search, so they grow carefully:
 
 - The lists of states and networks grow in place. numpy leaves that to the allocator, which moves pages instead of
   copying bytes. That is cheap, so they grow in small steps, and waste little.
-- A hash table must be rebuilt, and exists twice for a moment. But each shard has its own, so growing never needs twice
-  the total memory.
+- A hash table must be rebuilt, and exists twice for a moment. But each shard has its own table, so growing never needs
+  twice the total memory.
 """
 
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""The directory in which machine code is cached. All installations of a user share it.
+"""The directory in which machine code is cached. All installations belonging to one user share it.
 
 The directory is named after a hash of numba's version and the source of all kernels. numba alone would detect only a
 change of a kernel's own file, and so run it with an older version of a function that it inlines from another file.

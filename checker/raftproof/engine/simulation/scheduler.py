@@ -1,6 +1,6 @@
-"""Chooses the next event of a random walk: new messages first, inputs by kind, and faults at rates of the walk's own.
+"""Chooses the next event of a random walk: new messages first, inputs by kind, and faults at per-walk rates.
 
-Walks with different rates find more than similar ones (Groce et al., "Swarm Testing", ISSTA 2012). All choices use only
+Varying the rates between walks finds more bugs (Groce et al., "Swarm Testing", ISSTA 2012). All choices use only
 `Random.random` and never the order of a set, so the same seed gives the same walk everywhere.
 """
 

@@ -1,14 +1,15 @@
 """Executes deliveries in advance, to learn the *effect* of each message in each node.
 
-An effect is a number. Two deliveries have the same one if they give the same next state, messages and label; one that
-changes nothing has NO_EFFECT. `relevance_kernels` compares these numbers, and documents the arrays.
+An effect is a number. Two deliveries have the same effect if they give the same next state, messages and label; a
+delivery that changes nothing has NO_EFFECT. `relevance_kernels` compares these numbers, and documents the arrays.
 
 Many of these deliveries occur in no real behaviour. So they are kept apart from the steps of the search:
 
 - Their results get no numbers in `Tables`, and do not count as reached.
-- One that raises or breaks a property is not a violation. It gets an effect of its own, which equals no other. So its
-  message stays relevant, and the search reports the violation if the delivery is really possible.
-- There are too many to repeat each under all permutations. Each is verified under one, and the audit does the rest.
+- A delivery that raises or breaks a property is not a violation. It gets an effect of its own, which equals no other.
+  So its message stays relevant, and the search reports the violation if the delivery is really possible.
+- There are too many deliveries to repeat under all permutations. Each delivery is verified under one permutation, and
+  the audit covers the rest.
 """
 
 from typing import NamedTuple, NoReturn

@@ -1,14 +1,14 @@
 """Guesses which messages are irrelevant to each node, and verifies the guess.
 
-A message is irrelevant if it has no effect in any node that its receiver can still reach; `relevance_kernels` has the
-exact rule. But these nodes are known only at the end of the search. So a *guess* takes them from the steps that the
+A message is irrelevant if it has no effect in any node that its receiver can still reach; `relevance_kernels` defines
+the exact rule. But these nodes are known only at the end of the search. So a *guess* takes them from the steps that the
 search has seen so far. It may miss steps, and so call too many messages irrelevant. After a round of the search,
-`Relevance.confirm` renews the guess, and tests whether all results of the old one still hold. "Guess and verify" in
-docs/design/exploration.md explains why that is safe.
+`Relevance.confirm` recomputes the guess, and tests whether all results of the old guess still hold. "Guess and verify"
+in docs/design/exploration.md explains why that is safe.
 
-The reachable nodes also depend on the ghost: after the last crash that the constraint allows, the nodes behind a crash
-are out of reach. Ghosts that may still allow the same labels form a *class*. The results are computed on demand, as
-one *entry* for each node and class.
+The reachable nodes also depend on the ghost: after the last crash that the constraint allows, the nodes that require
+another crash are out of reach. Ghosts that may still allow the same labels form a *class*. The results are computed on
+demand, as one *entry* for each node and class.
 """
 
 from functools import partial

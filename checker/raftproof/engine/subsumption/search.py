@@ -9,12 +9,12 @@ The search still reaches every vector, and no property reads the network. So the
 search. Such systems are called well-structured (Abdulla et al., "General decidability theorems for infinite-state
 systems", LICS 1996).
 
-Far more states are subsumed if messages that no longer matter do not count. Which these are is a guess (`relevance`),
-so the search runs in *rounds*. Each round starts from the initial state, and goes level by level. The search ends with
-the first round whose guess is confirmed. A violation is real in any round.
+Far more states are subsumed if messages that no longer matter do not count. The set of such messages is only a guess
+(`relevance`), so the search runs in *rounds*. Each round starts from the initial state, and goes level by level. The
+search ends with the first round whose guess is confirmed. A violation is real in any round.
 
-`kernels` has the stages of one successor, `tables.search` the work on one batch, and docs/design/exploration.md the
-argument for safety.
+`kernels` describes how one successor is processed, `tables.search` processes each batch, and docs/design/exploration.md
+explains why the search is sound.
 """
 
 import math

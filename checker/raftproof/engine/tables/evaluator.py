@@ -1,4 +1,4 @@
-"""Evaluates the properties of states on many vectors at once, with as few calls of their predicates as possible.
+"""Evaluates state properties on many vectors at once, with as few calls of their predicates as possible.
 
 No property reads the network, so vectors are enough. Three filters then reduce the calls, which are slow:
 

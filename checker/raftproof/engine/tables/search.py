@@ -1,4 +1,4 @@
-"""The part that the bfs and the subsumption search share: expanding a batch of states on several threads.
+"""Code shared by the bfs and subsumption searches, which expands a batch of states on several threads.
 
 Both searches go level by level. They cut a level into *batches*, and a batch into up to `CHUNKS` *chunks*. For each
 batch:

@@ -6,10 +6,10 @@ A step enters the tables in three stages, each only when a search needs it:
 
 1. It is *executed* (`Tables.step`), and gets a number and a label.
 2. The constraint sees its label together with a ghost, and allows or forbids it (`Tables._compute_ghost`).
-3. Once it is allowed somewhere, the properties of steps see it, and its *outcome* gets numbers: the next node and the
-   sent messages (`Tables._compute_outcome`).
+3. Once it is allowed somewhere, it is checked against the step properties, and its *outcome* gets numbers: the next
+   node and the sent messages (`Tables._compute_outcome`).
 
-So a step that the constraint always forbids is never a violation, even if it raises, and the states behind it never
+So a step that the constraint always forbids is never a violation, even if it raises, and the states after it never
 count.
 
 With symmetry, every value is numbered together with all its permutations, so that a kernel can permute it by a lookup.
