@@ -1,4 +1,4 @@
-"""Which deviations from the specification can cause the violation of which property.
+"""Determine which deviations from the specification can cause each property to be violated.
 
 The safety proof has layers, and a property depends only on the guards of its own layer and of the layers below it.
 Elections come first. Log Matching relies on elections, and the safety of committed entries relies on both.

@@ -1,4 +1,4 @@
-"""A judgement with a list of findings. The judges of adapters, of threads and of the course's tests extend it."""
+"""A judgement with a list of findings, extended by the adapter judge, the threads judge and the course test runner."""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping

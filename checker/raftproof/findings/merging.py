@@ -1,4 +1,4 @@
-"""One finding for each cause. A bug shows in many runs and violates several properties, so reproductions are merged."""
+"""Merge reproductions into one finding per cause, since one bug can fail many runs and violate several properties."""
 
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Sequence
