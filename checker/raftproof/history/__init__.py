@@ -1,12 +1,13 @@
-"""Judge whether the histories of a store's clients are linearizable or serializable. This package knows no Raft.
+"""The history checker: decides whether a client history is linearizable or serializable, independently of Raft.
 
 Start at `judge`. A file goes through these modules:
 
-- `loading` reads it in one of the `formats` as `events`, and chooses one of the `models` from the `catalogue`.
-- `parts` splits it by keys, and `linearizability` searches each part; `unique_values` is its shortcut.
+- `loading` parses the file into `events`, using one of the `formats`, and chooses one of the `models` from the
+  `catalogue`.
+- `parts` splits the history by key, and `linearizability` searches each part; `unique_values` is a fast path.
   `sequential` searches all parts together.
-- `explanation` finds the few operations that cause a violation, and `details` puts the `result` into words.
-- `gaps` finds what an accept does not cover.
+- `explanation` finds the few operations that cause a violation, and `details` describes the `result`.
+- `gaps` finds what was not covered in an accepted history.
 """
 
 from raftproof.history.events import UNKNOWN, ClientCall, ClientEvent, ClientHistory, Operation

@@ -1,4 +1,4 @@
-"""The formats of histories, and the models that judge them."""
+"""The catalogue of history formats, and of the models against which histories are checked."""
 
 import re
 from collections.abc import Callable, Hashable, Iterator

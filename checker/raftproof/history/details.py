@@ -1,4 +1,4 @@
-"""The texts in the report about a history: the violation, and the details below it."""
+"""The text of a history report: the violation, and the details shown below it."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

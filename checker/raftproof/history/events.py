@@ -1,6 +1,6 @@
 """Histories: the requests of clients and their responses, in order.
 
-A reader of a format yields a `ClientEvent` for each line. `paired` joins each invocation with its completion into a
+Each format's reader yields a `ClientEvent` for each line. `paired` joins each invocation with its completion into a
 `ClientCall`, and collects these in a `ClientHistory`. All checks work on calls, and compare the *positions* of their
 events, never times: the order of the lines is what a recorder can know exactly.
 """

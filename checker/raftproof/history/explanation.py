@@ -1,4 +1,4 @@
-"""Explain a rejected history: the first impossible event, and a remedy.
+"""Explain a rejected history: find the first impossible event, and suggest another initial value if that helps.
 
 "No linearization" does not help to find a bug in a log of thousands of lines. So the search is repeated on weaker
 histories: `first_impossible` cuts off the end, and `shrinking` forgets outcomes, as long as the history stays rejected.

@@ -1,10 +1,10 @@
-"""`judge_history`: judge whether a history is linearizable, or has another consistency.
+"""`judge_history`: check whether a history is linearizable, or satisfies another consistency model.
 
 After the history is loaded, three checks follow. The first that fails gives the verdict:
 
-1. The model looks for *anomalies*: violations that need no search for a linearization. They are rejected.
+1. The model looks for *anomalies*: violations that need no search for a linearization. Any anomaly rejects the history.
 2. The search looks for a linearization of each group of keys. If there is none, the violation is explained.
-3. The model checks that the history has *evidence*. A dead cluster violates nothing, but is inconclusive.
+3. The model checks that the history contains *evidence*. A dead cluster violates nothing, but is inconclusive.
 
 For a history with watches, `watches.search` performs the first two checks, because the events restrict the order.
 """

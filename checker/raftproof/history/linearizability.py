@@ -1,22 +1,25 @@
 """The search for a linearization.
 
 A *configuration* consists of a position in the history, the state of the model, the open operations that have not taken
-effect, and the operations of unknown outcome that have. An operation takes effect only when the next event completes
-one that has not yet ("just in time", Lowe 2017); every open operation is then a choice (Wing & Gong 1993).
+effect, and the operations of unknown outcome that have taken effect. An operation takes effect only when the next event
+completes an operation that has not yet taken effect ("just in time", Lowe 2017); every open operation is then a choice
+(Wing & Gong 1993).
 
-The search is depth first. For the operations of unknown outcome, it takes turns between two orders:
+The search is depth first. For the operations of unknown outcome, it alternates between two orders:
 
-- *Greedy*: to use one costs as much as to go back a few completions. This finds a linearization of a long history.
-- *Rounds*: in the first, none takes effect, in the second one, and so on. This is faster if there is no linearization.
+- *Greedy*: using such an operation costs as much as backtracking over a few completions. This finds a linearization of
+  a long history.
+- *Rounds*: no such operation takes effect in the first round, one does in the second, and so on. This is faster if
+  there is no linearization.
 
-If the model has `hints`, only the operations that they allow are tried. If they also say when these take effect, as
-etcd's revisions do, none costs anything, and the search is plainly depth first.
+If the model has `hints`, only the operations that they allow are tried. If they also say when those operations take
+effect, as etcd's revisions do, using them costs nothing, and the search is purely depth first.
 
-These reductions keep it exact:
+These reductions speed up the search without changing its answer:
 
 - Parts without common keys are searched separately (see `parts`).
-- An open read that is possible now takes effect at once: a linearization with the read at a later place is still one if
-  the read is moved here. (This is not true for a write of the current value, which may change something later.)
+- An open read that is possible now takes effect at once: a linearization with the read at a later place remains valid
+  if the read is moved here. (This is not true for a write of the current value, which may change something later.)
 - Open operations with the same request and result are interchangeable, so only the first to complete is tried.
 - If two configurations are equal except that one has used more operations of unknown outcome, it can do nothing that
   the other cannot. In the rounds, the other one is found first.

@@ -1,7 +1,7 @@
 """Split a history into parts without common keys.
 
-A history is linearizable exactly if each part is (P-compositionality, Horn & Kroening 2015). The cost of a search is
-exponential in the number of concurrent operations, so many small searches are far cheaper than a large one.
+A history is linearizable if and only if each part is (P-compositionality, Horn & Kroening 2015). The cost of a search
+is exponential in the number of concurrent operations, so many small searches are far cheaper than a large one.
 """
 
 from collections import defaultdict

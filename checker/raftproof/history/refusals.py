@@ -1,4 +1,4 @@
-"""Reasons of failures that show the state of a store, such as Maelstrom's `:key-does-not-exist`."""
+"""Failure reasons that reveal the state of a store, such as Maelstrom's `:key-does-not-exist`."""
 
 from enum import Enum
 from typing import Any

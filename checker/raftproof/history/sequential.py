@@ -1,8 +1,8 @@
 """The search for a sequentially consistent order (Lamport 1979): only the order of each process counts.
 
-Unlike linearizability, this cannot be judged key by key. A configuration has the progress of each process, the state of
-each part, and the operations of unknown outcome that have taken effect. The search is depth first, and tries the
-earliest operations first: most stores are only a little stale.
+Unlike linearizability, sequential consistency cannot be judged key by key. A configuration records the progress of each
+process, the state of each part, and the operations of unknown outcome that have taken effect. The search is depth
+first, and tries the earliest operations first: most stores are only a little stale.
 """
 
 from collections.abc import Hashable, Iterator, Sequence

@@ -2,14 +2,14 @@
 
 Operations are not removed; only their outcomes are forgotten. (Without a write, a read of its value would be impossible
 for that reason alone.) A set of operations is a *contradiction* if the search rejects the history with their outcomes
-only. Guesses decide which sets are tried, but only the search decides whether one is a contradiction.
+only. Guesses decide which sets are tried, but only the search decides whether a set is a contradiction.
 
-A search with many outcomes is as hard as the whole history, and there are steps for only a few of those. So `grown`
-first builds a contradiction from the impossible operation upwards, with cheap searches. Then `reduced` takes out what
-is not needed.
+A search with many outcomes is as hard as the whole history, and the step budget allows only a few such searches. So
+`grown` first builds a contradiction from the impossible operation upwards, with cheap searches. Then `reduced` takes
+out what is not needed.
 
 Some contradictions are large by nature. A write with a forgotten outcome may take effect at any later time, so the
-contradiction of a stale read has every earlier write of its value.
+contradiction of a stale read includes every earlier write of its value.
 """
 
 from collections.abc import Iterable

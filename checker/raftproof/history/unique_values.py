@@ -1,8 +1,9 @@
-"""Linearizability without a search, for a register that never gets a value twice.
+"""Decide linearizability without a search, for a register to which no value is written twice.
 
-A write and the reads of its value are a *cluster*; a linearization has them together. One cluster must precede another
-if its first completion is before the other's last invocation. If no two must precede each other, the sum of these two
-positions sorts them (Gibbons and Korach, "Testing Shared Memories", 1997). So a history takes n log n steps.
+A write and the reads of its value are a *cluster*; a linearization keeps them together. One cluster must precede
+another if its first completion is before the other's last invocation. If no two clusters must precede each other, the
+sum of these two positions sorts them (Gibbons and Korach, "Testing Shared Memories", 1997). Checking a history
+therefore takes n log n steps.
 """
 
 import math

@@ -3,7 +3,7 @@
     {"type": "invoke", "process": 3, "f": "put", "key": "a", "value": 1, "time": 0.25}
     {"type": "ok", "process": 3, "f": "put", "result": null, "revision": 7, "time": 0.31}
 
-The first line may have the initial value: {"schema": "raftproof/history/1", "initial": {...}}.
+The first line may specify the initial value: {"schema": "raftproof/history/1", "initial": {...}}.
 """
 
 import json

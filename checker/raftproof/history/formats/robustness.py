@@ -1,7 +1,7 @@
 """The reports of etcd's robustness tests: a folder client-N for each client, with operations.json and watch.json.
 
-Each file has JSON objects one after another, with times on one clock. A read at an earlier revision becomes a
-serializable read, which shows the store at that revision.
+Each file contains a sequence of JSON objects, whose timestamps all come from one clock. A read at an earlier revision
+becomes a serializable read, which shows the store at that revision.
 """
 
 import json

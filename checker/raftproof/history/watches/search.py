@@ -1,4 +1,4 @@
-"""Search for a linearization whose changes are those that the watches received.
+"""Search for a linearization whose changes match the events that the watches received.
 
 The first linearization almost always agrees with correct watches, so they cost only one comparison. A disagreement is
 not yet a violation, because writes of unknown outcome may have another order. Unless the responses alone prove the

@@ -1,13 +1,13 @@
 """A model of etcd: documents under keys, revisions and transactions.
 
 `raftspec.keyvalue` defines put, get, delete and compare-and-set. This package adds the numbers that etcd counts (see
-"Revisions", "Key-Value pair" and "Transaction" in the documentation of its API). docs/reference/histories.md has the
-forms of all requests and results.
+"Revisions", "Key-Value pair" and "Transaction" in the documentation of its API). docs/reference/histories.md defines
+the formats of all requests and results.
 
-- `messages` has these forms as types, `store` executes a request, and `model` compares its result.
-- `facts` reads from the responses what each key held at which revisions, and `timelines` puts that together.
+- `messages` defines these formats as types, `store` executes a request, and `model` compares its result.
+- `facts` reads from the responses what each key held at which revisions, and `timelines` combines those facts.
 - From these, `anomalies` finds most violations without a search, and `hints` tells the search which of the writes that
-  timed out can have made a revision.
+  timed out could have created a revision.
 """
 
 from raftproof.history.models.etcd.model import Changes, Etcd

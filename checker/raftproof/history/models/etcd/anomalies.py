@@ -1,6 +1,7 @@
-"""The violations that revisions show without a search.
+"""Find the violations that are evident from revision numbers, without a search.
 
-With many timeouts, a search could not show them: it would have to try every way to fill the earlier gaps.
+With many timeouts, a search could not find these violations, because it would have to try every way to fill the earlier
+gaps.
 """
 
 from bisect import bisect_left, bisect_right

@@ -1,6 +1,6 @@
-"""Facts in single responses: which write made a revision, and which record a key had.
+"""Extract facts from individual responses: which write created a revision, and which record a key held.
 
-All of it is true of every linearization. A response that leaves something open says less, or nothing.
+These facts hold in every linearization. An ambiguous response yields fewer facts, or none.
 """
 
 from collections import defaultdict

@@ -1,4 +1,4 @@
-"""Which write of unknown outcome can make the next revision, and which is the likeliest."""
+"""Determine which writes of unknown outcome could create the next revision, and which of them is most likely."""
 
 import math
 from bisect import bisect_left, bisect_right

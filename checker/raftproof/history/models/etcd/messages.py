@@ -1,4 +1,4 @@
-"""The requests and results of the model `etcd`, as types. docs/reference/histories.md has their forms.
+"""The requests and results of the model `etcd`, as types. docs/reference/histories.md describes their formats.
 
 Unknown fields are errors: a misspelled one would never be compared, and so could hide a fault.
 """

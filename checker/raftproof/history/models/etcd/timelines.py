@@ -1,7 +1,7 @@
-"""For each key, the spans of revisions in which its record is known. They are put together from the facts.
+"""Combine the facts into a timeline for each key: the revision ranges in which the key's record is known.
 
-A revision is *claimed* if a response says that its write has made it. The others are *gaps*, which only loose writes
-can fill. So a record stays until the next write of its key with a revision, or the next gap.
+A revision is *claimed* if a response says that its write created that revision. The other revisions are *gaps*, which
+only loose writes can fill. So a record stays until the next write of its key with a revision, or the next gap.
 """
 
 import math

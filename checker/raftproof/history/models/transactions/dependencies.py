@@ -1,12 +1,12 @@
 """The dependency graph of transactions, and the search for cycles in it.
 
-An edge says that one moment precedes another. A serializable transaction is one moment. Under snapshot isolation it has
-two, its snapshot and its commit, and the writers of a key do not overlap. A history is allowed if the graph has no
-cycle for some order of the versions of each key (Adya 1999; Cerone & Gotsman 2016). Read committed has no
-anti-dependencies (rw), and read uncommitted only the order of the writes.
+An edge says that one moment precedes another. A serializable transaction is one moment. Under snapshot isolation a
+transaction has two moments, its snapshot and its commit, and the writers of a key do not overlap. A history is allowed
+if the graph has no cycle for some order of the versions of each key (Adya 1999; Cerone & Gotsman 2016). Read committed
+has no anti-dependencies (rw), and read uncommitted only the order of the writes.
 
-Reads do not always show that order. The rest of it is chosen pair by pair, and a choice is undone when it leads to a
-cycle (dynamic backtracking, Ginsberg 1993). So an accepted history has an execution, and no anomaly is overlooked.
+Reads do not always show that order. The remaining order is chosen pair by pair, and a choice is undone when it leads to
+a cycle (dynamic backtracking, Ginsberg 1993). So an accepted history has an execution, and no anomaly is overlooked.
 """
 
 from bisect import bisect_left

@@ -1,6 +1,7 @@
 """The model of a bank.
 
-Jepsen's histories do not record the first balances. So until the first read, the state has only bounds for them.
+Jepsen's histories do not record the initial balances, so until the first read, the state stores only bounds on each
+balance.
 """
 
 from collections import Counter as Multiset

@@ -1,4 +1,4 @@
-"""The base class of the workloads that have invariants, and their queries of a history."""
+"""The base class for workloads with invariants, and the history queries that these workloads share."""
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from typing import Any, ClassVar

@@ -1,7 +1,8 @@
 """The model of a set that only grows.
 
-A later read has all elements of an earlier one. So the sizes of the reads fix their order, and each addition lies just
-before the first read that has its element. The history is linearizable exactly if that order respects real time.
+A later read contains every element of an earlier read. So the sizes of the reads fix their order, and each addition
+lies just before the first read that contains the added element. The history is linearizable if and only if that order
+respects real time.
 """
 
 from collections import Counter as Multiset

@@ -1,9 +1,10 @@
 """The model of a queue.
 
-A queue is hard for the search: each order of concurrent enqueues is another state, and a wrong one shows only when the
-elements are taken, much later. So the search is first *guided*: it looks ahead at the order in which they are taken.
+A queue is hard for the search: each order of concurrent enqueues is a different state, and a wrong order becomes
+apparent only when the elements are taken, much later. So the search is first *guided*: it looks ahead at the order in
+which they are taken.
 
-With unique elements and no drain, it needs no search. Such a history is linearizable unless an element is invented,
+With unique elements and no drain, no search is needed. Such a history is linearizable unless an element is invented,
 repeated or overtaken, or the queue seems empty while it cannot be (Henzinger, Sezgin and Vafeiadis, "Aspect-Oriented
 Linearizability Proofs", 2013).
 """
