@@ -1,4 +1,4 @@
-"""The protocol of an adapter: requests become calls of a `Server`, and their effects become steps."""
+"""Implements the adapter protocol: turns requests into calls to a `Server`, and reports their effects as steps."""
 
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence

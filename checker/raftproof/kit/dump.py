@@ -1,4 +1,4 @@
-"""The whole state of an object, found by reflection."""
+"""Capture the complete state of an object by reflection."""
 
 import datetime
 import enum
