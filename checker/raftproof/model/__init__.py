@@ -1,4 +1,4 @@
-"""The input of the checker: processes, a network, an action constraint, properties."""
+"""The building blocks of a model: processes, a network, an action constraint and properties."""
 
 from raftproof.model.actions import shared_variables
 from raftproof.model.clock import Clock, Voting

@@ -1,7 +1,7 @@
 """Finds a forgotten `return` before a step in the source code of a process.
 
-No search can find this mistake: a `step` that returns None rightly says that the input is not enabled. The states
-behind the lost step would stay unexplored, and the verdict would be a wrong "holds".
+No search can find this mistake: a `step` that returns None is the normal way to say that the input is not enabled. The
+states after the lost step would stay unexplored, and the verdict would be a wrong "holds".
 """
 
 import ast

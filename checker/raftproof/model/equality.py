@@ -1,8 +1,8 @@
 """Tells apart values that are equal in Python, but may behave differently.
 
-The engines keep values in dictionaries, so they take equal values for one. But 1 equals True, a NamedTuple equals any
-tuple with its items, and `__eq__` may leave out a field. Two values are *identical* if they have the same types and the
-same contents at every depth.
+The engines keep values in dictionaries, so they treat equal values as the same value. But 1 equals True, a NamedTuple
+equals any tuple with its items, and `__eq__` may leave out a field. Two values are *identical* if they have the same
+types and the same contents at every depth.
 """
 
 import enum

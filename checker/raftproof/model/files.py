@@ -1,4 +1,4 @@
-"""A model in a Python file, as the commands `check`, `simulate` and `explorer` take it."""
+"""Load a user-defined model from a Python file, for the `check`, `simulate` and `explorer` commands."""
 
 import ast
 import sys

@@ -1,4 +1,4 @@
-"""The three kinds of network: changed in place for long behaviours, and as immutable values."""
+"""The three kinds of network, each in an immutable form and in a mutable form for long behaviours."""
 
 from collections.abc import Iterable
 from typing import Any
