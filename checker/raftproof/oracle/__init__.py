@@ -1,6 +1,7 @@
-"""Explain a step of a server by actions of the specification.
+"""Explain a server's step as a sequence of actions from the specification.
 
-The model checker uses this for every step of our implementation, the trace validators for the steps of other ones.
+The model checker uses this package for every step of our implementation, and the trace validators use it for other
+implementations.
 
 - `steps`: the record of a step, as it appears in a trace.
 - `log`, `server`: the known state of a server, in the specification's terms.

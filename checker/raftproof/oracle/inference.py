@@ -3,7 +3,7 @@
 The inferred actions are then evaluated. A wrong guess can cause a false rejection but never hide an error, because the
 state at the end must be the reported one, and an action must allow every sent message.
 
-A trace does not show up to where a server has applied its log, and the same members can be in force at several indexes.
+A trace does not show how far a server has applied its log, and the same members can be in force at several indexes.
 So a configuration change is applied as late as possible: when an action or the reported members need it. That excludes
 no legal step, because the change can still be applied later.
 """

@@ -1,9 +1,10 @@
 """raftproof's own trace format: one line for the cluster, then one for each step. See docs/reference/traces.md.
 
-Messages only have the fields that the specification uses; a protocol may have more.
+Messages contain only the fields that the specification uses; a protocol may have more.
 
-They have the names of the core's messages on purpose: both are the paper's, and a class name is also the `type` of a
-message in a trace. They are separate classes so that a change of the core cannot change the format.
+The message classes deliberately have the same names as the core's messages: both follow the paper, and a class name is
+also the `type` of a message in a trace. They are separate classes so that a change to the core cannot change the
+format.
 """
 
 from operator import attrgetter

@@ -1,4 +1,4 @@
-"""The counts in the judgement of a trace."""
+"""The counts that are reported with the verdict on a trace."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

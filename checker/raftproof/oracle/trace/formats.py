@@ -1,4 +1,4 @@
-"""The formats of traces, their detection, and a hint for a file that is read in the wrong one."""
+"""Define and detect the trace formats, and give a hint when a file is read in the wrong format."""
 
 import re
 from typing import Literal, get_args

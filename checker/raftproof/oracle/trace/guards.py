@@ -2,9 +2,10 @@
 
 A guard is needed unless there is evidence that it is not. The evidence is one of these:
 
-- The proof succeeds for a specification without it. The name is then that of this control in
+- The proof succeeds for a specification without the guard. The guard is then named after the corresponding control in
   tests/checker/prove/safety/controls.
-- No invariant of the proof mentions its subject: pre-votes, learners, refusals, and the order and number of deliveries.
+- No invariant of the proof mentions the guard's subject: pre-votes, learners, refusals, and the order and number of
+  deliveries.
 - Other actions of the specification have the same effect, and the validator takes them: see `ObservedStep`.
 """
 

@@ -1,6 +1,6 @@
-"""Facts about the members under which a step is safe although a guard of the specification is false.
+"""Membership conditions under which a step is safe even though a guard of the specification is false.
 
-docs/reference/guards.md has the arguments, under "Designs that are no deviation".
+docs/reference/guards.md gives the reasoning, under "Designs that are no deviation".
 """
 
 from raftproof.oracle.server import SpecServer

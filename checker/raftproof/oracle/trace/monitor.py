@@ -1,7 +1,7 @@
-"""Judge the steps of a single server, for an exploration, in which a state has many predecessors and successors.
+"""Judge a single server's steps during an exploration, where a state has many predecessors and successors.
 
 An action of the specification reads only its server and the received message. So do the properties about a single
-server, such as One Vote per Term. Those about several servers are left to the caller.
+server, such as One Vote per Term. Properties that involve several servers are left to the caller.
 """
 
 from collections.abc import Collection, Iterable, Sequence

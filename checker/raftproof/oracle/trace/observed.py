@@ -1,6 +1,6 @@
 """A step of another implementation: its actions, and every guard from which it deviates.
 
-A false guard is reported, and the action is taken all the same. So the rest of the step is judged, too.
+A false guard is reported, and the action is taken anyway, so that the rest of the step is judged, too.
 """
 
 from collections.abc import Iterable

@@ -1,7 +1,7 @@
 """The safety properties of Raft, checked from observed states and messages alone.
 
-They do not depend on the actions of the specification. So they also find violations after a deviation.
-`raftspec.properties` has their names and meanings.
+These checks do not depend on the specification's actions, so they also find violations after a deviation.
+`raftspec.properties` names and defines the properties.
 
 A vote or an acknowledgement binds a server only once it is sent: until then no other server relies on it, and a crash
 may undo it.

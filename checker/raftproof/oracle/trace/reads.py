@@ -1,4 +1,4 @@
-"""Linearizable Reads in a trace: an answer has every entry that any server had applied when the read began."""
+"""Check Linearizable Reads: a response must include every entry that any server had applied when the read began."""
 
 from collections import OrderedDict
 

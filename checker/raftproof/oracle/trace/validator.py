@@ -3,8 +3,8 @@
 Each step shows the whole state of one server after an event. So there is nothing to search for: the validator takes the
 actions of the specification that the step suggests, and compares their result with the reported state.
 
-A step can be wrong in two ways. If no actions explain it, it *deviates* from the specification; many safe libraries do,
-so the judgement goes on from the reported state. If it violates a safety property, it is *rejected*:
+A step can be wrong in two ways. If no actions explain it, it *deviates* from the specification; many safe libraries
+deviate, so the judgement goes on from the reported state. If it violates a safety property, it is *rejected*:
 `SafetyValidator` checks only that.
 """
 

@@ -1,13 +1,13 @@
-"""Pending writes: nothing is acknowledged, voted or counted that is not on the disk.
+"""Check pending writes: a vote, an acknowledgement or a commit may rely only on data that is already on disk.
 
-A server with pending writes has two states. That in memory takes the actions of the specification as usual. That on the
-disk follows later, and a restart returns to it. This module has the guards that connect the two: each vote,
-acknowledgement and commit is a *promise*, which the disk must keep from then on. And the disk has nothing
-that was not in memory before.
+A server with pending writes has two states. The in-memory state takes the actions of the specification as usual. The
+on-disk state follows later, and a restart returns to it. This module defines the guards that connect the two: each
+vote, acknowledgement and commit is a *promise*, which the disk must keep from then on. In addition, the disk must
+contain nothing that was not in memory before.
 
 For the log, these are the guards of the *queue model*, which docs/design/disks.md derives from the specification, and
-which is proved for every size. That model writes term and vote at once, and no write fails in it. Beyond it the guards
-still name causes, but only the safety properties back the verdict.
+which is proved for every size. That model writes term and vote at once, and no write fails in it. Outside that model,
+the guards still name causes, but only the safety properties back the verdict.
 """
 
 from collections.abc import Iterator

@@ -1,11 +1,11 @@
 """Membership in the traces of etcd's raft: the bootstrap, and the application of configuration changes.
 
-An entry of etcd has only the difference, such as "add server 4", and an event has only the voters after it. So the
-configurations are learned from the servers that apply the entries, and all servers must agree on them.
+An etcd entry records only the difference, such as "add server 4", and an event records only the resulting voters. So
+the configurations are learned from the servers that apply the entries, and all servers must agree on them.
 
-An application may cancel a change, or parts of it, or reject it without telling the library. The last leaves no event,
-but a leader must settle a change before it appends the next one. So the result of every change in a log is known,
-except for the last one, and a server may skip exactly those changes that are known to have no effect.
+An application may cancel a change, or parts of it, or reject it without telling the library. Such a rejection leaves no
+event, but a leader must settle a change before it appends the next one. So the result of every change in a log is
+known, except for the last one, and a server may skip exactly those changes that are known to have no effect.
 """
 
 from itertools import product

@@ -1,4 +1,4 @@
-"""Snapshots that the application makes: the one with which a server starts, and the one that it really sends."""
+"""Snapshots created by the application: the snapshot that a server starts with, and the snapshot actually sent."""
 
 from msgspec.structs import replace
 
