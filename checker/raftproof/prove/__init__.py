@@ -1,9 +1,9 @@
 """Proofs: quorums and deployments, the safety of Raft for every cluster size, and the safety and liveness of the core.
 
 `quorum` proves that quorums intersect. `safety` assumes this, and proves the specification `raftspec` by induction.
-`code` proves that the Python code refines that specification; `interpreter` executes the code on Z3 terms for it.
-`liveness` proves that a cluster of this code with a live quorum answers all requests.
-`export` prints the specification as Markdown or TLA+. `smtlib` exports the queries of all proofs for another solver.
+`code` proves that the Python code refines that specification; `interpreter` executes the code on Z3 terms for that
+proof. `liveness` proves that a cluster of this code with a live quorum answers all requests. `export` prints the
+specification as Markdown or TLA+. `smtlib` exports the queries of all proofs for another solver.
 """
 
 from raftproof.prove.code.theorems import CodeOptions, CodeProof, prove_code

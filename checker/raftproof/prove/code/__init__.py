@@ -3,11 +3,11 @@
 - `lemmas`: facts about reachable states of the specification, proved from its invariant.
 - `spec_state`: a state of the specification, and the meaning of its constants.
 - `relation`: when a server's state and a message agree with such a state.
-- `assumptions`: any related state, and any input.
-- `own_options`, `own_fields`: any values for the options and the fields that some rules add.
-- `own_classes`, `quorums`: propose the subclasses and the quorums of some rules. They need not be trusted.
+- `assumptions`: the arbitrary related state and input from which a step starts.
+- `own_options`, `own_fields`: arbitrary values for the options and fields that custom rules add.
+- `own_classes`, `quorums`: propose the subclasses and the quorums that custom rules use. They need not be trusted.
 - `explanation`: proposes the actions that a step consists of. It need not be trusted.
 - `conditions`: the theorem about one step.
-- `argument`: from single steps to all executions.
+- `argument`: extends the proof from single steps to all executions.
 - `replay`: small examples, executed on CPython. `theorems` runs everything.
 """

@@ -1,4 +1,4 @@
-"""From single steps to all executions of a cluster.
+"""Extend the proof from single steps to all executions of a cluster.
 
 `conditions` shows that a step keeps its own server related to the specification. This module proves the rest: the
 lemmas, that the code's quorums satisfy the specification's axiom, that a step keeps all other servers and all old

@@ -1,4 +1,4 @@
-"""Any options, any state and any input of a step. Everything that the proof of a step assumes is in this file."""
+"""The arbitrary options, state and input of a step. This file contains every assumption of the single-step proof."""
 
 import sys
 from collections.abc import Callable, Mapping

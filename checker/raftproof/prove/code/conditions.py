@@ -1,6 +1,6 @@
 """The theorem about one step: the conditions on its result, on every path of the code.
 
-From a state that is related to one of the specification, and for any input:
+From a state that is related to a specification state, and for any input:
 
 - the step raises nothing, its result has the declared types, and it passes the checks that a server makes at run time;
 - it is a sequence of the specification's actions, and ends in a related state;

@@ -1,7 +1,7 @@
 """The core's contract with its driver, on which the specification is silent: requests, timers, elections and limits.
 
-`raftproof.raft.properties.contract` checks the same in explorations. Two parts of it are not proved: the limit of bytes
-in a message, because the interpreter knows no laws of sums, and the clause Flow Is Controlled.
+`raftproof.raft.properties.contract` checks the same contract in explorations. Two parts of the contract are not proved:
+the byte limit on a message, because the interpreter cannot reason about sums, and the clause Flow Is Controlled.
 """
 
 from typing import NamedTuple, get_args

@@ -1,7 +1,7 @@
 """Facts about every reachable state of the specification, for one server n and one message m.
 
-They are the reason why a step can be judged alone. For example, a follower cannot compare the entries that it has
-compacted, but they are equal to the leader's. They are proved here from the specification's invariant.
+These lemmas allow each step to be judged in isolation. For example, a follower cannot compare the entries that it has
+compacted, but they are equal to the leader's. The lemmas are proved here from the specification's invariant.
 
 Two details of the code are not in the specification: the ids of servers grow, and heartbeats have round numbers.
 `EXTENDED` adds history variables and invariants for them. It has the same guards, so it has the same behaviours.

@@ -1,4 +1,4 @@
-"""Selects among the outputs of a step, of which there may be any number."""
+"""Selects outputs from the result of a step, which may contain any number of them."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace

@@ -1,7 +1,8 @@
-"""Fields that some rules add to the state and to messages, in subclasses.
+"""Custom fields, which user-defined rules add to the state and to messages by subclassing.
 
-Their invariant is only their type: before a step they have any values, and after it they must have their types again.
-The rules get the whole records. All other conditions of the proof are about the core's fields alone.
+The only invariant of a custom field is its type: the field may hold any value of that type before a step, and must
+still have that type afterwards. The rules get the whole records. All other conditions of the proof are about the core's
+fields alone.
 """
 
 from collections.abc import Iterable, Iterator

@@ -1,4 +1,4 @@
-"""Parameters that some rules add to the constructor. Each is any value of its type, and may differ between servers."""
+"""Constructor parameters added by custom rules. Each may be any value of its type, and may differ between servers."""
 
 import ast
 from collections.abc import Collection

@@ -1,4 +1,4 @@
-"""Chooses the quorums with which some rules refine the specification.
+"""Chooses the quorums with which the given rules refine the specification.
 
 The choice need not be trusted: the theorem Quorums proves their overlap, and each step must have such a quorum.
 """

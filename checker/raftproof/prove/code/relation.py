@@ -1,8 +1,8 @@
-"""When the state of a server, and a message, agree with a state of the specification.
+"""The refinement relation, which defines when a server state or a message agrees with a specification state.
 
 The relation is assumed before a step and proved after it. It has two parts. Some fields are *determined*: they are
-functions of the specification's state. For the others it has named conditions, which include the invariant of the
-fields that the specification does not have, such as `next_index`.
+functions of the specification's state. For the other fields, the relation defines named conditions, which include the
+invariant of the fields that the specification does not have, such as `next_index`.
 """
 
 from collections.abc import Iterator

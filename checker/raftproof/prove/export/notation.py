@@ -1,7 +1,7 @@
 """Pretty-printing of formulas: operator precedence, parentheses and line breaks.
 
-A notation is a table of signs. All notations share one precedence, chosen so that TLA+ parses formulas correctly: "and"
-and "or" are never mixed without parentheses, and a quantifier extends as far to the right as possible.
+A notation is a table of symbols. All notations share one precedence, chosen so that TLA+ parses formulas correctly:
+"and" and "or" are never mixed without parentheses, and a quantifier extends as far to the right as possible.
 """
 
 from collections.abc import Iterable, Sequence

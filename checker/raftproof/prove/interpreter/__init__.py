@@ -1,7 +1,7 @@
-"""Executes the source code of pure Python functions on Z3 terms, for all arguments at once. It knows no Raft.
+"""Executes pure Python functions symbolically on Z3 terms, for all arguments at once, independently of Raft.
 
-Integers, tuples and sets have no bound, and loops need no written invariant. Code that it does not model raises
-`UnsupportedError`. docs/reference/supported-python.md lists the constructs. From the bottom up:
+Integers, tuples and sets have no bound, and loops need no written invariant. Code that the interpreter does not model
+raises `UnsupportedError`. docs/reference/supported-python.md lists the supported constructs. From the bottom up:
 
 - `terms`: Z3 formulas. `path`: the facts and the goals of one path, and the solver.
 - `source`: checks that functions and classes are what their source code says.

@@ -1,6 +1,6 @@
 """Models of built-in functions and methods. A function as an argument arrives as a Python callable on symbolic values.
 
-An iterator is computed at once. That only adds goals, for items that CPython would never compute.
+An iterator is evaluated eagerly. That only adds goals, for items that CPython would never compute.
 """
 
 import ast

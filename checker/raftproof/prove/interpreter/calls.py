@@ -1,4 +1,4 @@
-"""Calls of functions, attributes of objects, and constructors."""
+"""Evaluates function calls, attribute access and constructors."""
 
 import ast
 import enum

@@ -1,4 +1,4 @@
-"""Symbolic values for real values and for types."""
+"""Creates symbolic values from concrete values and from types."""
 
 import enum
 import typing

@@ -1,11 +1,12 @@
-"""The variables of a loop over any number of items, without a written invariant.
+"""Models the variables of a loop over any number of items, without a hand-written invariant.
 
-The body is executed once, for any round. In that round, a variable that the loop assigns is UNASSIGNED at first, and
-reading it then is unsupported. A variable that the loop only extends starts empty. So no round depends on an earlier
-one, and the result of all rounds can be stated directly: the last assigned value, or all additions together. The one
-exception is a number that is computed from its own last value: see `RunningNumber`.
+The body is executed once, for an arbitrary iteration (a *round*). In that round, a variable that the loop assigns is
+UNASSIGNED at first, and reading it then is unsupported. A variable that the loop only extends starts empty. So no round
+depends on an earlier one, and the result of all rounds can be stated directly: the last assigned value, or all
+additions together. The one exception is a number that is computed from its own last value: see `RunningNumber`.
 
-Changing a list or a set in place is modelled as an assignment. That is right only if it has no alias: `is_unshared`.
+Changing a list or a set in place is modelled as an assignment. That is sound only if the object has no alias; see
+`is_unshared`.
 """
 
 import ast

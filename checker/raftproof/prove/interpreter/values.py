@@ -1,4 +1,4 @@
-"""Symbolic Python values, and how the values of two branches become one.
+"""Symbolic Python values, and how the values of two branches are merged.
 
 An int or a bool is a `Term`. None, text, classes, functions and members of enums stand for themselves. No value is ever
 changed, except that an iterator remembers that it was used.

@@ -1,9 +1,10 @@
 """The proof that the Python core is live, for every cluster size. See docs/design/liveness.md.
 
-- `views`: the numbers of a state, a message and a step that liveness depends on.
-- `laws`: what one step does with them. `steps` proves this of the source code.
+- `views`: the quantities in a state, a message and a step that liveness depends on.
+- `laws`: step lemmas, which say how one step changes the views. `steps` proves them for the source code.
 - `statements`: facts about every reachable state, above all that a suitable candidate exists. `derivations`
-  proves them of the restricted `specification`.
+  proves them for the restricted `specification`.
 - `behaviour`: an infinite run of a cluster. `assumptions`: its network, its timers and its operator.
-- `argument`: the lemmas from these to liveness. `logic` checks them, and `theorems` runs everything.
+- `argument`: the lemmas that derive liveness from all of the above. `logic` checks them, and `theorems` runs
+  everything.
 """

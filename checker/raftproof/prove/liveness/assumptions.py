@@ -1,7 +1,7 @@
-"""The assumptions of the proof of liveness. Those about faults and timing apply only after the stabilization.
+"""The assumptions of the liveness proof. The fault and timing assumptions apply only after stabilization.
 
-Before it, servers may crash, and messages may be lost or delayed for any time. After it, a step takes no time: count
-its duration as part of the delay of its messages.
+Before stabilization, servers may crash, and messages may be lost or delayed for arbitrarily long. After stabilization,
+a step takes no time: count its duration as part of the delay of its messages.
 """
 
 from collections.abc import Callable

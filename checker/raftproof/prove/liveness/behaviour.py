@@ -1,6 +1,6 @@
 """An infinite run of a cluster, from its first state: steps 0, 1, 2, and so on. Each is a step of one server.
 
-Its views are unknown functions. `logic` has the facts that define a run.
+The views of a run are uninterpreted functions. `logic` states the facts that define a run.
 """
 
 from collections.abc import Callable

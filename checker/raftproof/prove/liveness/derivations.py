@@ -1,6 +1,6 @@
 """Proves the new invariants of `specification`, and from them the `statements`. Above all: a suitable candidate exists.
 
-The steps only help the solver. A wrong one makes the proof fail.
+The intermediate proof steps only help the solver. A wrong step makes the proof fail.
 """
 
 from collections.abc import Callable, Container, Iterator, Sequence

@@ -2,10 +2,10 @@
 
 A fact is a Python function that returns a formula without quantifiers; it is true for all values of the parameters. A
 lemma is proved from earlier facts. Z3 uses them only for the steps, servers and numbers that the proof names, so each
-query is small and ends. A wrong or missing name only makes a proof fail.
+query is small and terminates. A wrong or missing name only makes a proof fail.
 
 There is no temporal logic: a formula speaks of step k. So the rules for invariants, rankings and deadlines are not
-trusted; each use of one is an `induction`. Trusted are only that, and the two kinds of `Witness`.
+trusted; each use of such a rule is proved by `induction`. Only `induction` and the two kinds of `Witness` are trusted.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence

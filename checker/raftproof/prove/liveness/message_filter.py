@@ -1,6 +1,7 @@
-"""Proves that the source of the driver's `MessageFilter` passes on the messages of rules that satisfy the laws.
+"""Proves that the driver's `MessageFilter` code accepts the messages sent by any rules that satisfy the laws.
 
-The states and the messages are those of the proof of safety. `argument.numbers` adds that no message has a huge number.
+The states and the messages are the same as in the safety proof. `argument.numbers` adds that no message contains a huge
+number.
 """
 
 import time

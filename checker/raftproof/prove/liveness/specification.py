@@ -1,8 +1,8 @@
 """The specification as the core refines it, and the meaning of the views in its states.
 
 The specification allows more than the core does. RESTRICTED has only the actions that the core takes, a few more
-guards, and a narrower `may_follow`; `invariants.core_is_restricted` derives these from the laws. It has four more
-invariants. `derivations` proves them, and the `statements`.
+guards, and a narrower `may_follow`; `invariants.core_is_restricted` derives these from the laws. RESTRICTED also adds
+four invariants. `derivations` proves them, and the `statements`.
 """
 
 from collections.abc import Callable, Mapping

@@ -1,6 +1,6 @@
-"""Proves the laws of the source of `Raft.step`, for every state, input and cluster size.
+"""Proves that the source code of `Raft.step` satisfies the laws, for every state, input and cluster size.
 
-The states and the inputs are those of the proof of safety: all that are related to a reachable state of the
+The states and the inputs are the same as in the safety proof: all that are related to a reachable state of the
 specification. This module computes the views from them, and from the result of the step.
 """
 

@@ -1,4 +1,4 @@
-"""The theorems of the proof of liveness, in the order in which they are proved."""
+"""The theorems of the liveness proof, in the order in which they are proved."""
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial

@@ -1,7 +1,7 @@
-"""Views: the numbers of a state, a message and a step that liveness depends on.
+"""Views: the quantities in a state, a message and a step that liveness depends on.
 
-A law is a formula about views. `steps` computes the views from the code, and proves the law. To the argument, they are
-unknown functions, of which it knows only the laws.
+A law is a formula about views. `steps` computes the views from the code, and proves the law. The argument treats the
+views as uninterpreted functions, constrained only by the laws.
 
 Some fields are witnesses, such as `missing_voter`: a server with a property, if there is one. With them, a formula says
 "all live voters have voted" without a quantifier.

@@ -1,8 +1,8 @@
 """Quorums: theorems for every number of servers, your own rules, and deployments in zones.
 
-- The model: `systems` has quorum systems, `overlaps` says which of their quorums must share a server.
-- Text: `rule_text` reads formulas in n, `system_text` expressions over named servers.
-- Every size, by Z3: `theorems` about majorities, `rules` for your own formulas, `smallest` for the least deployment.
+- The model: `systems` defines quorum systems, and `overlaps` says which of their quorums must share a server.
+- Text: `rule_text` reads formulas in n, and `system_text` reads expressions over named servers.
+- Every size, by Z3: `theorems` about majorities, `rules` for your own formulas, `smallest` for the smallest deployment.
 - One deployment, by the exact `search`: `deployments` and `domains` describe it, `survival` checks it,
-  `plans` changes it, and `etcdctl` has the commands for a plan. `encoding` exports the search's answers.
+  `plans` changes it, and `etcdctl` generates the commands for a plan. `encoding` exports the search's answers.
 """

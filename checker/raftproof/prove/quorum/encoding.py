@@ -1,4 +1,4 @@
-"""The questions of `search` as formulas, so that an SMT solver can check its answers.
+"""Encode the questions that `search` answers as formulas, so that an SMT solver can check the answers.
 
 No verdict depends on this module. Variables are numbered, because a server's name need not be an SMT-LIB symbol.
 """

@@ -1,7 +1,7 @@
 """The kinds of quorums, and which of them must share a server.
 
 - *Any two election quorums.* A server votes once per term. If two leaders were elected in one term, their quorums would
-  be disjoint, against Election Safety (Raft paper, section 5.2, Figure 3). Flexible Paxos does not need this, because
+  be disjoint, violating Election Safety (Raft paper, section 5.2, Figure 3). Flexible Paxos does not need this, because
   each ballot belongs to one proposer; in Raft all servers compete for the same terms.
 - *Any election quorum and any commit quorum.* Some voter for a new leader must have all committed entries, so that the
   log comparison excludes candidates without them: Leader Completeness (sections 5.4.1 and 5.4.3). For the same reason,
@@ -12,11 +12,11 @@
 - *Two commit quorums may be disjoint.* Entries committed by two leaders agree because the second leader was elected by
   a quorum that intersects the first one's commit quorum; entries committed by one leader are in one log. See Howard,
   Malkhi and Spiegelman, "Flexible Paxos: Quorum Intersection Revisited" (OPODIS 2016).
-- *The same before and after a change.* While the members change, some servers use the old ones and others the new ones
-  (thesis 4.1). Committing with half of an even cluster is only safe with fixed members.
+- *The same overlaps before and after a change.* While the members change, some servers use the old configuration and
+  others use the new one (thesis 4.1). Committing with half of an even cluster is only safe with fixed members.
 
-With one rule for both, any two quorums must intersect. A small commit quorum has a price: committed entries may be on
-that few disks only.
+If elections and commits use the same rule, any two quorums must intersect. A small commit quorum has a price: committed
+entries may be stored on only that many disks.
 """
 
 from collections.abc import Collection, Iterable

@@ -1,10 +1,10 @@
 """Plans for a change from one deployment to another. Every configuration on the way is checked.
 
-A new server first catches up as a learner, which changes no quorum. So a plan has only the steps that change voters.
-While a step is not committed, either configuration may be in force: their quorums must overlap (thesis 4.1).
+A new server first catches up as a learner, which changes no quorum. So a plan contains only the steps that change
+voters. While a step is not committed, either configuration may be in force: their quorums must overlap (thesis 4.1).
 
-While a voter is down, a step must not make the quorum depend on a server that it adds. If that one failed, too, no
-quorum would be left to undo the step (etcd's FAQ: "Should I add a member before removing an unhealthy member?").
+While a voter is down, a step must not make the quorum depend on a server that it adds. If the new server failed, too,
+no quorum would be left to undo the step (etcd's FAQ: "Should I add a member before removing an unhealthy member?").
 
 Among the safe orders, the planner prefers an order that passes etcd's own reconfiguration checks.
 """

@@ -1,4 +1,4 @@
-"""Availability under a quorum rule: which clusters have a quorum, and tolerated failures."""
+"""Availability under a quorum rule: which clusters have a quorum, and how many failures they tolerate."""
 
 from dataclasses import dataclass
 from itertools import product

@@ -1,7 +1,8 @@
-"""The smallest deployment of equal voters that survives some losses, among clusters of every size.
+"""The smallest deployment of equal voters that survives the given failures, among clusters of every size.
 
-Only even placements count. Under a rule in n, a loss does more harm the more servers it takes; and no placement has
-fewer servers in its k largest zones than the even one. So the requirement is a formula in n, which Z3 decides.
+Only placements that spread the servers evenly need to be considered. Under a rule in n, a loss does more harm the more
+servers it takes; and no placement has fewer servers in its k largest zones than the even one. So the requirement is a
+formula in n, which Z3 decides.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

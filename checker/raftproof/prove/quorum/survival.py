@@ -1,4 +1,4 @@
-"""Check one deployment: do its quorums overlap, which failures does it survive, and how probably?"""
+"""Check one deployment: do its quorums overlap, which failures does it survive, and with what probability?"""
 
 import re
 import time

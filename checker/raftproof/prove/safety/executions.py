@@ -1,4 +1,4 @@
-"""Executions of the specification, with every guard checked, and one that contains every action."""
+"""Execute the specification while checking every guard, and build an execution that contains every action."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple

@@ -5,9 +5,9 @@ propositions are *derived* from the invariants in every state. The safety proper
 every step satisfies the propositions on steps (*step*). A *lemma* is proved from the invariants, the guard and the
 lemmas before it, and is a hypothesis for those after it.
 
-A derivation by induction is posed as an action that changes nothing. Its guard has the proposition's premise and the
-induction hypothesis, which `Derivation.smaller_cases` states. The induction is sound because its measure consists of
-natural numbers, compared from left to right: that they are not negative is proved, too.
+A derivation by induction is posed as an action that changes nothing. Its guard contains the proposition's premise and
+the induction hypothesis, which `Derivation.smaller_cases` states. The induction is sound because its measure consists
+of natural numbers, compared from left to right. The proof also shows that these numbers are not negative.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

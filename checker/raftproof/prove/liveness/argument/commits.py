@@ -1,4 +1,4 @@
-"""A leader that lasts commits its whole log, and so does each live member. Then it ends joint consensus."""
+"""A stable leader commits its whole log, and so does each live member. The leader then ends joint consensus."""
 
 from functools import partial
 

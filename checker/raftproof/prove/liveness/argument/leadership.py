@@ -1,7 +1,7 @@
-"""The leader that an undisturbed election makes.
+"""Lemmas about the leader that wins an undisturbed election.
 
 A winner whose members are not in a newer term is *established*: its heartbeats prevent all timeouts of its members, and
-they ignore other candidates. It leads forever, unless it is no voter and resigns.
+they ignore other candidates. It leads forever, unless it is not a voter and resigns.
 """
 
 from raftimpl.core import types as core

@@ -1,6 +1,6 @@
-"""A leader that lasts replicates its log to each live member, in any state of flow control.
+"""A stable leader replicates its log to each live member, in any state of flow control.
 
-The delays matter only in that old messages die out. The ranking is in `probes_succeed`.
+The delays matter only in that old messages die out. The ranking function is in `probes_succeed`.
 """
 
 from raftimpl.core import types as core

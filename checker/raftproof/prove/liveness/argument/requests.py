@@ -1,4 +1,4 @@
-"""Under a leader that lasts, each live member applies the writes of its clients, and answers their reads."""
+"""Under a stable leader, each live member applies the writes of its clients, and answers their reads."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Some leader lasts. Otherwise each candidate would commit a new entry and resign, which needs endless changes."""
+"""Some leader is stable. Otherwise, each candidate would commit a new entry and resign, requiring endless changes."""
 
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, if_else, negation
 from raftproof.prove.liveness import assumptions, laws

@@ -1,4 +1,4 @@
-"""One round of pre-votes or votes: if nothing spoils it, it succeeds within two delays. Transfers are such a round."""
+"""An undisturbed round of pre-votes or votes succeeds within two message delays. This also covers transfers."""
 
 from raftimpl.core import types as core
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, if_else, implies, negation

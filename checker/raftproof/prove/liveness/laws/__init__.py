@@ -1,9 +1,10 @@
-"""What one step must do for liveness. `steps` proves each law of the code; the argument knows nothing else of it.
+"""The laws (step lemmas), which state what a single step must do for the cluster to be live.
 
-The laws are sufficient, not necessary: rules that break one may be live for another reason.
+`steps` proves that the code satisfies each law, and the argument knows nothing else about the code. The laws are
+sufficient but not necessary, so rules that break a law may be live for another reason.
 
-A law gets a step; or a step, a message that it sends, and the receiver; or a state. Further parameters are any numbers.
-Its docstring is its text in reports.
+A law takes one of three kinds of argument: a step; a step together with a sent message and its receiver; or a state.
+Any further parameters are arbitrary numbers. Reports describe each law by its docstring.
 """
 
 from raftproof.prove.liveness.laws.base import *  # noqa: F403

@@ -1,4 +1,4 @@
-"""The form of a law, and the laws of terms, logs and members."""
+"""The definition of a law (a step lemma), and the laws about terms, logs and membership."""
 
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""The laws that let messages pass the filter of the receiver's driver."""
+"""The laws which ensure that messages pass the filter in the receiver's driver."""
 
 from raftimpl.core import types as core
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, if_else, implies
