@@ -1,10 +1,11 @@
-"""Raft for the checker: the implementation as a System, its properties, its mutants.
+"""Raft as a model for the checker: the implementation wrapped as a `System`, with its properties and mutants.
 
-- The model: `bounds` limits it, `process` runs one server, `system` joins the servers and records their history, and
-  `symmetry` permutes them. `labels` puts their steps into words.
+- The model: `bounds` limits its size, `process` runs one server, `system` joins the servers and records their history,
+  and `symmetry` permutes them. `labels` describes their steps.
 - `properties`: the invariants, the refinement of the specification, and reachability. `selection` finds them by name.
-- Other rules than the core's: `mutants` has known bugs, `mutant_checks` explores them, and `rules` loads your own.
-- Ways to check: the `suite` of small explorations with its `suite_results` and its `coverage`; one large exploration in
+- Variants of the core's rules: `mutants` contains known bugs, `mutant_checks` explores them, and `rules` loads your
+  own.
+- Ways to check: the `suite` of small explorations with its `coverage`; one large exploration in
   `case_split`; random `walks` with the rates of `simulation`; the table of `fault_tolerance`.
 """
 

@@ -1,4 +1,4 @@
-"""Bounds of a check: the part of Raft's infinite behaviour that it covers.
+"""The bounds of a check, which select the part of Raft's infinite state space to explore.
 
 To add a bound:
 

@@ -1,4 +1,4 @@
-"""The case split of Raft: a case fixes the terms of the writes, then of the changes, then of the crashes.
+"""Split a Raft check into cases, by fixing the terms of the writes, then the membership changes, then the crashes.
 
 No case names a server, so symmetry is kept. An event that never happens fits every case.
 """

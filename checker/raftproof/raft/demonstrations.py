@@ -1,6 +1,6 @@
-"""From two disjoint quorums to an exploration in which the real core has two leaders, or loses an entry.
+"""Turn two disjoint quorums into an exploration in which the real core elects two leaders or loses an entry.
 
-Each behaviour is known in advance. The bounds keep just its links and candidates, so that it is found soon.
+Each behaviour is known in advance. The bounds keep just its links and candidates, so that it is found quickly.
 """
 
 import shlex

@@ -1,9 +1,9 @@
 """Follows a *deviation*, a step that the specification forbids, to a violated property.
 
-A deviation only shows that some rules are not Raft's. Whether they are unsafe often shows many steps later, beyond the
-bounds in which the step was found. So random continuations of its behaviour are tried, in larger bounds. They consist
-of rounds within a partition: most harm needs a whole election by just the right servers, which single random steps
-rarely complete.
+A deviation only shows that the rules differ from Raft's. Whether they are unsafe often becomes clear only many steps
+later, beyond the bounds in which the step was found. So random continuations of its behaviour are tried, in larger
+bounds. They consist of rounds within a partition: most violations require a whole election by just the right servers,
+which single random steps rarely complete.
 """
 
 from collections.abc import Collection, Sequence

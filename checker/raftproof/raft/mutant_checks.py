@@ -1,7 +1,7 @@
 """Check mutants: the checker must find each known bug, and nothing in a harmless change.
 
 A harmful mutant is explored twice: for the property that it should violate, and for the refinement of the
-specification. A harmless one is explored once, for all properties.
+specification. A harmless mutant is explored once, for all properties.
 """
 
 from collections.abc import Callable, Sequence

@@ -1,4 +1,4 @@
-"""The core with the quorum rules of `raftproof prove quorum`, in place of majorities."""
+"""A variant of the core that uses quorum rules from `raftproof prove quorum` instead of majorities."""
 
 from collections.abc import Callable, Collection
 from functools import cache

@@ -1,6 +1,7 @@
-"""Rules of your own: a subclass of `Raft`, named as "module:Class".
+"""Load user-defined rules: a subclass of `Raft`, specified as "module:Class".
 
-The name of a variant is that of a mutant, that of own rules, or "mutant+module:Class" for a mutant of own rules.
+A variant is identified by a mutant's name, by "module:Class" for user-defined rules, or by "mutant+module:Class" for a
+mutant applied to user-defined rules.
 """
 
 import inspect

@@ -1,4 +1,4 @@
-"""Random walks of a cluster, each as a task."""
+"""Run random walks of a cluster, with one task per walk."""
 
 import time
 from collections.abc import Callable, Sequence

@@ -1,6 +1,7 @@
-"""How much of Raft a check has seen.
+"""Measure how much of Raft a check has covered.
 
 - `source`: the rules and branches of the core that ran.
-- `situations`: the inputs that each role got, the pairs of `features` that met, and the sizes that committed a write.
+- `situations`: the inputs that each role received, the pairs of `features` that occurred together, and the cluster
+  sizes that committed a write.
 - `tours`: long behaviours that reach the rare situations.
 """

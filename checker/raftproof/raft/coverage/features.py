@@ -1,4 +1,4 @@
-"""The features of Raft that bounds can turn on. The suite lets each pair of them meet, and measures that they do."""
+"""The Raft features that bounds can enable. The suite covers every pair of features, and measures that coverage."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace

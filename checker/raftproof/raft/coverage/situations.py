@@ -1,7 +1,8 @@
-"""Coverage of situations: which role got which input, which features met, and which clusters committed a write.
+"""Situation coverage: each role's inputs, the feature pairs covered, and the clusters that committed a write.
 
 Every branch of the core may have run, and yet no candidate was ever given a snapshot. The situations are derived from
-the core's types and from the list of features, so a new message or feature is a hole until the suite reaches it.
+the core's types and from the list of features, so a new message or feature is a coverage gap until the suite reaches
+it.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -4,7 +4,7 @@ In each state of a tour, each server gets every input, and every message that wa
 (`raftproof.engine.tour`). So a tour only has to get a message sent, and its receiver into a role.
 
 In the tour of a role, one server is the *subject*. It follows in term 1 and leads in term 2, so that it is sent every
-kind of message. Then it takes the role, and is cut off while the others go on. At last, it learns their terms.
+kind of message. Then it takes the role, and is cut off while the others go on. Finally, it learns their terms.
 """
 
 from collections.abc import Callable

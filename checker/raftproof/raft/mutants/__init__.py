@@ -1,4 +1,4 @@
-"""Bugs that real implementations of Raft had, each as one changed rule, and harmless changes that must pass."""
+"""Mutants: bugs from real Raft implementations, each as one changed rule, and harmless changes that must pass."""
 
 # The modules fill the catalogue, in this order.
 from raftproof.raft.mutants import safety, situations, contract, liveness, joint, flow, timing, harmless  # noqa: F401  # isort: skip

@@ -1,4 +1,4 @@
-"""The record of a mutant, and the catalogue of all mutants by name."""
+"""The record that describes a mutant, and the catalogue of all mutants by name."""
 
 import re
 from collections.abc import Callable

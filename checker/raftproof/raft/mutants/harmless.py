@@ -1,4 +1,4 @@
-"""Other legal choices. They must pass, and so measure false alarms."""
+"""Harmless mutants, which make other legal design choices. They must pass, so they test for false alarms."""
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft

@@ -1,4 +1,4 @@
-"""Mutants that go wrong only in a rare situation, although every branch of theirs runs in ordinary ones."""
+"""Mutants that fail only in a rare situation, even though ordinary situations cover all of their branches."""
 
 from typing import Any
 

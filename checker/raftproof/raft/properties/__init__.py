@@ -1,10 +1,11 @@
-"""The properties that the model checker checks for Raft. `raftspec.properties` has their names and meanings.
+"""The properties that the model checker checks for Raft. `raftspec.properties` names and defines them.
 
 - `invariants`: predicates on the cluster and its history, such as Election Safety.
 - `refinement`: every step is a sequence of actions of the specification.
 - `contract`: the outputs of every step are those that the driver needs.
 - `liveness`, `availability`: the cluster can recover from every state. They are slow, and checked only on request.
-- `recovery`: with the real timers, the cluster does recover, even while a fault lasts. It is also only on request.
+- `recovery`: with the real timers, the cluster does recover, even while a fault lasts. This is also checked only on
+  request.
 - `stuck_runs`, `failed_recovery`, `changed_rules`: the explanation of a run that does not recover.
 - `reachability`: situations that a check must reach.
 """

@@ -1,4 +1,4 @@
-"""The properties that continue from each explored state with runs of their own, and the bounds that those runs lift.
+"""Properties that start their own runs from each explored state, and the bounds that those runs ignore.
 
 `Bounds.cut` and `Bounds.candidates` only keep the search for states small. Every report about one of these properties
 must say so, because a reader would otherwise take "holds" as a statement about links that stay broken.

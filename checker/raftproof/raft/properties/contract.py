@@ -1,7 +1,7 @@
 """The core's contract with its driver, beyond the specification: outputs, timers, requests and limits.
 
-Each clause yields the faults of one step; `raftspec.properties` has its meaning. The clauses do not call the rules that
-are checked: a changed rule would then agree with itself.
+Each clause yields the ways in which one step violates it, and `raftspec.properties` defines its meaning. The clauses
+never call the rules under test, because a changed rule would always agree with itself.
 """
 
 from collections.abc import Callable, Iterator

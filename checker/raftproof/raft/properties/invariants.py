@@ -1,7 +1,8 @@
 """The invariants of a cluster: predicates that must hold in every state, or for every step.
 
-To add one, name it in `raftspec.properties`, and write a predicate with `@invariant` here. A predicate over the
-"cluster" gets the views of all servers and the view of the history; one over a "pair" gets the views of two servers.
+To add an invariant, name it in `raftspec.properties`, and write a predicate with `@invariant` here. A predicate over
+the "cluster" gets the views of all servers and the view of the history; one over a "pair" gets the views of two
+servers.
 """
 
 from collections.abc import Callable

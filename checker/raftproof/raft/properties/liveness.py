@@ -1,11 +1,12 @@
 """Liveness under synchrony: from every reachable state, the cluster recovers and serves requests.
 
 All messages in flight are lost. From then on, all servers run, and every message arrives once and in order. Leaders
-send heartbeats, and an election timeout expires only without a leader. This is one behaviour from each state.
+send heartbeats, and an election timeout expires only without a leader. These conditions determine one behaviour from
+each state.
 
 On an asynchronous network no consensus protocol is live (Fischer, Lynch & Paterson 1985), and under weak fairness alone
 elections can collide forever. So the property assumes synchrony from some point on, and is checked as an invariant: the
-search supplies every starting state, and a simulation decides each.
+search supplies every starting state, and a simulation checks each of them.
 """
 
 from collections import deque

@@ -1,10 +1,10 @@
-"""The part of the refinement that is about reads. It needs the core's own state, which a trace does not show.
+"""The refinement check for reads. It needs the core's internal state, which a trace does not show.
 
-Of other implementations, only the answers are checked: see `raftproof.oracle.trace.reads`.
+For other implementations, only the answers are checked: see `raftproof.oracle.trace.reads`.
 
-The code numbers its heartbeats, the specification does not. Server p has `read_ack` for a pending read if it has
-answered the read's round or a later one. That is right if a read starts a new round, a follower repeats only the round
-that it has received, and a leader counts only answers of its term. These three rules are checked here, too.
+The code numbers its heartbeats, but the specification does not. Server p has `read_ack` for a pending read if it has
+answered the read's round or a later one. This mapping is correct if a read starts a new round, a follower repeats only
+the round that it has received, and a leader counts only answers of its term. These three rules are checked here, too.
 """
 
 from collections.abc import Iterator

@@ -1,7 +1,7 @@
 """Recovery: while a fault lasts, a fully connected quorum soon commits writes again, and keeps committing.
 
 Availability asks whether some order of timeouts commits a write. Recovery asks whether the real timers bring such an
-order about, while the other servers may still disturb. `raftproof.raft.recovery` has the model.
+order about, while the other servers may still interfere. `raftproof.raft.recovery` defines the model.
 """
 
 from collections.abc import Collection, Hashable

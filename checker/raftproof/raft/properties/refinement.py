@@ -8,9 +8,9 @@ Each step is validated alone, for one server. That is enough: the guard and the 
 only on the state of server n and on sent messages, never on the absence of a message (except that a new message has a
 new number). A received message was sent in an earlier step, which was validated too.
 
-The specification's term, vote and log are those in the server's memory. A crash is the action Restart, which keeps
-them, while the implementation restarts from its disk. This reveals data that was not persisted. Only a crash that
-the rule `may_write_last` has allowed to lose entries is the action LoseEntries first.
+The specification's term, vote and log are the values in the server's memory. A crash is the action Restart, which keeps
+them, while the implementation restarts from its disk. This reveals data that was not persisted. The action LoseEntries
+precedes Restart only if the rule `may_write_last` has allowed the crash to lose entries.
 """
 
 from collections.abc import Iterator

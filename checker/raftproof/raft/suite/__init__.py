@@ -1,4 +1,4 @@
-"""The suite of `raftproof check`: its `explorations`, their `runs` on workers, and the sum of their `results`."""
+"""The default suite of `raftproof check`: `explorations` defines it, `runs` executes it, and `results` sums it up."""
 
 from raftproof.raft.suite.explorations import BY_HAND, SUITE, Exploration
 

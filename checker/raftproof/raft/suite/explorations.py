@@ -1,15 +1,18 @@
 """The suite: small explorations that together execute the whole core, in all its situations.
 
-States multiply with each kind of event, so no single exploration can have all kinds. But a bug needs only a few.
-Its first wrong step is enough, because each step is compared with the specification and the contract.
+States multiply with each kind of event, so no single exploration can include all kinds. Fortunately, a bug needs only a
+few kinds. Reaching the bug's first wrong step is enough, because each step is compared with the specification and the
+contract.
 
-- `BY_HAND` has exhaustive explorations, each with a subject.
-- More are derived: for each pair of features that do not meet in those, and for writes in large clusters.
-- The tours lead to the roles that are too deep for any of them.
+- `BY_HAND` lists exhaustive explorations, each aimed at one topic.
+- Further explorations are generated for each pair of features that `BY_HAND` does not cover, and for writes in large
+  clusters.
+- The tours lead to the roles that are too deep for any exhaustive exploration.
 
 Fixed candidates and cut links keep a search small, but they hide the bugs that nobody expected. An exploration that is
-marked `unrestricted()` drops them, because the term-by-term search can afford that. The others need them for reads,
-forwarding, liveness or availability, which that search does not cover, or because they would take too long.
+marked `unrestricted()` drops them, because the term-by-term search can afford that. The other explorations need these
+restrictions for reads, forwarding, liveness or availability, which that search does not cover, or because they would
+take too long.
 
 `python -m benchmarks.mutation` measures how many bugs the suite finds.
 """

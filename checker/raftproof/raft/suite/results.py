@@ -1,4 +1,4 @@
-"""One result for the whole suite, from the results of its explorations."""
+"""Combine the results of the individual explorations into one result for the whole suite."""
 
 import time
 from collections.abc import Callable, Iterator, Sequence
