@@ -1,8 +1,9 @@
-"""Results and behaviours, for people and for other programs.
+"""Present results and behaviours, both for people and for other programs.
 
-`narration` puts a behaviour into words, and `drawing` draws it. The other modules render these two: `steps_text` for
-the terminal and Mermaid, `document` as JSON and ITF, `svg` as a picture, `web` as a page. `text` has the verdict of a
-result, and `graph` exports state graphs. `raftproof.cli` composes the report of each command from these.
+`narration` describes a behaviour in English, and `drawing` draws it. The other modules render the narration and the
+drawing: `steps_text` for the terminal and Mermaid, `document` as JSON and ITF, `svg` as a picture, `web` as a page.
+`text` formats the verdict of a result, and `graph` exports state graphs. `raftproof.cli` composes the report of each
+command from these.
 """
 
 from raftproof.report.description import assert_holds, describe

@@ -1,7 +1,7 @@
 """Counterexample files of Raft models, which can be replayed on this or another version.
 
-A replay reads only the bounds and the events, and computes the states again. So a file outlives changes of the state's
-fields, and shows whether a fix works.
+A replay reads only the bounds and the events, and computes the states again. A file therefore stays valid when the
+state's fields change, and shows whether a fix works.
 """
 
 from pathlib import Path

@@ -1,7 +1,7 @@
 """Draws a narration as a sequence diagram: a lane for each process, a row for each step, an arrow for each message.
 
 An arrow is a straight line from the step that sent the message to the step that received it. Each step receives at most
-one message, so arrows can cross, but never lie on each other. Messages that never arrive are not drawn.
+one message, so arrows can cross, but never overlap. Messages that never arrive are not drawn.
 
 The SVG file and the web page show the same drawing. But only the browser knows the height of the page's rows, because
 their text wraps. So the drawing has no absolute positions. It is a list of `Shape`s that each span some rows, with

@@ -1,4 +1,4 @@
-"""JSON documents as the text of a file."""
+"""Format a JSON document as text, for writing to a file."""
 
 import json
 from collections.abc import Iterable

@@ -1,4 +1,4 @@
-"""Results as text: the verdict with its statistics and properties. `steps_text` has the counterexample."""
+"""Results as text: the verdict with its statistics and properties. `steps_text` formats the counterexample."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TypeVar

@@ -1,4 +1,4 @@
-"""A judgement about an adapter as the content of a report."""
+"""Build a findings report from the result of the adapter judge."""
 
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""The content of a report of findings, in words, for any judge."""
+"""The content of a findings report, independent of the judge and the output format."""
 
 import re
 import shlex

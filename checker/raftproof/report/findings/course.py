@@ -1,4 +1,4 @@
-"""The runs of the course's own tests as the content of a report."""
+"""Build a findings report from runs of the course's own tests."""
 
 import shlex
 from collections.abc import Sequence

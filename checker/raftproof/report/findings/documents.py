@@ -1,4 +1,4 @@
-"""A report of findings for programs: as JSON values, and as JUnit XML."""
+"""Render a findings report for other programs, as JSON values or JUnit XML."""
 
 from collections.abc import Iterator
 from typing import Any

@@ -1,4 +1,4 @@
-"""A report of findings as one HTML file without scripts, and the schedules beside it."""
+"""Write a findings report as one HTML file without scripts, with the schedules saved next to it."""
 
 from collections.abc import Iterable, Iterator
 from html import escape

@@ -1,4 +1,4 @@
-"""A report of findings as text for the terminal."""
+"""Render a findings report as text for the terminal."""
 
 import re
 from collections.abc import Iterator, Sequence

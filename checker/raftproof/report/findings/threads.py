@@ -1,4 +1,4 @@
-"""A judgement about a Raft with threads as the content of a report."""
+"""Build a findings report from the result of the threads judge."""
 
 from collections.abc import Iterator, Sequence
 from functools import partial

@@ -1,4 +1,4 @@
-"""The sections of an adapter's report that say what the suite did not see."""
+"""The sections of an adapter's report that say what the suite did not cover."""
 
 from collections.abc import Iterator, Sequence
 from itertools import groupby

@@ -1,7 +1,7 @@
 """Draw a history: operations as bars over time, a lane for each process.
 
 The picture of a rejected history is cropped to the contradiction, so that it fits on one screen however long the
-history is. `content` chooses the operations and the words, `layout` their places, and `drawing` writes the SVG.
+history is. `content` chooses the operations and the labels, `layout` positions them, and `drawing` writes the SVG.
 """
 
 from html import escape

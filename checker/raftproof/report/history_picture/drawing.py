@@ -1,4 +1,4 @@
-"""Write the SVG. Colour is never the only sign: marked operations also have letters, and red comes with a ✗."""
+"""Write the SVG. Colour is never the only cue: marked operations also have letters, and red comes with a ✗."""
 
 from collections.abc import Iterator
 from itertools import groupby, pairwise

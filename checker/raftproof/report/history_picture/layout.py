@@ -1,10 +1,10 @@
-"""The places in a history's picture, in pixels.
+"""Compute the layout of a history's picture, in pixels.
 
 Only the order of the events matters for a verdict, so the time axis keeps their order, not their distances. Each bar
 gets the width of its label. Where many events are left out, the axis has a visible *gap* of a fixed width. So a
 contradiction takes the same room whether its operations are ten events apart or a million.
 
-If the room is short, the labels shrink. The list below the bars has the longer texts.
+If space is tight, the labels shrink. The list below the bars shows the longer texts.
 """
 
 import math

@@ -1,4 +1,4 @@
-"""Puts a behaviour into words, once. Text, JSON, ITF, SVG and the web page are renderings of the resulting `Narration`.
+"""Describes a behaviour as a `Narration`, from which the text, JSON, ITF, SVG and web page are all rendered.
 
 - `records`: the data of a narration.
 - `behaviour`: the input: steps with their states, and which step sent each message.
@@ -6,5 +6,6 @@
 - `raft`: narrates the Raft model. It adds `sentences`, the `evidence` of a violation, and its cause.
 - `recordings`: narrates the traces of other implementations, with the same `sentences`.
 
-This module does not import the parts that know Raft: they load the specification, which own models do not need.
+This module does not import the Raft-specific modules, because they load the specification, which user-defined models do
+not need.
 """

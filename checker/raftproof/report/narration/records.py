@@ -1,4 +1,4 @@
-"""The data of a narration. The web page gets it as JSON; `web/static/types.d.ts` has the same types.
+"""The data types of a narration. The web page receives them as JSON, and `web/static/types.d.ts` mirrors them.
 
 Steps are numbered from 1, and step 0 is the start. A *lane* is the position of a process in `Narration.lanes`.
 """

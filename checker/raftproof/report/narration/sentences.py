@@ -1,7 +1,7 @@
 """Steps and messages of any Raft implementation, in the words that one uses at a whiteboard.
 
-A sentence says the effect of a step ("votes for s1"), not its input ("receives RequestVote"). It is derived from the
-states and the answers, never from the rules, so it is also true of a wrong implementation.
+A sentence describes the effect of a step ("votes for s1"), not its input ("receives RequestVote"). It is derived from
+the states and the answers, never from the rules, so it is also true of a wrong implementation.
 
 The sentences for inputs of the model, such as a crash, a read or a leadership transfer, are INPUT_TEXTS in
 `raftproof.raft.labels`: properties quote them too, and may not import this package.

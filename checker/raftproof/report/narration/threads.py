@@ -1,4 +1,4 @@
-"""Narrates the timeline of a Raft with threads: its steps as those of any trace, and its faults with their lines."""
+"""Narrates the timeline of a threaded Raft: the steps, as in any other trace, and the injected faults."""
 
 import re
 from collections.abc import Iterator

@@ -1,8 +1,8 @@
-"""Executes the behaviour that an address names. The page keeps it in its URL, so the server needs no sessions.
+"""Executes the behaviour that an address encodes. The address is in the page's URL, so the server has no sessions.
 
 An *address* is the ids of the steps, with dots between them. "2i0" is input 0 of process 2, "m5" the delivery of
 message 5, and "x5" its loss. Messages are numbered in the order of sending. If a model has several initial states, the
-address begins with one, such as "s7"; by default, it is the first.
+address begins by selecting an initial state, such as "s7". The default is the first initial state.
 """
 
 from raftproof.engine import Event

@@ -1,6 +1,7 @@
-"""The web application of the explorer. It keeps no behaviours: each request has the whole address.
+"""The explorer's web application. It stores no behaviours, because each request contains the whole address.
 
-Only its own page may use it. The Host header stops DNS rebinding, and the Origin header requests of other pages.
+Only the explorer's own page may use the application. Checking the Host header prevents DNS rebinding, and checking the
+Origin header blocks requests from other pages.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Searches for a path from the current state to one in which a condition is true. Conditions are never executed."""
+"""Searches for a path from the current state to a state that satisfies a condition, which is never run as code."""
 
 import operator
 import re

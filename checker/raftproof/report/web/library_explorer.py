@@ -1,4 +1,4 @@
-"""The explorer of another library: each click is a real step, through its adapter."""
+"""The explorer for another Raft library. Each click executes a real step through the library's adapter."""
 
 from collections import Counter
 from collections.abc import Iterator
