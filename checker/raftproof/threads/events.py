@@ -1,4 +1,4 @@
-"""The record of a run. go/simulation prints it as JSON text sequences (RFC 7464), between the library's own output."""
+"""The event log of a run, which go/simulation prints as JSON text sequences (RFC 7464) amid the library's output."""
 
 import re
 from typing import Literal

@@ -1,7 +1,7 @@
-"""A schedule for each seed: mostly random rounds, and some classic schedules with random details.
+"""Generates a schedule from each seed: mostly random rounds, and sometimes a classic schedule with random details.
 
-Faults are aimed. A round cuts off or crashes a leader just after its election or a commit, and holds messages back
-until after later elections. Each run has only some kinds of faults (swarm testing; Groce et al., 2012).
+Faults are targeted. A round cuts off or crashes a leader just after its election or a commit, and holds messages back
+until after later elections. Each run enables only some kinds of faults (swarm testing; Groce et al., 2012).
 """
 
 from collections.abc import Callable, Collection

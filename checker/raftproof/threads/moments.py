@@ -1,10 +1,11 @@
-"""A detailed run as steps of single servers, which the specification can judge and the reports can draw.
+"""Converts a detailed run into single-server steps, which the specification can judge and the reports can draw.
 
 Goroutines do not take such steps. A server's state changes in critical sections, a message leaves some time after the
-one that has prepared it, and a reply is counted some time after it has arrived. But a network may delay any message.
-So a sent message is moved back to a state that explains it, and a reply counts from its arrival.
+critical section that prepared it, and a reply is counted some time after it has arrived. But a network may delay any
+message. So a sent message is moved back to a state that explains it, and a reply counts from its arrival.
 
-The roles are inferred, because their names differ too much: a server leads from the first sign of it.
+The roles are inferred, because their names differ too much between implementations. A server counts as a leader from
+the first sign that it leads.
 """
 
 from collections.abc import Sequence

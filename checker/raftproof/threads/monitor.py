@@ -1,6 +1,6 @@
-"""The properties of Raft that show at a library's interface: its answers, its state machine and its disk.
+"""Checks the Raft properties that are observable at a library's interface: responses, state machine and disk.
 
-`raftspec.properties` has their names and meanings.
+`raftspec.properties` names and defines these properties.
 """
 
 from collections.abc import Iterator

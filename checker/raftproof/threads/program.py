@@ -1,4 +1,4 @@
-"""A built simulation, and its runs."""
+"""Build a simulation program and run it."""
 
 import re
 from collections.abc import Sequence

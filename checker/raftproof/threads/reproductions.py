@@ -1,4 +1,4 @@
-"""From a violation to a reproduction: a short schedule that is repeated, with its timeline and its cause."""
+"""Turns a violation into a reproduction: a short, replayed schedule with its timeline and its cause."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace

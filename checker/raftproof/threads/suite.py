@@ -1,6 +1,7 @@
 """Runs many seeds on all cores, then shrinks a run of each symptom.
 
-The budget counts work, not seconds, and the rounds do not depend on the number of workers. So neither does the result.
+The budget counts work, not seconds, and the rounds do not depend on the number of workers. The result is therefore the
+same for any number of workers.
 """
 
 import time

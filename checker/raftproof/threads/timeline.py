@@ -1,4 +1,4 @@
-"""Selects the moments that a reader needs. Even a short run has hundreds of heartbeats, and elections that fail."""
+"""Selects the moments worth reporting, since even a short run has hundreds of heartbeats, and failed elections."""
 
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The verdict about a Raft with threads: its findings, and the extent of the test."""
+"""The verdict of the threads judge: the findings, and how much was tested."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

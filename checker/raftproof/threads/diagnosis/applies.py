@@ -1,4 +1,4 @@
-"""Why a state machine gets entries out of order, an old snapshot, or a snapshot with the wrong data."""
+"""Diagnoses why a state machine gets entries out of order, an old snapshot, or a snapshot with the wrong data."""
 
 from collections.abc import Iterator, Sequence
 

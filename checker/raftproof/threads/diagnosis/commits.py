@@ -1,4 +1,4 @@
-"""Why a server applies a command that is not safely committed, or is not the one at its index."""
+"""Diagnoses why a server applies a command that is not safely committed, or is the wrong command for its index."""
 
 from collections.abc import Iterator
 

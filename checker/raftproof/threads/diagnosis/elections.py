@@ -1,4 +1,4 @@
-"""Why a term has two leaders, or a server has two votes in it."""
+"""Diagnoses why a term has two leaders, or why a server votes twice in one term."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""The steps of a run that the specification forbids, as far as they concern the violation."""
+"""Finds the steps of a run that the specification forbids and that are relevant to the violation."""
 
 from collections.abc import Iterator
 from contextlib import suppress

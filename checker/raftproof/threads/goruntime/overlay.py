@@ -1,4 +1,4 @@
-"""Build a Go program with the deterministic runtime. Nothing is written to its folder, or to Go's."""
+"""Build a Go program with the deterministic runtime, without writing to its folder or to the Go installation."""
 
 import hashlib
 import json

@@ -1,4 +1,4 @@
-"""Run a program that has the deterministic runtime. Each run is a process: its globals and goroutines end with it."""
+"""Run a program built with the deterministic runtime. Each run is a new process, with fresh globals and goroutines."""
 
 import os
 import shutil

@@ -1,4 +1,4 @@
-"""The installed Go, if the patches are made for its release."""
+"""Find the installed Go toolchain, and check that our patches support its release."""
 
 import os
 import re

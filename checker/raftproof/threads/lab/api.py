@@ -1,4 +1,4 @@
-"""`judge_lab` and `replay_lab`."""
+"""The public entry points of the lab judge: `judge_lab` and `replay_lab`."""
 
 from collections.abc import Collection, Mapping
 from functools import partial

@@ -1,4 +1,4 @@
-"""Runs the course's own tests in virtual time, for many seeds. A flaky failure becomes a seed that repeats it."""
+"""Runs the course's own tests in virtual time with many seeds, so that a flaky failure is reproducible by its seed."""
 
 import re
 import time
