@@ -4,12 +4,12 @@
 leases and watches. Start reading at `runs.py`. In a run,
 
 1. `nemesis` draws a schedule of faults from a seed,
-2. a cluster suffers them, in virtual time (`simulated`) or as real processes (`processes`),
+2. the faults are injected into a cluster, which runs in virtual time (`simulated`) or as real processes (`processes`),
 3. meanwhile the clients of `workload` send `requests`, and record a history,
 4. the faults end, and `checks` judges the history, the servers' trace (`trace_merge`) and their stores.
 
 A simulated run then continues with `library`, for the parts of a node that the servers do not use.
 
-`series` repeats this with further seeds. `mutants` has broken servers, which show that the checks find bugs.
+`series` repeats this with further seeds. `mutants` defines broken servers, which show that the checks find bugs.
 `state_machine` runs a state machine of your own in such a cluster.
 """

@@ -1,4 +1,4 @@
-"""Checks of a run: the clients' history, the servers' trace, and whether acknowledged writes are still there."""
+"""Check a finished run: the client history, the server trace, and the durability of acknowledged writes."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Broken servers that `raftproof torture` must catch: a wrong rule in the core, or a wrong order around it."""
+"""Broken servers that `raftproof torture` must catch: a wrong rule in the core, or misordered operations around it."""
 
 import asyncio
 from collections.abc import Iterable, Mapping

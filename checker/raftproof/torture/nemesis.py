@@ -1,6 +1,6 @@
 """Random schedules of faults.
 
-A schedule is drawn before the run. So a failing run can be repeated with only its first faults.
+A schedule is drawn before the run, so a failing run can be replayed with only its first faults.
 """
 
 from collections.abc import Awaitable, Callable, Mapping

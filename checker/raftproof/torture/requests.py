@@ -1,4 +1,4 @@
-"""Client requests, in the form of the store and in the form of histories."""
+"""Client requests, in both the store's format and the history format."""
 
 from collections.abc import Callable
 from random import Random

@@ -1,7 +1,7 @@
 """Runs of clusters under faults: clients, faults, recovery and checks.
 
-A simulated run depends only on its seed, so every failure can be repeated. With real processes, a seed repeats the
-faults and the clients' requests, not the result: the timing of processes is random.
+A simulated run depends only on its seed, so every failure can be reproduced. With real processes, a seed reproduces the
+faults and the clients' requests, but not the result, because the timing of processes is random.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Nodes of the library with a ledger on simulated machines, their supervisor, and their clients."""
+"""A cluster of library nodes that replicate a ledger on simulated machines, with a supervisor and clients."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence

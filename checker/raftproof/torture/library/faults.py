@@ -1,4 +1,4 @@
-"""The faults that only nodes of the library suffer. They also suffer the basic faults of simulated servers."""
+"""Faults specific to library nodes. They are injected in addition to the basic faults for simulated servers."""
 
 import asyncio
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""Administrative operations that are interrupted at random writes, mistakes of operators, and a damaged state.
+"""Test recovery from operator mistakes, damaged state, and administrative operations interrupted at random writes.
 
 Most of these operations destroy a cluster. So the run takes images of its disks, and each operation starts a new
 cluster from a random image. The clients continue with what they knew when the image was taken.

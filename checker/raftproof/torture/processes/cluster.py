@@ -1,7 +1,7 @@
-"""A cluster of real server processes on this machine, with the means to disturb it.
+"""A cluster of real server processes on this machine, with support for fault injection.
 
 Each server reaches the others through proxies, one for each direction. So a link can be cut or slowed
-without the rights to change a firewall.
+without permission to change a firewall.
 """
 
 import asyncio

@@ -1,6 +1,6 @@
 """The faults of a cluster of processes. Each is a coroutine that starts the fault, waits, and ends it.
 
-Faults overlap in time. So each must cope with a server that another has killed, paused or locked.
+Faults overlap in time, so each fault must cope with a server that another fault has killed, paused or locked.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Free ports for servers that cannot choose one themselves."""
+"""Find free ports for servers that cannot choose a port themselves."""
 
 import socket
 from contextlib import ExitStack, suppress

@@ -1,4 +1,4 @@
-"""The common part of simulated clusters. Most faults need no more, so they also work on any state machine."""
+"""The base class of simulated clusters. Most faults need only this class, so they work with any state machine."""
 
 from collections import Counter
 from collections.abc import Iterable, Sequence

@@ -1,4 +1,4 @@
-"""A server of another cluster at the address of one of ours, as after a cloud has given that address to another tenant.
+"""Simulate another cluster's server taking over one of our addresses, as when a cloud reassigns an address.
 
 The other cluster is as similar as possible: it was bootstrapped with the same names, URLs and token, on its own
 network.

@@ -1,6 +1,6 @@
 """The limits of simulated nodes.
 
-As in FoundationDB's simulation, each seed draws its own limits. Tiny ones make a node take the paths that it would
+As in FoundationDB's simulation, each seed draws its own limits. Tiny limits make a node take the paths that it would
 otherwise take only under heavy load.
 """
 

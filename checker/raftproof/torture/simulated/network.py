@@ -1,4 +1,4 @@
-"""Simulated TCP between processes, with delays, narrow links and partitions."""
+"""Simulated TCP between processes, with delays, limited bandwidth and partitions."""
 
 import asyncio
 from collections import deque

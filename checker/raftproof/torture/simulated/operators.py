@@ -1,4 +1,4 @@
-"""Operators who change the members and make backups, through any server, while faults and other operators continue.
+"""Simulated operators who change the membership and make backups through any server, concurrently and under faults.
 
 Their calls time out early. They retry, and some give up without knowing the outcome.
 """

@@ -1,4 +1,4 @@
-"""Check that an abandoned write is not sent again, and that a later read at its server decides its outcome."""
+"""Check that an abandoned write is never resent, and that a later read on the same server settles its outcome."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

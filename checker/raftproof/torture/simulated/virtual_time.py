@@ -1,6 +1,6 @@
 """Virtual time for ordinary asyncio code without threads and sockets, and machines with faulty clocks and pauses.
 
-When all tasks wait, the clock jumps to the next timer. Everything runs in a repeatable order.
+When all tasks wait, the clock jumps to the next timer. Everything runs in a reproducible order.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Nodes with any state machine on simulated machines, with clients and faults."""
+"""A simulated cluster whose nodes run any given state machine, with clients and faults."""
 
 import asyncio
 import re

@@ -1,4 +1,4 @@
-"""Test a `DiskMachine`: real files, and a crash after each of its own writes.
+"""Test a `DiskMachine` on real files, simulating a crash after each write that the machine makes.
 
 The machine's code is not changed. After each call that it makes, its directory is read: that is what `kill -9` would
 leave at this moment. A new instance is then opened on each such *image*.

@@ -1,6 +1,7 @@
 """Compares the copies of a state machine: after the same commands, all must have equal results and equal states.
 
-States are read by reflection, not by `snapshot`: a snapshot that lacks a field would hide it.
+States are read by reflection, not by `snapshot`, because a snapshot that omits a field would hide any difference in
+that field.
 """
 
 import json

@@ -1,6 +1,7 @@
-"""Repeat the commands of a run in another process: the nodes of a simulation share one, and real nodes do not.
+"""Replay a run's commands in another process, because simulated nodes share a process whereas real nodes do not.
 
-There, sets of strings have another order, and the environment, the date and the process id differ.
+In the other process, sets of strings iterate in a different order, and the environment, the date and the process id
+differ.
 """
 
 import os
