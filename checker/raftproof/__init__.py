@@ -14,8 +14,8 @@
 >>> raftproof.check(raftproof.System([Counter()]), [small]).verdict
 'violated'
 
-The names of this module are the public API. Each is imported on its first use: pytest loads this package in every run
-for its plugin, and a server must not load numpy or Z3.
+The names exported here are the public API. Each name is imported on first use, because pytest loads this package in
+every run for its plugin, and a server must not load numpy or Z3.
 """
 
 from importlib import import_module

@@ -1,4 +1,4 @@
-"""`python -m raftproof`."""
+"""The entry point for `python -m raftproof`."""
 
 import sys
 

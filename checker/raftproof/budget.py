@@ -1,4 +1,4 @@
-"""Limits of an exploration: reaching one makes the verdict "inconclusive", never "holds"."""
+"""Resource limits for an exploration. Reaching a limit makes the verdict "inconclusive", never "holds"."""
 
 import enum
 import math

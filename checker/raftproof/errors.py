@@ -1,4 +1,4 @@
-"""The errors that raftproof raises on purpose. The class says whose fault it is.
+"""The errors that raftproof raises deliberately. The exception class identifies who or what is at fault.
 
 Any other exception is a bug in raftproof. The command line prints a `RaftproofError` as one line and exits with 2; for
 other exceptions it prints the traceback and exits with 70. A violated property is not an error, but a verdict.

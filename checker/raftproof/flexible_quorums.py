@@ -3,7 +3,8 @@
 The specification only requires that each election quorum shares a server with each other quorum. So the size of
 election quorums determines the least safe size of commit quorums. This module finds that size by calling the rules.
 
-The result is only a proposal. Its quorums always overlap, and the checker and the prover require them of every step.
+The result is only a proposal. The proposed quorums always overlap, and both the checker and the prover verify that
+every step uses them.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping

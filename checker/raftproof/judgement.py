@@ -1,7 +1,7 @@
 """The answers of `raftproof judge`: accept, deviates, reject or inconclusive, with their reasons and assumptions.
 
-The first line of an accept names its *gaps*: the parts of the input that were not checked, or that show too little.
-The answer is inconclusive, with the reason, if a limit was reached or the recording shows nothing at all.
+The first line of an "accept" verdict names its *gaps*: the parts of the input that were not checked, or that show too
+little. The answer is inconclusive, with the reason, if a limit was reached or the recording shows nothing at all.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence

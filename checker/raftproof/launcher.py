@@ -1,7 +1,7 @@
-"""Start, observe and stop processes of `raftproof serve` on this machine.
+"""Start, monitor and stop `raftproof serve` processes on this machine.
 
-`raftproof cluster` and the system tests use all of it. `RealCluster` uses only the options of a server: it injects
-faults from an event loop, so it needs asyncio's processes.
+`raftproof cluster` and the system tests use this whole module. `RealCluster` uses only the server options: it injects
+faults from an event loop, so it needs asyncio subprocesses.
 """
 
 import shutil

@@ -1,4 +1,4 @@
-"""Files with one value on each line: errors name the line, and files need not fit into memory."""
+"""Read files that contain one value per line. Errors include the line number, and files need not fit in memory."""
 
 import gzip
 import sys

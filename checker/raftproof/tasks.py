@@ -1,10 +1,11 @@
-"""Calls of functions in other processes: on this machine, or on a Ray cluster. Tasks of lost workers are repeated.
+"""Run functions in other processes, on this machine or a Ray cluster. A task is retried if its worker is lost.
 
 Functions, arguments and results are pickled, so tasks get bounds and names, not systems. Each task carries a hash of
-the caller's code, and a worker with other code refuses it: its result would be about another program.
+the caller's code, and a worker with different code refuses the task, because its result would be about another program.
 
-`Tasks` runs them in this process, `LocalTasks` in child processes, and `RayTasks` on a cluster. Code with independent
-tasks takes a `Tasks`, and has no second path for one process. `tasks_on` makes one from --workers and --ray.
+`Tasks` runs tasks in this process, `LocalTasks` in child processes, and `RayTasks` on a cluster. Code with independent
+tasks takes a `Tasks`, so it needs no separate single-process path. `tasks_on` creates the right runner from --workers
+and --ray.
 """
 
 import hashlib

@@ -1,4 +1,4 @@
-"""Verdicts: the words in which all commands and results answer. Every result has one in its field `verdict`."""
+"""The verdicts that all commands share. Every result stores its verdict in the `verdict` field."""
 
 from typing import Literal
 

@@ -1,4 +1,4 @@
-"""Wording that all packages share."""
+"""Text helpers that all packages use to word their messages."""
 
 from collections.abc import Sequence
 
