@@ -24,9 +24,10 @@ def explain_failed_recovery(failure: Measurement, quorum: Sequence[int], rules: 
     trial = failure.trial
     driver = ModelDriver(rules)
     steps, outages = record_run(trial, driver)
-    fault = listed(trial.fault.in_words()) or "all servers and links work"
+    conditions = trial.fault.in_words()
+    fault = f"The fault that lasts: {'; '.join(conditions)}" if conditions else "All servers and links work"
     members = f"{server_names(quorum)} {'is a' if len(quorum) == 1 else 'are a fully connected'} quorum"
-    summary = f"while {fault}, {outcome_text(failure, outages)}, although {members}"
+    summary = f"{outcome_text(failure, outages)}, although {members}. {fault}"
     run = explain_stuck_run(steps, rules, standard, recovers=lambda other: recovers(trial, ModelDriver(other)))
     timers = () if failure.error or outages else missing_timeouts(trial, steps, quorum, standard)
     return "\n".join([summary, *run, *timers, *changed_timer_lines(trial, driver)])
