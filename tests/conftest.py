@@ -57,6 +57,14 @@ def pytest_collection() -> Generator[None, object, object]:
         gc.enable()
 
 
+@pytest.fixture(scope="session", autouse=True)
+def wide_terminal() -> Iterator[None]:
+    """Make outputs independent of the developer's window, and wrap few lines. Tests of the layout set COLUMNS anew."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("COLUMNS", "160")
+        yield
+
+
 @pytest.fixture(scope="module", autouse=True)
 def survivors_are_frozen() -> Iterator[None]:
     """Hide later survivors too, above all numba's. With them, each full collection takes half a second."""

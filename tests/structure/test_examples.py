@@ -27,6 +27,7 @@ from raftproof.torture.processes.ports import free_ports
 from tests.conftest import ROOT, THOROUGH
 from tests.structure.outputs import is_shown
 from tests.support.marks import thorough_except
+from tests.support.screens import COLUMNS
 from tests.support.toolchains import etcdctl
 
 DOCUMENTS = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
@@ -146,7 +147,8 @@ def execute(kind: str, code: str, directory: Path) -> str:
         code = re.sub(rf"^{re.escape(line)}\b.*$", instead, code, flags=re.MULTILINE)
     command = [sys.executable, "-c", code] if kind == "python" else ["bash", "-c", code]
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
-    done = subprocess.run(command, cwd=directory, env=os.environ | {"PATH": path}, capture_output=True, text=True)
+    environment = os.environ | {"PATH": path, "COLUMNS": str(COLUMNS)}
+    done = subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True)
     assert done.returncode == 0 or (done.returncode in (1, 5) and FAILED.search(done.stdout)), f"{code}\n{done.stderr}"
     return done.stdout
 

@@ -66,6 +66,9 @@ RayOption = Annotated[
 JsonOption = Annotated[
     str | None, OUTPUT.option("FILE", 'Write the result as JSON; "-" prints it instead of the text.')
 ]
+VerboseOption = Annotated[
+    bool, OUTPUT.flag("Print the full report instead of the summary that fits on one screen.", "-v", "--verbose")
+]
 SaveOption = Annotated[
     Path | None, OUTPUT.option("DIR", "Save counterexamples here: JSON for replay, HTML, SVG, ITF, Mermaid.")
 ]

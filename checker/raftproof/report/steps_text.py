@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from raftproof.engine import Counterexample
 from raftproof.report.narration.records import NarratedStep, Narration, Note, ShownState
-from raftproof.report.wrapping import MAX_COLUMNS, wrapped, wrapped_list
+from raftproof.report.wrapping import MAX_COLUMNS, text_columns, wrapped, wrapped_list
 from raftproof.wording import counted
 
 DETAIL_INDENT = " " * 7
@@ -82,7 +82,7 @@ def step_lines(narration: Narration, details: bool = False) -> Iterator[str]:
 
 def _input_and_changes(prefix: str, sentence: str, step: NarratedStep) -> list[str]:
     line = f"{prefix}{sentence} | {'; '.join(step.changes)}"
-    if step.changes and len(line) <= MAX_COLUMNS and line.isprintable():
+    if step.changes and len(line) <= text_columns() and line.isprintable():
         return [line]
     return wrapped(sentence, prefix) + wrapped_list(step.changes, ";", f"{DETAIL_INDENT[:-2]}| ")
 
@@ -133,7 +133,8 @@ def _mermaid_lines(found: Counterexample, narration: Narration) -> Iterator[str]
     yield f"Note over {lanes[0]}: {_escaped(found.violated)} is violated"
     if narration.stuck_run:
         for line in (narration.explanation, *narration.stuck_run, *narration.remarks):
-            yield f"Note over {lanes[0]},{lanes[-1]}: {'<br>'.join(map(_escaped, wrapped(line.strip())))}"
+            note = wrapped(line.strip(), columns=MAX_COLUMNS)
+            yield f"Note over {lanes[0]},{lanes[-1]}: {'<br>'.join(map(_escaped, note))}"
 
 
 def _escaped(text: str) -> str:

@@ -1,12 +1,9 @@
 """Tables as text."""
 
-import sys
-
 from rich.console import Console
 from rich.table import Column, Table
 
-WIDTH_IN_FILES = 160
-"""The maximum width of a table if stdout is not a terminal. Wrapped cells would break `grep`."""
+from raftproof.report.wrapping import terminal_columns
 
 
 def plain_table(*columns: Column | str) -> Table:
@@ -19,8 +16,8 @@ def number_column(title: str) -> Column:
 
 
 def table_text(table: Table) -> str:
-    """Return a table as text for stdout, without the last newline. On a terminal, it fits the window."""
-    console = Console() if sys.stdout.isatty() else Console(width=WIDTH_IN_FILES)
+    """Return a table as text that fits the width of the terminal, without the last newline."""
+    console = Console(width=terminal_columns())
     with console.capture() as captured:
         console.print(table)
     return "\n".join(line.rstrip() for line in captured.get().splitlines())
