@@ -1,7 +1,7 @@
 """Compare predicted recovery times with whole simulated servers: python -m benchmarks.recovery [SEEDS [WORD]].
 
-It prints the table of docs/guides/fault-tolerance.md, or only the rows that contain WORD. Times are means in election
-timeouts, and ± is twice the standard error. The predictions are those that `raftproof fault-tolerance` prints.
+It prints a table, or only the rows that contain WORD; docs/guides/fault-tolerance.md summarizes the results. Times are
+means in election timeouts, and ± is twice the standard error. The predictions come from `raftproof fault-tolerance`.
 """
 
 import math
