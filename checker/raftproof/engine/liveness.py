@@ -227,8 +227,15 @@ def fair_lasso(
     goal = StateEvaluator(checked)
     if checked.trigger is None:
         goals = [goal.is_true_somewhere(state) for state in states]
-        lasso = search.never_settling(goals) if checked.stays else search.never_reaching(search.is_start, goals)
-        text = "the goal does not remain true" if checked.stays else NEVER_REACHED
+        if checked.stays:
+            lasso = search.never_settling(goals)
+            text = "the goal does not remain true"
+        elif checked.recurs:
+            lasso = search.never_reaching(lambda _: True, goals)
+            text = "the goal is never true from then on"
+        else:
+            lasso = search.never_reaching(search.is_start, goals)
+            text = NEVER_REACHED
         return lasso and (lasso, text if any(goals) else NEVER_TRUE)
     trigger = StateEvaluator(replace(checked, function=checked.trigger))
     # `values` has a row for each state; `zip` turns the rows into a column for each process or pair.

@@ -81,6 +81,9 @@ class Property:
     stays: bool = False
     """Whether the goal must remain true: see `eventually_always`."""
 
+    recurs: bool = False
+    """Whether the goal must be true infinitely often: see `always_eventually`."""
+
     reachability: "Property | None" = None
     """A reachability property that must hold for this property not to be vacuous. `check` checks both."""
 
@@ -361,7 +364,7 @@ def eventually_always(
 ) -> Property:
     """Return the property that in every fair behaviour, the goal is true from some time on (TLA+: <>[]goal).
 
-    For the weaker property that the goal holds infinitely often ([]<>goal), use `leads_to(name, lambda _: True, goal)`.
+    For the weaker property that the goal holds infinitely often ([]<>goal), use `always_eventually`.
 
     Args:
         name: The name shown in results. It must be unique within a check.
@@ -382,6 +385,39 @@ def eventually_always(
         'violated'
     """
     return Property(name, PropertyKind.LIVENESS, over, goal, unfair=unfair, stays=True)
+
+
+def always_eventually(
+    name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None
+) -> Property:
+    """Return the property that in every fair behaviour, the goal is true infinitely often (TLA+: []<>goal).
+
+    A behaviour that ends stays in its last state forever, so it satisfies the property only if the goal is true in that
+    state.
+
+    Args:
+        name: The name shown in results. It must be unique within a check.
+        goal: Returns whether the goal holds. With "process" or "pair", one process or pair is enough, and it may be a
+            different one each time. To require the goal of every process, use `leads_to(name, lambda _: True, goal)`.
+        over: What `goal` receives; see `always`.
+        unfair: Returns True for an input or Deliver that need never happen. Fairness works as in `eventually`.
+
+    Returns:
+        The property, for `check`.
+
+    Raises:
+        ValueError: The name is empty, or the arguments are incompatible.
+
+    Examples:
+        >>> from raftproof import check, shared_variables
+        >>> keeps_blinking = always_eventually("Keeps blinking", lambda light: light == "on")
+        >>> blink = {"blink": {"on": "off", "off": "on"}.get}
+        >>> check(shared_variables("on", blink), [keeps_blinking]).verdict
+        'holds'
+        >>> check(shared_variables("on", blink | {"burn out": lambda light: "broken"}), [keeps_blinking]).verdict
+        'violated'
+    """
+    return Property(name, PropertyKind.LIVENESS, over, goal, unfair=unfair, recurs=True)
 
 
 def leads_to(

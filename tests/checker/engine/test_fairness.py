@@ -8,7 +8,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftproof import Property, System, check, eventually, eventually_always, leads_to, shared_variables
+from raftproof import (
+    Property,
+    System,
+    always_eventually,
+    check,
+    eventually,
+    eventually_always,
+    leads_to,
+    shared_variables,
+)
 from raftproof.model.process import as_named
 from tests.conftest import cases
 
@@ -109,6 +118,22 @@ def test_eventually_always(mode: str, model: Model, bad: frozenset[int]) -> None
     found = fair_behaviour(model, eventually_always("p", lambda state: state not in bad), mode)
     assert bool(found) == any(loop & bad for loop in model.fair_loops(model.reachable(model.starts)))
     assert not found or not bad.isdisjoint(found[1])
+
+
+@MODES
+@settings(max_examples=cases(2_000, part=50))
+@given(models, subsets)
+def test_always_eventually(mode: str, model: Model, goals: frozenset[int]) -> None:
+    found = fair_behaviour(model, always_eventually("p", goals.__contains__), mode)
+    assert bool(found) == bool(model.fair_loops(model.reachable(model.starts) - goals))
+    assert not found or goals.isdisjoint(found[1])
+
+
+@MODES
+@pytest.mark.parametrize(("goal", "verdict"), [(0, "violated"), (1, "holds")])
+def test_the_last_state_of_a_behaviour_recurs_forever(mode: Any, goal: int, verdict: str) -> None:
+    model = Model(frozenset({0}), frozenset({(0, "a", 1)}), {"a": "weak"})
+    assert check(model.system(), [always_eventually("p", lambda state: state == goal)], mode=mode).verdict == verdict
 
 
 @MODES
