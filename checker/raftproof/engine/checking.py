@@ -34,7 +34,7 @@ from raftproof.engine.semantics import Semantics
 from raftproof.engine.tour import Tour, TourSearch
 from raftproof.errors import UsageError, unknown_name
 from raftproof.model import Network, Property, PropertyKind, System, Value
-from raftproof.model.actions import fairness_text, variables_of
+from raftproof.model.actions import fairness_text, state_constraint_name, variables_of
 from raftproof.verdict import Verdict
 
 NO_TRANSITION = (
@@ -42,6 +42,8 @@ NO_TRANSITION = (
 )
 
 NO_ACTION = "the model has no transition: no action changes an initial state; does each return or yield its next state?"
+
+NO_START = "every initial state violates the state constraint, so no action was explored"
 
 
 def check(
@@ -144,6 +146,7 @@ def run_check(
     if not isinstance(symmetry, bool) or (workers is not None and workers < 1):
         raise UsageError(f"symmetry must be True or False and workers at least 1, not {symmetry!r} and {workers!r}")
     properties = _with_reachability(properties)
+    _require_decidable(system, properties)
     if mode is not None and mode not in MODES:
         raise unknown_name("mode", mode, MODES)
     options = SearchOptions(SearchLimits(**limits), progress, symmetry, workers)
@@ -199,6 +202,16 @@ def _with_reachability(given: Property | Sequence[Property]) -> tuple[Property, 
     brought = [checked.reachability for checked in properties if checked.reachability]
     require_distinct_names([*properties, *brought])
     return (*properties, *brought)
+
+
+def _require_decidable(system: System, properties: Sequence[Property]) -> None:
+    """Raise UsageError for a `recoverable` property under a state constraint."""
+    for checked in properties:
+        if checked.kind is PropertyKind.RECOVERABLE and state_constraint_name(system):
+            raise UsageError(
+                f"cannot check the recoverable property {checked.name!r} under a state constraint, because the path to "
+                "its goal may be cut off: remove the property, or bound the model in its actions instead"
+            )
 
 
 @contextmanager
@@ -286,6 +299,8 @@ def _check_liveness(engine: Engine) -> None:
         engine.counterexample = behaviours.violation(checked)
         if engine.counterexample:
             return
+        if behaviours.is_vacuous(checked):
+            engine.monitor.vacuous.append(checked.name)
 
 
 def _result(engine: Engine, mode: str, bounds: dict[str, Any]) -> Result:
@@ -296,14 +311,11 @@ def _result(engine: Engine, mode: str, bounds: dict[str, Any]) -> Result:
     has_processes = variables_of(system) is None
     if not has_processes:
         properties = tuple(replace(checked, goal_scope=None) for checked in properties)
-    verdict = verdict_of(found, complete, properties)
-    warning = engine.warning
     is_inert = complete and not found and not _has_transition(Semantics(system))
-    if is_inert:
-        verdict = "vacuous"
-        warning = NO_TRANSITION if has_processes else NO_ACTION
+    vacuity = _vacuity(engine, is_inert) if complete and not found else None
+    cut_off = _count_cut_off(engine) if complete else None
     return Result(
-        verdict=verdict,
+        verdict="vacuous" if vacuity else verdict_of(found, complete, properties),
         mode=mode,
         complete=complete,
         limit=engine.limit,
@@ -321,13 +333,48 @@ def _result(engine: Engine, mode: str, bounds: dict[str, Any]) -> Result:
         properties=properties,
         counterexample=found,
         bounds=bounds,
-        stuck=engine.stuck if complete else None,
-        warning=warning,
+        stuck=_count_stuck(engine, cut_off) if complete else None,
+        warning=vacuity or engine.warning,
         is_inert=is_inert,
         has_tour=isinstance(engine, TourSearch),
         fairness=fairness_text(system),
+        state_constraint=state_constraint_name(system),
+        cut_off=cut_off,
         unused=_unused(engine, mode) if complete and system.audit else None,
     )
+
+
+def _vacuity(engine: Engine, is_inert: bool) -> str | None:
+    """Return why a complete search without a violation shows nothing, or None if its verdict is meaningful."""
+    variables = variables_of(engine.semantics.system)
+    if is_inert and variables is None:
+        return NO_TRANSITION
+    if is_inert and variables is not None:
+        return NO_START if all(map(variables.is_cut_off, variables.starts)) else NO_ACTION
+    if engine.monitor.vacuous:
+        return (
+            f"{engine.monitor.vacuous[0]!r} would hold for any goal, because every fair behaviour to which it applies "
+            "eventually violates the state constraint; to check it, bound the model in its actions instead"
+        )
+    return None
+
+
+def _count_cut_off(engine: Engine) -> int | None:
+    """Return how many values of the shared variables violate the state constraint, or None without a constraint."""
+    variables = variables_of(engine.semantics.system)
+    if variables is None or variables.constraint is None:
+        return None
+    answers = engine.answers()
+    states = answers.actions.states or {state for _, state in answers.inputs}
+    return sum(map(variables.is_cut_off, states))
+
+
+def _count_stuck(engine: Engine, cut_off: int | None) -> int | None:
+    """Return the number of states without a transition. The engines also count the states that are cut off."""
+    if not cut_off or engine.stuck is None:
+        return engine.stuck
+    has_ghost = engine.semantics.system.constraint is not None  # then one value may be part of several states
+    return None if has_ghost else engine.stuck - cut_off
 
 
 def verdict_of(found: Counterexample | None, complete: bool, properties: tuple[PropertyResult, ...]) -> Verdict:

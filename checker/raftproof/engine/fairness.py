@@ -78,6 +78,8 @@ class FairSearch(Generic[Label]):
         edges: Returns the edges from a state.
         actions_of: Returns the fair actions that the edge with a label takes from a state.
         strong: The actions with strong fairness.
+        cut_off: The states whose edges are unknown. No behaviour may stay in them, but an edge that leads to one still
+            enables its actions, so every behaviour that is found is also fair in the complete graph.
     """
 
     def __init__(
@@ -86,11 +88,13 @@ class FairSearch(Generic[Label]):
         edges: Callable[[int], Iterable[tuple[Label, int]]],
         actions_of: Callable[[int, Label], Collection[Action]],
         strong: Container[Action] = (),
+        cut_off: frozenset[int] = frozenset(),
     ) -> None:
         self._starts = starts
         self._edges = edges
         self._actions_of = actions_of
         self._strong = strong
+        self._cut_off = cut_off
 
     def is_start(self, state: int) -> bool:
         return state in self._starts
@@ -134,7 +138,7 @@ class FairSearch(Generic[Label]):
 
     def _fair_components(self, states: set[int], goals: Sequence[bool]) -> Iterator[set[int]]:
         """Yield the sets of these states in which a fair behaviour can stay, and visit one without the goal."""
-        unexplored = [states]
+        unexplored = [states - self._cut_off]
         while unexplored:
             for component in self._components(unexplored.pop()):
                 if all(goals[state] for state in component):

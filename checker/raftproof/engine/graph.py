@@ -1,8 +1,8 @@
 """All states and transitions of a small system as a graph.
 
 The system is explored twice. The BFS comes first: it is fast, so a system with too many states is refused
-early. Then a search in plain Python builds the graph, and the two must agree on its size. The BFS needs a single
-initial state, so a system with several is explored only in plain Python.
+early. Then a search in plain Python builds the graph, and the two must agree on its size. A model of
+`shared_variables` is explored only in plain Python, because it may have several initial states, and has no symmetry.
 """
 
 from collections.abc import Callable, Sequence
@@ -18,7 +18,7 @@ from raftproof.engine.semantics import Semantics
 from raftproof.engine.symmetry import Symmetry
 from raftproof.errors import UsageError
 from raftproof.model import DEFER, Deferral, Process, Property, PropertyKind, Step, System
-from raftproof.model.actions import has_several_starts
+from raftproof.model.actions import variables_of
 from raftproof.model.properties import RAISED
 
 if TYPE_CHECKING:
@@ -52,6 +52,7 @@ def state_graph(
     - `state`: a GlobalState.
     - `depth`: steps from the nearest initial state.
     - `initial`: whether it is an initial state.
+    - `cut_off`: whether it violates the state constraint of `shared_variables`, so that its successors are missing.
     - `violates`: the names of the violated `properties`, plus "No Exception" if an enabled step raises an exception.
       Only state invariants (`always`) are checked, and a violation does not stop the exploration.
 
@@ -97,7 +98,7 @@ def state_graph(
         StateEvaluator(each) for each in properties if each.kind is PropertyKind.ALWAYS and each.over != "step"
     ]
     graph: nx.MultiDiGraph[int] = nx.MultiDiGraph(symmetry=False, all_states=0, network=system.network.value)
-    if has_several_starts(system):
+    if variables_of(system):
         _fill(graph, Semantics(system), Symmetry(system, False), invariants, max_states)
         graph.graph["all_states"] = len(graph)
         return graph
@@ -155,6 +156,7 @@ def _fill(
     states: list[GlobalState] = []
     numbers: dict[GlobalState, int] = {}
     edges = count()
+    variables = variables_of(semantics.system)
 
     def number(state: GlobalState, depth: int) -> int:
         """Return the number of a state, which it shares with its permutations; add a node if it is new."""
@@ -164,8 +166,14 @@ def _fill(
             if numbers[state] == len(states):
                 if max_states is not None and len(states) >= max_states:
                     raise TooManyStatesError(len(states) + 1, max_states)
-                violates = _violated(invariants, symmetry, state)
-                graph.add_node(len(states), state=state, depth=depth, initial=depth == 0, violates=violates)
+                graph.add_node(
+                    len(states),
+                    state=state,
+                    depth=depth,
+                    initial=depth == 0,
+                    cut_off=variables is not None and variables.is_cut_off(state.processes[0]),
+                    violates=_violated(invariants, symmetry, state),
+                )
                 states.append(state)
         return numbers[state]
 

@@ -6,13 +6,16 @@ the delivery of one message. Losses are never required. As in TLA+, a step that 
 Duplicates are never required either. A DUPLICATING network does not show whether a message has arrived, so the
 graph also records the messages that are *pending*: sent, and not delivered since.
 
+A state that a state constraint has cut off has no edges, although its actions may be enabled. It is therefore neither a
+deadlock nor a state in which a behaviour may end.
+
 `fairness` searches this graph. Fairness tells processes apart, so the graph does not use symmetry.
 """
 
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
-from functools import cache
+from functools import cache, cached_property
 from typing import Generic, NamedTuple
 
 from raftproof.budget import Budget
@@ -83,12 +86,33 @@ class Behaviours(ABC, Generic[Label]):
         behaviour = self._replay(checked.name, lasso.start, [*lasso.stem, *lasso.loop])
         return replace(behaviour, loop_start=stem.length, explanation=explanation)
 
+    def is_vacuous(self, checked: Property) -> bool:
+        """Return whether the state constraint makes a liveness property hold for any goal. Raises LimitError.
+
+        This happens when every fair behaviour to which the property applies eventually violates the constraint.
+        """
+        if checked.kind is not PropertyKind.LIVENESS or not self._cut_off:
+            return False
+        impossible = replace(checked, function=lambda *_: False)
+        return fair_lasso(self._fair_search(checked), impossible, self._global_states()) is None
+
+    @cached_property
+    def _cut_off(self) -> frozenset[int]:
+        """The vertices that violate the state constraint."""
+        variables = variables_of(self.semantics.system)
+        if variables is None or variables.constraint is None:
+            return frozenset()
+        states = enumerate(self._global_states())
+        return frozenset(vertex for vertex, state in states if variables.is_cut_off(state.processes[0]))
+
     def _deadlock(self, checked: Property) -> Counterexample | None:
         states = self._global_states()
         is_done = StateEvaluator(checked).is_true_everywhere
-        path = shortest_path(
-            self.starts, self.edges, lambda state: self._is_stuck(state) and not is_done(states[state])
-        )
+
+        def is_deadlock(vertex: int) -> bool:
+            return vertex not in self._cut_off and self._is_stuck(vertex) and not is_done(states[vertex])
+
+        path = shortest_path(self.starts, self.edges, is_deadlock)
         if path is None:
             return None
         text = "no action changes the state" if variables_of(self.semantics.system) else "no process can do anything"
@@ -217,7 +241,8 @@ class EventGraph(Behaviours[Event]):
                 return (event.pid,)
             return [each for each in fair if as_named(event.input) in each.names] if variables else (event,)
 
-        return FairSearch(self.starts, self.edges, actions_of, [each for each in fair if each.is_strong])
+        strong = [condition for condition in fair if condition.is_strong]
+        return FairSearch(self.starts, self.edges, actions_of, strong, self._cut_off)
 
 
 def fair_lasso(
@@ -232,7 +257,7 @@ def fair_lasso(
             text = "the goal does not remain true"
         elif checked.recurs:
             lasso = search.never_reaching(lambda _: True, goals)
-            text = "the goal is never true from then on"
+            text = "the goal stays false"
         else:
             lasso = search.never_reaching(search.is_start, goals)
             text = NEVER_REACHED

@@ -78,6 +78,8 @@ class Monitor:
         self.properties = properties
         self.witness_depth: dict[str, int] = {}
         """The `sometimes` properties that were met, by name."""
+        self.vacuous: list[str] = []
+        """The names of the liveness properties that the state constraint would make hold for any goal."""
         self.recoverable = _of_kind(of_states, PropertyKind.RECOVERABLE)
         self._always = _of_kind(of_states, PropertyKind.ALWAYS)
         self._always_step = _of_kind(of_steps, PropertyKind.ALWAYS)
@@ -191,7 +193,7 @@ class Monitor:
             return PropertyResult(checked.name, checked.kind, "violated", checked.source)
         if depth is not None:
             return PropertyResult(checked.name, checked.kind, "holds", checked.source, depth)
-        if not complete or (violated and checked.kind.needs_all_states):
+        if not complete or checked.name in self.vacuous or (violated and checked.kind.needs_all_states):
             return PropertyResult(checked.name, checked.kind, "inconclusive", checked.source)
         if checked.kind is PropertyKind.SOMETIMES:
             return PropertyResult(checked.name, checked.kind, "missing", checked.source)

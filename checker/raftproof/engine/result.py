@@ -172,7 +172,8 @@ class Result:
     """A behaviour that deviates from the model's specification, if it has one and no `counterexample` was found."""
 
     stuck: int | None = None
-    """The number of visited states in which no process can act. None in mode "abstraction", or if not `complete`."""
+    """The number of visited states in which no process can act, excluding those that are `cut_off`. None if the
+    search is not `complete` or cannot count them, as in mode "abstraction"."""
 
     warning: str | None = None
     """A likely mistake in the model."""
@@ -182,6 +183,13 @@ class Result:
 
     fairness: str = ""
     """A description of the fairness that liveness properties assume."""
+
+    state_constraint: str | None = None
+    """The name of the model's state constraint (for a lambda, "at file:line"), or None if the model has none."""
+
+    cut_off: int | None = None
+    """The number of states that violate the state constraint, and whose successors were therefore not explored. Unlike
+    in TLC, `states` includes them. None if the model has no state constraint, or if the search is not `complete`."""
 
     cases: int = 1
     """The number of cases that were explored separately. If there are several, the state and transition counts are

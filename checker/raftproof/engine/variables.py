@@ -34,7 +34,7 @@ NO_NETWORK: frozenset[Value] = frozenset()
 
 
 def is_plain_variables(system: System) -> bool:
-    """Return whether a system is as `shared_variables` returns it. This search cannot apply a constraint."""
+    """Return whether a system is as `shared_variables` returns it. This search cannot apply an action constraint."""
     return (
         variables_of(system) is not None and system.fair_inputs and system.constraint is None and system.permute is None
     )
@@ -150,7 +150,8 @@ class VariablesSearch(Behaviours[int]):
 
     def _expand(self, source: int) -> None:
         before = self._states[source]
-        for action, name in enumerate(self._process.names):
+        names = () if self._process.is_cut_off(before) else self._process.names
+        for action, name in enumerate(names):
             try:
                 successors = self._process.successors(name, before)
             except (MemoryError, ModelError):
@@ -243,7 +244,9 @@ class VariablesSearch(Behaviours[int]):
             return [number for number, condition in enumerate(fair) if name in condition.names]
 
         strong = {number for number, condition in enumerate(fair) if condition.is_strong}
-        return FairSearch(self.starts, self.edges, lambda _, edge: conditions_of(self._actions[edge]), strong)
+        return FairSearch(
+            self.starts, self.edges, lambda _, edge: conditions_of(self._actions[edge]), strong, self._cut_off
+        )
 
     def _ancestors(self, states: list[int]) -> set[int]:
         predecessors: list[list[int]] = [[] for _ in self._states]

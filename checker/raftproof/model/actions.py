@@ -13,15 +13,19 @@ from collections.abc import (
 )
 from copy import copy
 from dataclasses import replace
+from pathlib import Path
 from types import GeneratorType
 from typing import Any, Literal, NamedTuple, get_args
 
 from raftproof.errors import ModelError, UsageError, unknown_name
 from raftproof.model.equality import KnownValues
 from raftproof.model.process import DEFER, ActionChoice, Step, Value
+from raftproof.model.properties import truth_value
 from raftproof.model.system import UNHASHABLE, System, is_hashable
 
 Action = Callable[[Any], Any]
+
+StateConstraint = Callable[[Any], bool]
 
 Fairness = Literal["none", "weak", "strong"]
 
@@ -41,12 +45,23 @@ class ActionProcess:
 
 
 class SharedVariables:
-    """The only process of such a model. An input is the name of an action, or an `ActionChoice` of a successor."""
+    """The only process of such a model. An input is the name of an action, or an `ActionChoice` of a successor.
 
-    def __init__(self, starts: Sequence[Value], actions: Mapping[str, Action], fair: Sequence[FairAction]) -> None:
+    A state that violates the state constraint is *cut off*: it has no inputs, so every engine checks its invariants and
+    goes no further. Unlike a state without enabled actions, it is not the end of a behaviour; see `engine.liveness`.
+    """
+
+    def __init__(
+        self,
+        starts: Sequence[Value],
+        actions: Mapping[str, Action],
+        fair: Sequence[FairAction],
+        constraint: StateConstraint | None,
+    ) -> None:
         self.starts = starts
         self.names = tuple(actions)
         self.fair = fair
+        self.constraint = constraint
         self.actions = ActionProcess()
         vars(self.actions).update(actions)
 
@@ -59,6 +74,8 @@ class SharedVariables:
         return Step(self.starts[0])
 
     def inputs(self, state: Any) -> Iterator[str | ActionChoice]:
+        if self.is_cut_off(state):
+            return
         for name in self.names:
             try:
                 answer = vars(self.actions)[name](state)
@@ -71,9 +88,25 @@ class SharedVariables:
             yield from choices if is_choice and choices else (name,)
 
     def step(self, state: Any, input: str | ActionChoice) -> Step | None:
+        if self.is_cut_off(state):
+            return None
         if isinstance(input, ActionChoice):
             return Step(input.state) if input.state in self.successors(input.action, state) else None
         return next(map(Step, self.successors(input, state)), None)
+
+    def is_cut_off(self, state: Value) -> bool:
+        """Return whether a state violates the state constraint. Raises ModelError if the constraint fails."""
+        if self.constraint is None:
+            return False
+        try:
+            answer = self.constraint(state)
+        except MemoryError:
+            raise
+        except Exception as error:  # otherwise it would be reported as an exception in an action
+            raise ModelError(
+                f"the state constraint raised {type(error).__name__}: {error}; it was given {state!r}"
+            ) from error
+        return not truth_value(answer, "the state constraint")
 
     def successors(self, name: str, state: Value) -> Sequence[Value]:
         """Return the states after an action. Raises ModelError for an invalid one, and any error of the action."""
@@ -110,6 +143,8 @@ def shared_variables(
     initial: Value | Iterable[Value],
     actions: Mapping[str, Action],
     fairness: Fairness | Mapping[str | tuple[str, ...], Fairness] = "weak",
+    *,
+    constraint: StateConstraint | None = None,
 ) -> System:
     """Return a TLA+-style system, in which each step applies one enabled action atomically to a shared state.
 
@@ -126,13 +161,18 @@ def shared_variables(
             never happen. Pass one of these words to apply it to every action, or a dict keyed by action name, in which
             omitted actions default to "none". A tuple of names stands for their disjunction, so
             `{tuple(actions): "weak"}` is `WF(Next)`. Fairness never constrains which successor an action chooses.
+        constraint: A state constraint, like TLC's CONSTRAINT, which makes an infinite model finite. It takes a state,
+            and returns whether to explore that state's successors. A state that violates the constraint is still
+            checked against the invariants, but is neither a deadlock nor the end of a behaviour. Liveness is checked
+            only for behaviours that never violate the constraint, and the verdict is "vacuous" if none of them is
+            fair. `recoverable` properties cannot be checked under a state constraint.
 
     Returns:
         The system, for `check`, `simulate` or `explorer`.
 
     Raises:
-        ModelError: There is no initial state, `actions` is not a mapping of names to functions, or `fairness` is
-            invalid.
+        ModelError: There is no initial state, `actions` is not a mapping of names to functions, or `fairness` or
+            `constraint` is invalid.
 
     Examples:
         >>> from raftproof import always, check, eventually
@@ -144,13 +184,19 @@ def shared_variables(
         >>> heads = eventually("Heads", lambda coin: coin[0] == "heads")
         >>> check(shared_variables(("tails", False), {"toss": toss}), [heads]).verdict
         'violated'
+        >>> counter = shared_variables(0, {"add": lambda count: count + 1}, constraint=lambda count: count < 3)
+        >>> result = check(counter, [always("Not negative", lambda count: count >= 0)])
+        >>> result.verdict, result.states, result.cut_off
+        ('holds', 4, 1)
     """
     if not isinstance(actions, Mapping):
         raise ModelError(f"the actions are {actions!r}: expected a dict of names and functions")
     for name, action in actions.items():
         if not isinstance(name, str) or not callable(action):
             raise ModelError(f"invalid action {name!r}: {action!r}: expected a name, and a function of the state")
-    process = SharedVariables(initial_states(initial), actions, fair_actions(fairness, tuple(actions)))
+    if constraint is not None and not callable(constraint):
+        raise ModelError(f"invalid constraint {constraint!r}: expected a function that takes a state")
+    process = SharedVariables(initial_states(initial), actions, fair_actions(fairness, tuple(actions)), constraint)
     return System([process], fair_inputs=True)
 
 
@@ -196,6 +242,18 @@ def has_several_starts(system: System) -> bool:
     """Return whether a system has more than one initial state, which only `shared_variables` can declare."""
     process = variables_of(system)
     return process is not None and len(process.starts) > 1
+
+
+def state_constraint_name(system: System) -> str | None:
+    """Return the name by which reports refer to a system's state constraint, or None if it has no state constraint."""
+    process = variables_of(system)
+    if process is None or process.constraint is None:
+        return None
+    function: Any = getattr(process.constraint, "func", process.constraint)  # a `partial` has no name
+    name: str = getattr(function, "__name__", type(function).__name__)
+    if name == "<lambda>":
+        return f"at {Path(function.__code__.co_filename).name}:{function.__code__.co_firstlineno}"
+    return name
 
 
 def fairness_text(system: System) -> str:

@@ -38,6 +38,7 @@ def result_document(
         "verdict": result.verdict,
         "seconds": round(result.seconds, 3),
         **(_simulation_fields(result) if isinstance(result, Simulation) else _exploration_fields(result)),
+        **({"state_constraint": result.state_constraint} if result.state_constraint else {}),
         "counterexample": counterexample,
         "properties": [property_document(each) for each in result.properties],
     }
@@ -64,6 +65,8 @@ def _exploration_fields(result: Result) -> dict[str, Any]:
         "warning": result.warning,
         "cases": result.cases,
     }
+    if result.state_constraint:
+        fields["cut_off"] = result.cut_off
     if result.counts:
         fields["counts"] = result.counts
     if result.unused is not None:

@@ -71,14 +71,16 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str], conditi
     explanation = "the exploration was interrupted" if is_interrupted else EXPLANATIONS[result.verdict]
     if result.verdict == "holds" and result.has_tour:
         explanation = HOLDS_WITH_TOURS
-    if result.verdict == "holds" and condition:
-        explanation = f"all properties are true within the bounds, {condition}"
+    if result.verdict == "holds" and (condition or result.state_constraint):
+        scope = f"bounds, {condition}" if condition else f"state constraint {result.state_constraint}"
+        explanation = f"all properties are true within the {scope}"
     yield f"{result.verdict.upper()}: {explanation}."
     yield from row("limit", limit_text(result))
     yield from row("warning", result.warning)
     if result.clock_failure:
         yield from row("fallback", f"the search round by round gave up, because {result.clock_failure}")
     yield from _bounds_row(bounds)
+    yield from row("cut off", _constraint_text(result))
     yield from rows
     if not result.mode:  # it was stopped before any search had reported its statistics
         return
@@ -105,6 +107,21 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str], conditi
         yield from row("undecided", f"{undecided} properties, none of which was found to be violated")
     else:
         yield from _property_lines(result.properties, titles, _status_text)
+
+
+def _constraint_text(result: Result | Simulation) -> str | None:
+    """Return what the state constraint kept the search from exploring, or None if the model has no such constraint."""
+    if result.state_constraint is None:
+        return None
+    constraint = f"the state constraint {result.state_constraint}"
+    if isinstance(result, Simulation) or result.cut_off is None:
+        return f"behaviours beyond {constraint} were not explored"
+    if result.cut_off == 0:
+        return f"nothing: every reachable state satisfies {constraint}"
+    text = f"at {counted(result.cut_off, 'state')}: behaviours beyond {constraint} were not explored"
+    if any(checked.kind is PropertyKind.LIVENESS for checked in result.properties):
+        text += ", so liveness was checked only for behaviours that always satisfy it"
+    return text
 
 
 def _explored_text(result: Result) -> str:
@@ -171,6 +188,7 @@ def _simulation_lines(found: Simulation, bounds: str) -> Iterator[str]:
     yield from wrapped(f"{found.verdict.upper()}: {explanation}.")
     yield from row("limit", limit_text(found))
     yield from _bounds_row(bounds)
+    yield from row("cut off", _constraint_text(found))
     early = f"; in {found.ended_early:,}, nothing new could happen at the end" if found.ended_early else ""
     yield from row("walked", f"{walks} of at most {counted(found.steps_per_walk, 'step')}{early}")
     yield from row("", f"{counted(found.steps, 'step')} in all, of which {found.changes:,} changed something")

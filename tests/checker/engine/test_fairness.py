@@ -30,14 +30,19 @@ class Model(NamedTuple):
     starts: frozenset[int]
     edges: frozenset[Edge]
     fairness: dict[Any, Any]
+    excluded: frozenset[int] = frozenset()
+    """The states that violate the state constraint."""
 
     def system(self) -> System:
         def successors(name: str, state: int) -> Any:
             yield from sorted(to for source, action, to in self.edges if (source, action) == (state, name))
 
-        return shared_variables(sorted(self.starts), {each: partial(successors, each) for each in NAMES}, self.fairness)
+        actions = {name: partial(successors, name) for name in NAMES}
+        constraint = (STATES - self.excluded).__contains__ if self.excluded else None
+        return shared_variables(sorted(self.starts), actions, self.fairness, constraint=constraint)
 
     def reachable(self, starts: frozenset[int], within: frozenset[int] = STATES) -> frozenset[int]:
+        within -= self.excluded
         for _ in STATES:
             starts = (starts | {to for source, _, to in self.edges if source in starts & within}) & within
         return starts
@@ -70,6 +75,7 @@ models = st.builds(
     st.dictionaries(
         st.sampled_from([*NAMES, ("a", "b"), NAMES]), st.sampled_from(["none", "weak", "strong", "strong"]), min_size=2
     ),
+    st.just(frozenset()) | subsets,
 )
 MODES = pytest.mark.parametrize("mode", [None, "reference"])
 
@@ -85,6 +91,7 @@ def fair_behaviour(model: Model, checked: Property, mode: Any) -> tuple[list[int
     loop = path[found.loop_start :]
     assert path[0] in model.starts
     assert set(steps) <= model.edges
+    assert model.excluded.isdisjoint(path)
     assert loop[0] == loop[-1]
     assert model.is_fair(set(loop), steps[found.loop_start :])
     return path, loop
@@ -127,6 +134,19 @@ def test_always_eventually(mode: str, model: Model, goals: frozenset[int]) -> No
     found = fair_behaviour(model, always_eventually("p", goals.__contains__), mode)
     assert bool(found) == bool(model.fair_loops(model.reachable(model.starts) - goals))
     assert not found or goals.isdisjoint(found[1])
+
+
+@MODES
+@settings(max_examples=cases(2_000, part=50))
+@given(models, subsets, subsets)
+def test_liveness_holds_only_if_a_fair_behaviour_satisfies_the_constraint(
+    mode: Any, model: Model, triggers: frozenset[int], goals: frozenset[int]
+) -> None:
+    after_a_trigger = model.reachable(model.reachable(model.starts) & triggers)
+    has_transition = any(source in model.starts - model.excluded and source != to for source, _, to in model.edges)
+    verdict = check(model.system(), [leads_to("p", triggers.__contains__, goals.__contains__)], mode=mode).verdict
+    if verdict != "violated":
+        assert verdict == ("holds" if has_transition and model.fair_loops(after_a_trigger) else "vacuous")
 
 
 @MODES

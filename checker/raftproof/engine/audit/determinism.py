@@ -178,7 +178,9 @@ class Repetition:
         assert process is not None
         given = in_reverse(state)
         again: set[tuple[str, Value]] = set()
-        for name in process.names:
+        prepare()
+        names = () if process.is_cut_off(given) else process.names
+        for name in names:
             prepare()
             try:
                 successors = process.successors(name, given)
@@ -191,8 +193,9 @@ class Repetition:
                     again.add((name, after))
         if again != first:
             name = min(name for name, _ in again ^ first)
+            culprit = f"the action {name}" + (" or the state constraint" if process.constraint else "")
             raise ModelError(
-                f"the action {name} is not deterministic: in the state {state!r}, a second call has another result. "
+                f"{culprit} is not deterministic: in the state {state!r}, a second call has another result. "
                 f"For a choice, yield each alternative. Hint: {REMEDY}"
             )
 

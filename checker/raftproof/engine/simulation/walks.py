@@ -23,7 +23,7 @@ from raftproof.engine.shrinking import shrink_behaviour
 from raftproof.engine.simulation.scheduler import Faults, Scheduler
 from raftproof.errors import UsageError
 from raftproof.model import Property, PropertyKind, Step, System, Value
-from raftproof.model.actions import starting_in, variables_of
+from raftproof.model.actions import starting_in, state_constraint_name, variables_of
 from raftproof.model.properties import RAISED
 from raftproof.verdict import Verdict
 
@@ -81,7 +81,7 @@ class Simulation:
     """The number of walks started."""
 
     ended_early: int
-    """The number of walks that reached a state where nothing new could happen."""
+    """The number of walks that reached a state where nothing new could happen, or violated the state constraint."""
 
     steps: int
     """The total number of events in all walks."""
@@ -112,6 +112,9 @@ class Simulation:
     """The number of events in the violating walk before it was shrunk."""
 
     bounds: dict[str, Any] = field(default_factory=dict)
+
+    state_constraint: str | None = None
+    """The name of the model's state constraint, if it has one. A walk ends in the first state that violates it."""
 
     @property
     def steps_per_second(self) -> float:
@@ -389,6 +392,7 @@ class Simulator:
             walk_seed=found.seed if found else None,
             found_after=len(found.events) if found else None,
             bounds=bounds,
+            state_constraint=state_constraint_name(self._system),
         )
 
     def _property_results(self, violated: str | None) -> Iterator[SimulatedProperty]:
