@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from raftproof.engine import Event, GlobalState
 from raftproof.model import Network
-from raftproof.report.labels import Labels, event_text
+from raftproof.report.labels import ActionLabels, Labels, event_text, fields_of
 from raftproof.wording import counted, printable
 
 if TYPE_CHECKING:
@@ -13,14 +13,15 @@ if TYPE_CHECKING:
 
 VIOLATING = 'style="filled", fillcolor="#f4b6b6"'
 INITIAL = "peripheries=2"
+CUT_OFF = 'fontcolor="gray35", color="gray35"'
 
 
 def labelled_graph(graph: "nx.MultiDiGraph[int]", labels: Labels) -> "nx.MultiDiGraph[int]":
     """Return a copy of a `raftproof.engine.state_graph` result whose attributes are plain, exportable values.
 
     Nodes have `process_0`, `process_1` and so on; `network` (the messages in flight); `ghost`, if there is a
-    constraint; `depth`; `initial`; `violating`, and if true, `violates` (the violated properties). Edges have `event`,
-    `pid` and `lost`.
+    constraint; `depth`; `initial`; `violating`, and if true, `violates` (the violated properties); and `cut_off`,
+    only if the state violates a state constraint. Edges have `event`, `pid` and `lost`.
     """
     import networkx as nx  # slow to import
 
@@ -35,6 +36,8 @@ def labelled_graph(graph: "nx.MultiDiGraph[int]", labels: Labels) -> "nx.MultiDi
             texts["violates"] = printable("; ".join(known["violates"]))
         is_violating = bool(known["violates"])
         plain.add_node(node, **texts, depth=known["depth"], initial=known["initial"], violating=is_violating)
+        if known["cut_off"]:
+            plain.nodes[node]["cut_off"] = True
     event: Event
     for source, target, number, event in graph.edges(keys=True, data="event"):
         text = printable(event_text(labels, event))
@@ -71,8 +74,9 @@ def graphml(graph: "nx.MultiDiGraph[int]", labels: Labels) -> str:
 def dot(graph: "nx.MultiDiGraph[int]", labels: Labels) -> str:
     """Return a state graph as DOT source for Graphviz.
 
-    A box shows the number of a state, its processes, the messages in flight and the ghost. The initial state has a
-    double border. States that violate a property are red, and name it.
+    A box shows the number of a state, its processes, the messages in flight and the ghost; or, for a model of
+    `shared_variables`, its variables. Initial states have a double border. States that violate a property are red, and
+    name it. States that a state constraint has cut off are grey, and say so.
     """
     return "\n".join(["digraph states {", *(f"  {line};" for line in _statements(graph, labels)), "}"]) + "\n"
 
@@ -86,6 +90,8 @@ def _statements(graph: "nx.MultiDiGraph[int]", labels: Labels) -> Iterator[str]:
         attributes = [f"label={quoted(_lines(graph, node, labels), left=True)}"]
         if known["initial"]:
             attributes.append(INITIAL)
+        if known["cut_off"]:
+            attributes.append(CUT_OFF)
         if known["violates"]:
             attributes.append(VIOLATING)
         yield f"{node} [{', '.join(attributes)}]"
@@ -98,8 +104,13 @@ def _lines(graph: "nx.MultiDiGraph[int]", node: int, labels: Labels) -> Iterator
     known = graph.nodes[node]
     state: GlobalState = known["state"]
     yield f"{node}" + (f" violates {'; '.join(known['violates'])}" if known["violates"] else "")
-    for pid, local in enumerate(state.processes):
-        yield f"{labels.process(pid)}: {labels.state(local)}"
+    if known["cut_off"]:
+        yield "cut off by the constraint"
+    if isinstance(labels, ActionLabels):
+        variables = fields_of(state.processes[0]) or {"state": state.processes[0]}
+        yield from (f"{name} = {labels.value(value)}" for name, value in variables.items())
+    else:
+        yield from (f"{labels.process(pid)}: {labels.state(local)}" for pid, local in enumerate(state.processes))
     yield from messages_in_flight(graph, state, labels)
     if state.ghost is not None:
         yield labels.value(state.ghost)

@@ -3,6 +3,7 @@
 import json
 from pathlib import Path
 
+import networkx as nx
 import pytest
 
 from raftproof.cli.main import main
@@ -22,6 +23,20 @@ def tick(hour):
 
 SYSTEM = shared_variables(0, {"tick": tick})
 PROPERTIES = [always("On the dial", lambda hour: hour < 12)]
+"""
+
+COUNTER = """\
+from typing import NamedTuple
+from raftproof import always, shared_variables
+
+class State(NamedTuple):
+    count: int
+
+def is_small(state):
+    return state.count < 3
+
+SYSTEM = shared_variables([State(0), State(1)], {"add": lambda state: State(state.count + 1)}, constraint=is_small)
+PROPERTIES = [always("Not 2", lambda state: state.count != 2), always("Below 4", lambda state: state.count < 4)]
 """
 
 FAILING_START = """\
@@ -75,6 +90,52 @@ def test_a_module_beside_the_model_is_blamed(tmp_path: Path, capsys: pytest.Capt
     (tmp_path / "model.py").write_text("from broken_process import SYSTEM, PROPERTIES", encoding="utf-8")
     assert main(["check", str(tmp_path / "model.py")]) == 2
     assert "broken_process.py, line 4: KeyError" in capsys.readouterr().err
+
+
+@pytest.fixture
+def counter(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
+    monkeypatch.chdir(tmp_path)
+    Path("counter.py").write_text(COUNTER, encoding="utf-8")
+    return "counter.py"
+
+
+def test_the_graph_shows_variables_violations_and_the_constraint(counter: str) -> None:
+    assert main(["check", counter, "--graph", "states.dot"]) == 1
+    dot = Path("states.dot").read_text(encoding="utf-8")
+    assert dot.count("peripheries=2") == 2
+    assert r'2 [label="2 violates Not 2\lcount = 2\l"' in dot
+    assert r'3 [label="3\lcut off by the constraint\lcount = 3\l"' in dot
+    assert '2 -> 3 [label="add"]' in dot
+
+
+def test_a_graph_and_json_alone_on_stdout(counter: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["check", counter, "--property", "Below 4", "--graph", "states.graphml", "--json", "-"]) == 0
+    document = json.loads(capsys.readouterr().out)
+    assert (document["state_constraint"], document["cut_off"], document["states"]) == ("is_small", 1, 4)
+    graph = nx.read_graphml("states.graphml", node_type=int)
+    assert [node for node, is_cut_off in graph.nodes(data="cut_off") if is_cut_off] == [3]
+    assert list(graph.edges()) == [(0, 1), (1, 2), (2, 3)]
+
+
+@pytest.mark.parametrize(
+    ("options", "error"),
+    [
+        (["--graph", "states.svg"], "invalid --graph states.svg"),
+        (["--graph", "states.dot", "--graph-max-states", "3"], "allow more with --graph-max-states"),
+    ],
+)
+def test_an_impossible_graph_is_refused(
+    counter: str, options: list[str], error: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert main(["check", counter, *options]) == 2
+    assert error in capsys.readouterr().err
+    assert not Path(options[1]).exists()
+
+
+def test_the_graph_of_a_model_with_messages(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["check", f"{ROOT}/examples/lease_lock.py", "--graph", str(tmp_path / "states.dot")]) == 0
+    assert "states.dot: 280 states, 610 transitions." in capsys.readouterr().out
+    assert "p1 receives" in (tmp_path / "states.dot").read_text(encoding="utf-8")
 
 
 def test_a_limit_is_no_pass() -> None:

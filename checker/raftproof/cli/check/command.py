@@ -42,6 +42,7 @@ from raftproof.raft.suite.results import SuiteResults, collect_results
 from raftproof.raft.suite.runs import run_suite
 from raftproof.raft.system import raft_system
 from raftproof.report import dot, graphml
+from raftproof.report.labels import Labels, labels_for
 from raftproof.tasks import Tasks, tasks_on
 from raftproof.wording import counted
 
@@ -73,8 +74,8 @@ EXPLORATION = SEARCH.option("NAME", "Run only this part of the suite; --list has
 LIST = o.OUTPUT.flag("Only print the explorations of the suite, each as a command.", "--list")
 GRAPH = o.OUTPUT.option(
     "FILE",
-    "Write all states and transitions as a graph: FILE.graphml, or FILE.dot (FILE.gv) for Graphviz. Implies "
-    "--mode bfs. The graph is complete even if a violation or a limit ends the exploration.",
+    "Write all states and transitions as a graph: FILE.graphml, or FILE.dot (FILE.gv) for Graphviz. For Raft, this "
+    "implies --mode bfs. The graph is complete even if a violation or a limit ends the exploration.",
 )
 
 
@@ -169,29 +170,37 @@ def check(
         json=json,
         save=save,
     )
+    graph_options = GraphOptions(graph, graph_max_states) if graph else None
     if model is not None:
-        return check_model(context, model, settings or (), options)
+        return check_model(context, model, settings or (), options, graph_options)
     refuse_given({"--set": settings}, "is for a model of your own: give its file")
     if options.mode == "variables":
         raise UsageError("--mode variables is for a model of `shared_variables`: give its file, or leave out the mode")
     of_one = {"--graph": graph, "--cases": cases, "--checkpoint": checkpoint}
     if (named := named_bounds(context)) and not list_only:
         refuse_given({"--exploration": exploration}, "cannot be combined with bounds: it has its own")
-        graph_options = GraphOptions(graph, graph_max_states) if graph else None
         return check_bounds(bounds, named, options, graph_options)
     refuse_given(of_one, "is for one exploration, not for the suite: give a bound, such as --servers 3")
     return check_suite(options, exploration or (), list_only)
 
 
-def check_model(context: typer.Context, argument: str, settings: Sequence[str], options: CheckOptions) -> int:
+def check_model(
+    context: typer.Context, argument: str, settings: Sequence[str], options: CheckOptions, graph: GraphOptions | None
+) -> int:
     """Explore a model of the user, and print the result; return the exit code."""
-    refuse_for_model(context, FOR_MODELS)
+    refuse_for_model(context, {*FOR_MODELS, "graph", "graph_max_states"})
     model = load_model(argument, settings)
+    properties = select_properties(model.properties, options.only)
+    graph_line = None
+    if graph:
+        require_graph_file(graph)
+        with blaming(model), redirect_stdout(sys.stderr):
+            graph_line = save_graph(graph, model.system, properties, options.symmetry, labels_for(model.system))
     limits = replace(options.limits, max_memory=options.limits.max_memory or default_memory())
     with blaming(model), redirect_stdout(sys.stderr), progress_on_stderr("check") as progress:
         result = run_check(
             model.system,
-            select_properties(model.properties, options.only),
+            properties,
             mode=options.mode,
             symmetry=options.symmetry,
             workers=options.workers,
@@ -200,6 +209,8 @@ def check_model(context: typer.Context, argument: str, settings: Sequence[str], 
             **asdict(limits),
         )
     report = model_report(model, result, options.save)
+    if graph_line:
+        print_text(f"{graph_line}\n", options.json)
     print_report(report, options.json)
     return EXIT_CODES[result.verdict]
 
@@ -264,7 +275,7 @@ def check_bounds(bounds: Bounds, named: Collection[str], options: CheckOptions, 
     if mode in ("abstraction", "subsumption"):  # the engine would refuse only after the bounds are printed
         refuse_unless_valid(system, properties, mode)
     # The graph comes first: if it is too large, the user need not wait for the exploration to learn that.
-    graph_line = save_graph(graph, system, properties, options.symmetry) if graph else None
+    graph_line = save_graph(graph, system, properties, options.symmetry, RaftLabels()) if graph else None
 
     problem = CheckWithProgress(bounds, options.variant, tuple(names), mode, options.symmetry, code_of(options.variant))
     # The report of a graph must be about the same bounds as the graph, which are known to be small.
@@ -294,15 +305,22 @@ def watch_levels(plan: Sequence[RaftCheck], options: CheckOptions) -> list[Level
 
 def require_graph(graph: GraphOptions, mode: Mode | None) -> None:
     """Raise UsageError if a graph cannot be made in this mode, or not written to the file."""
-    if graph.file.suffix.lower() not in GRAPH_WRITERS:
-        raise UsageError(f"invalid --graph {graph.file}: expected a name that ends in {', '.join(GRAPH_WRITERS)}")
     if mode != "bfs":
         raise UsageError(f"--graph needs --mode bfs, which visits every state and transition; this is {mode} mode")
+    require_graph_file(graph)
+
+
+def require_graph_file(graph: GraphOptions) -> None:
+    """Raise UsageError if the graph's file has an unknown format or cannot be written, or if its limit is invalid."""
+    if graph.file.suffix.lower() not in GRAPH_WRITERS:
+        raise UsageError(f"invalid --graph {graph.file}: expected a name that ends in {', '.join(GRAPH_WRITERS)}")
     o.require_range("--graph-max-states", graph.max_states, 1)
     require_writable(graph.file)
 
 
-def save_graph(options: GraphOptions, system: System, properties: Sequence[Property], symmetry: bool) -> str:
+def save_graph(
+    options: GraphOptions, system: System, properties: Sequence[Property], symmetry: bool, labels: Labels
+) -> str:
     """Write the state graph; return a line about it. Raises UsageError if it has too many states."""
     try:
         with progress_on_stderr("check") as progress:
@@ -312,6 +330,6 @@ def save_graph(options: GraphOptions, system: System, properties: Sequence[Prope
             f"the graph may have {counted(options.max_states, 'state')}, but there are more, {error.states:,} so far: "
             "allow more with --graph-max-states, or choose smaller bounds"
         ) from error
-    write_file(options.file, GRAPH_WRITERS[options.file.suffix.lower()](graph, RaftLabels()))
+    write_file(options.file, GRAPH_WRITERS[options.file.suffix.lower()](graph, labels))
     size = f"{counted(len(graph), 'state')}, {counted(graph.number_of_edges(), 'transition')}"
     return f"The state graph is in {options.file}: {size}."
