@@ -8,7 +8,7 @@ from functools import partial
 from itertools import combinations
 from typing import NamedTuple
 
-from raftproof import always, leads_to, shared_variables
+from raftproof import always, always_eventually, leads_to, shared_variables
 
 CLIENTS = 3
 RESOURCES = "ab"
@@ -50,7 +50,7 @@ def return_all(me, state):
 
 def liveness(me):
     yield leads_to(f"Client {me} returns all", lambda s: not s.wanted[me], lambda s: not s.held[me])
-    yield leads_to(f"Client {me} is satisfied again and again", lambda _: True, lambda s: not s.wanted[me])
+    yield always_eventually(f"Client {me} is satisfied again and again", lambda s: not s.wanted[me])
     for each in RESOURCES:
         yield leads_to(
             f"Client {me} gets {each}", lambda s, r=each: r in s.wanted[me], lambda s, r=each: r in s.held[me]
