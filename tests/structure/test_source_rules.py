@@ -2,6 +2,7 @@
 
 import ast
 import importlib
+import re
 import subprocess
 import sys
 from collections import Counter
@@ -12,8 +13,10 @@ from types import FunctionType
 
 import pytest
 
+from raftimpl.core import raft as core
 from raftimpl.core.flow import FlowControl
 from raftimpl.core.raft import Raft
+from raftimpl.core.types import ServerState
 from tests.conftest import ROOT
 
 PACKAGES = {"raftspec": ROOT / "spec", "raftimpl": ROOT / "impl", "raftproof": ROOT / "checker"}
@@ -201,6 +204,21 @@ def test_every_rule_of_raft_names_its_source() -> None:
         if callable(method) and name not in {"__init__", "start", "step", "handle", "peers", "number_of_ids"}:
             text = method.__doc__ or ""
             assert any(word in text for word in ("section", "Figure", "thesis", "AppendEntries")), name
+
+
+def names_in_the_index_of_the_core() -> set[str]:
+    _, _, index = (core.__doc__ or "").partition("Index: from Figure 2")
+    return set(re.findall(r"`([^`]+)`", index))
+
+
+def test_every_name_in_the_index_of_the_core_exists() -> None:
+    known = {*dir(Raft), *ServerState.__struct_fields__, *vars(core)}
+    assert names_in_the_index_of_the_core() - known == set()
+
+
+def test_the_index_of_the_core_leads_to_the_handlers_of_figure_2() -> None:
+    handlers = {"handle_append_entries", "handle_request_vote", "handle_election_timeout", "handle_client_request"}
+    assert handlers <= names_in_the_index_of_the_core()
 
 
 def test_all_distributions_have_one_version() -> None:

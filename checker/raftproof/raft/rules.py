@@ -21,7 +21,7 @@ from raftproof.tasks import PACKAGES, digest_of, source_digest
 DIGESTS: dict[ModuleType, str] = {}
 """The hashes of modules as they were at their import."""
 
-AUDITED_CORE = "7a86d86625e1709f60f04e5b78095e0b9e4757ad69c81ee72fb3ceb32a9848e6"
+AUDITED_CORE = "4532f32d8747c851ef85a97ba3779801033adb573a5d8e2b3e2b74d7510b17e3"
 """The `core_digest` of the core whose symmetry the thorough tests verify under all permutations.
 
 Checks of that core try fewer permutations. Any edit changes the digest, and checks then make the full audit themselves.

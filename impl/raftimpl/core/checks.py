@@ -1,6 +1,6 @@
-"""Checks of the core: inputs before a step, invariants after it.
+"""Runtime checks for the core: validation of each input before a step, and invariants after the step.
 
-Everything that the protocol permits passes, however old or reordered it is.
+Any message that a correct server could have sent passes validation, no matter how stale or reordered it is.
 """
 
 from collections.abc import Callable, Collection, Iterator
@@ -33,15 +33,15 @@ from raftimpl.core.types import (
 from raftspec import properties
 
 MAX_SERVER_ID = 9_999
-"""A new server gets the next id, so this limits how often servers can be replaced."""
+"""The highest server id. Ids are never reused, so this also limits how many times servers can be replaced."""
 
 MAX_INT64 = 2**63 - 1
 
-# Inputs
+# Validation of inputs
 
 
 def check_input(state: ServerState, voters: Collection[int], input: Input) -> None:
-    """Raise MalformedInputError if an input is invalid in a cluster with these voters."""
+    """Raise MalformedInputError if `input` is invalid for a server with this state and these voters."""
     if not isinstance(input, Input):
         raise MalformedInputError(f"not an input of the core: {input!r}")
     if isinstance(input, TransferLeadership) and input.target not in voters:
@@ -57,7 +57,10 @@ def check_input(state: ServerState, voters: Collection[int], input: Input) -> No
 
 
 def message_faults(state: ServerState, input: Receive) -> Iterator[str]:  # noqa: C901 - one case for each message
-    """Yield the faults of a message. Its sender need not be a member: this server's configuration may be old."""
+    """Yield a description of each defect in a received message.
+
+    The sender does not have to be a member, because this server's configuration may be out of date.
+    """
     sender = input.sender
     message = input.message
     if sender == state.id or not 0 <= sender <= MAX_SERVER_ID:
@@ -89,7 +92,7 @@ def message_faults(state: ServerState, input: Receive) -> Iterator[str]:  # noqa
 
 
 def number_faults(message: Message, max_number: int = MAX_INT64) -> Iterator[str]:
-    """Yield the numbers of a message that are negative or too great. A `request_id` can be any number."""
+    """Yield a description of each number in a message that is out of range. A `request_id` may have any value."""
     numbers = asdict(message)
     if isinstance(message, InstallSnapshot):
         numbers = numbers | {"last_included_index": message.snapshot.last_included_index}
@@ -99,7 +102,7 @@ def number_faults(message: Message, max_number: int = MAX_INT64) -> Iterator[str
 
 
 def entry_faults(name: str, index: int, term: int, message_term: int) -> Iterator[str]:
-    """Yield the faults of an index and the term of the entry there."""
+    """Yield the reasons why no entry with this index and term can appear in a message from `message_term`."""
     if (index == 0) != (term == 0):
         yield f"no log has an entry with {name} index {index} and term {term}"
     if term > message_term:
@@ -107,14 +110,14 @@ def entry_faults(name: str, index: int, term: int, message_term: int) -> Iterato
 
 
 def configuration_faults(configurations: list[Configuration | None]) -> Iterator[str]:
-    """Yield the configurations without voters or with invalid server ids."""
+    """Yield a description of each configuration that has no voters or contains an invalid server id."""
     for configuration in filter(None, configurations):
         ids = configuration.members | configuration.removed
         if not all(configuration.voter_sets) or min(ids) < 0 or max(ids) > MAX_SERVER_ID:
             yield f"{configuration!r} has no voters, or server ids that are not from 0 to {MAX_SERVER_ID}"
 
 
-# Invariants of every step. The checker and the driver of a real server both check them.
+# Invariants that every step must satisfy. Both the model checker and the driver of a real server check them.
 
 
 def terms_never_go_back(before: ServerState, step: Step) -> bool:
@@ -128,22 +131,23 @@ def commit_index_never_goes_back(before: ServerState, step: Step) -> bool:
 
 
 def match_index_never_goes_back(before: ServerState, step: Step) -> bool:
-    """match_index increases monotonically while the server leads a term (Figure 2, State)."""
+    """match_index increases monotonically while the server remains the leader of a term (Figure 2, State)."""
     after = step.state
     if not (leads(before) and leads(after) and before.current_term == after.current_term):
         return True
-    return all(old <= new for old, new in zip(before.match_index, after.match_index, strict=False))  # servers join
+    # The lengths may differ, because match_index grows when a server joins.
+    return all(old <= new for old, new in zip(before.match_index, after.match_index, strict=False))
 
 
 def next_index_follows_match_index(before: ServerState, step: Step) -> bool:
-    """A leader never repeats entries that a follower is known to have (section 5.3)."""
+    """next_index stays above match_index, so a leader never resends acknowledged entries (section 5.3)."""
     after = step.state
     progress = enumerate(zip(after.next_index, after.match_index, strict=True))
     return all(next_index > match_index for server, (next_index, match_index) in progress if server != after.id)
 
 
 def one_vote_per_term(before: ServerState, step: Step) -> bool:
-    """A server never changes its vote in a term (section 5.2)."""
+    """A server never changes its vote within a term (section 5.2)."""
     after = step.state
     return before.current_term != after.current_term or before.voted_for is None or before.voted_for == after.voted_for
 
@@ -155,28 +159,28 @@ def leader_append_only(before: ServerState, step: Step) -> bool:
 
 
 def committed_entries_stay(before: ServerState, step: Step) -> bool:
-    """The log, or its snapshot, always contains all committed entries, and they never change (section 5.4)."""
+    """Committed entries never change, and always remain in the log or its snapshot (section 5.4)."""
     after = step.state
     contains_all = after.log.snapshot.last_included_index <= after.commit_index <= after.log.last_index
     return contains_all and has_entries_of(after.log, before.log, before.commit_index)
 
 
 def snapshots_only_advance(before: ServerState, step: Step) -> bool:
-    """Only a more recent snapshot replaces a snapshot (section 7)."""
+    """A snapshot is only ever replaced by a more recent one (section 7)."""
     old = before.log.snapshot
     new = step.state.log.snapshot
     return new == old or new.last_included_index > old.last_included_index
 
 
 def persist_first(before: ServerState, step: Step) -> bool:
-    """A change of durable state is written in the same step, before all other outputs (Figure 2, State)."""
+    """A step that changes durable state writes it to disk before any other output (Figure 2, State)."""
     changed = durable(before) != durable(step.state)
     writes = [isinstance(output, Persist) for output in step.outputs]
     return writes == [changed and position == 0 for position in range(len(writes))] and any(writes) == changed
 
 
 def has_entries_of(log: Log, other: Log, last: int) -> bool:
-    """Return whether two logs have the same entries up to `last`, except for compacted ones."""
+    """Return whether two logs agree up to index `last`, ignoring entries that either log has compacted."""
     first = max(log.first_index, other.first_index)
     return log.after(first - 1, last + 1 - first) == other.after(first - 1, last + 1 - first) if first <= last else True
 
@@ -200,7 +204,7 @@ INVARIANTS: dict[str, Callable[[ServerState, Step], bool]] = {
 
 
 def require_invariants(before: ServerState, step: Step) -> None:
-    """Raise InvariantViolationError if a step breaks an invariant."""
+    """Raise InvariantViolationError if the step from the state `before` violates one of `INVARIANTS`."""
     for name, holds in INVARIANTS.items():
         if not holds(before, step):
             raise InvariantViolationError(
@@ -209,7 +213,7 @@ def require_invariants(before: ServerState, step: Step) -> None:
 
 
 def summary(state: ServerState) -> str:
-    """Describe a server without the data of clients."""
+    """Describe a server's state for an error message, without revealing any client data."""
     log = state.log
     return (
         f"({state.role.value} of term {state.current_term}, voted for {state.voted_for},"

@@ -1,10 +1,11 @@
-"""Pipelining with flow control (thesis 10.2.2), with the states of etcd's `Progress`: see `Flow`.
+"""Pipelining and flow control for log replication (thesis 10.2.2), modelled on etcd's `Progress`: see `Flow`.
 
-A leader does not wait for an acknowledgement before it sends more entries: sending advances next_index. The entries
-after match_index and before next_index are *in flight*, and are limited by a window. A lost message leaves a gap, so
-the follower rejects the next one, at the latest a heartbeat; only then are entries sent again.
+A leader sends more entries without waiting for an acknowledgement, and advances next_index as it sends. The entries
+after match_index and before next_index are *in flight*, and a window limits how many there can be. If a message is
+lost, the follower finds a gap and rejects the next message, which is at the latest the next heartbeat. Only then does
+the leader resend entries.
 
-Safety depends on none of this: a leader may send any part of its log at any time.
+Flow control does not affect safety, because Raft lets a leader send any part of its log at any time.
 """
 
 from collections.abc import Collection
@@ -25,34 +26,34 @@ from raftimpl.core.types import (
 )
 
 WINDOW = 2
-"""The number of full messages that may be in flight to a follower: one is on the link while one is written to disk."""
+"""Maximum number of full messages in flight to a follower. With two, one travels while the other is being written."""
 
 
 class FlowControl:
-    """The rules of `Raft` that decide how much a leader sends."""
+    """The rules that decide how much a leader sends to each follower. `Raft` inherits them."""
 
     max_append_entries: int
     max_append_bytes: int
 
     def entries_allowed(self, leader: ServerState, follower: int) -> int:
-        """The number of entries that the next message to a follower may have (thesis 10.2.2)."""
+        """Return the maximum number of entries in the next message to a follower (thesis 10.2.2)."""
         flow = leader.flow[follower]
         last_sent = leader.next_index[follower] - 1
         acknowledged = leader.match_index[follower] if flow is Flow.REPLICATE else last_sent
         if flow in (Flow.PROBE_SENT, Flow.SNAPSHOT) or acknowledged < leader.log.snapshot.last_included_index:
-            return 0  # the size of compacted entries is unknown, so they fill the window
+            return 0  # compacted entries that are in flight have an unknown size, so assume that they fill the window
         window = leader.log.after(acknowledged, WINDOW * self.max_append_entries)
         last_allowed = acknowledged + count_within(window, WINDOW * self.max_append_bytes)
         return max(0, min(last_allowed - last_sent, self.max_append_entries))
 
     def awaits_response(self, leader: ServerState, follower: int) -> bool:
-        """Whether a follower gets only heartbeats until it answers a probe or a snapshot (thesis 10.2.2)."""
+        """Return whether a follower gets only heartbeats until it answers a probe or a snapshot (thesis 10.2.2)."""
         flow = leader.flow[follower]
-        is_compacted = leader.next_index[follower] < leader.log.first_index  # the snapshot replaces the probe
+        is_compacted = leader.next_index[follower] < leader.log.first_index  # then send the snapshot without waiting
         return flow is Flow.SNAPSHOT or (flow is Flow.PROBE_SENT and not is_compacted)
 
     def after_sending(self, state: ServerState, outputs: tuple[Output, ...]) -> ServerState:
-        """Remember the entries that a leader has sent, so that it does not send them again (thesis 10.2.2)."""
+        """Record what the leader sent in `outputs`, so that it does not send the same data again (thesis 10.2.2)."""
         if state.role is not Role.LEADER or not outputs:
             return state
         sends = [output for output in outputs if isinstance(output, Send)]
@@ -64,27 +65,27 @@ class FlowControl:
         )
 
     def replicating_to(self, leader: ServerState, follower: int) -> ServerState:
-        """After an acknowledgement, the logs are known to match, so entries are sent without waiting (thesis 10.2.2).
+        """Start pipelining to a follower whose acknowledgement has shown that the logs match (thesis 10.2.2).
 
-        A follower that still needs the snapshot has only answered an older message.
+        A follower that still needs the snapshot stays in the SNAPSHOT state: it acknowledged only an older message.
         """
         next_index = max(leader.next_index[follower], leader.match_index[follower] + 1)
         awaits_snapshot = leader.flow[follower] is Flow.SNAPSHOT and next_index < leader.log.first_index
         return with_flow(leader, follower, Flow.SNAPSHOT if awaits_snapshot else Flow.REPLICATE, next_index)
 
     def probing_from(self, leader: ServerState, follower: int, next_index: int) -> ServerState:
-        """After a rejection, try one message with an earlier next_index, but no acknowledged entry (section 5.3)."""
+        """After a rejection, probe a follower from `next_index`, skipping any acknowledged entries (section 5.3)."""
         return with_flow(leader, follower, Flow.PROBE, max(next_index, leader.match_index[follower] + 1))
 
     def retrying_snapshots(self, state: ServerState, under_way: Collection[int]) -> ServerState:
-        """A snapshot is sent again if it is not acknowledged, and the driver has stopped sending it (section 7)."""
+        """Allow each unacknowledged snapshot to be resent, unless the driver is still transferring it (section 7)."""
         flows = enumerate(state.flow)
         retried = [Flow.PROBE if flow is Flow.SNAPSHOT and server not in under_way else flow for server, flow in flows]
         return replace(state, flow=tuple(retried)) if state.role is Role.LEADER else state
 
 
 def next_index_after(leader: ServerState, server: int, sends: list[Send]) -> int:
-    """Return the index after the entries that a server was sent. A probe does not count: it may be rejected."""
+    """Return a server's next_index after `sends`. A probe does not advance it, because the probe may be rejected."""
     next_index = leader.next_index[server]
     if leader.flow[server] is Flow.REPLICATE:
         for send in sends:
@@ -94,7 +95,7 @@ def next_index_after(leader: ServerState, server: int, sends: list[Send]) -> int
 
 
 def flow_after(flow: Flow, server: int, sends: list[Send]) -> Flow:
-    """Return the flow to a server after some messages were sent."""
+    """Return a server's flow control state after the leader has sent `sends`."""
     for send in sends:
         if send.to == server and isinstance(send.message, InstallSnapshot):
             return Flow.SNAPSHOT
@@ -104,6 +105,7 @@ def flow_after(flow: Flow, server: int, sends: list[Send]) -> Flow:
 
 
 def with_flow(leader: ServerState, follower: int, flow: Flow, next_index: int) -> ServerState:
+    """Return the leader's state with a new flow control state and next_index for one follower."""
     return replace(
         leader,
         next_index=with_item(leader.next_index, follower, next_index),
@@ -112,7 +114,10 @@ def with_flow(leader: ServerState, follower: int, flow: Flow, next_index: int) -
 
 
 def count_within(entries: Entries, max_bytes: int) -> int:
-    """Return how many of the first entries have at most `max_bytes` bytes of commands. A single one always fits."""
+    """Return how many leading entries fit into `max_bytes` of commands.
+
+    The first entry always counts as fitting, because an oversized command could otherwise never be replicated.
+    """
     if len(entries) < 2:
         return len(entries)
     sizes = accumulate(len(entry.command or b"") for entry in entries)

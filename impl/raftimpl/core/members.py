@@ -1,16 +1,18 @@
-"""The configuration after a membership change (section 6; thesis, chapter 4). `Raft` decides when to change it.
+"""Compute the configuration that results from a membership change (section 6; thesis, chapter 4).
 
-Servers only move from learner to voter to removed, so that a repeated request has no effect. A new server has an id up
-to `greatest_id`. The result is None if a change is not possible.
+`Raft` decides when a change may happen. A server only moves forward, from learner to voter to removed, so a retried
+request cannot undo a later one. The id of a new server must not exceed `greatest_id`. The functions return None if the
+change is not possible.
 """
 
 from raftimpl.core.types import Change, Configuration, JointChange, Membership
 
 
 def after_single_change(members: Configuration, change: Change, greatest_id: int) -> Configuration | None:
-    """Change one server, so that any old majority shares a server with any new one (thesis 4.1).
+    """Add, promote or remove one server, so that every old majority overlaps every new majority (thesis 4.1).
 
-    The configuration may stay the same: the command of its entry may change other data, such as an address.
+    A change that leaves the configuration as it is still succeeds, because the command in the same log entry may update
+    other data, such as the server's address.
     """
     server = frozenset((change.server,))
     if change.to is Membership.REMOVED:
@@ -24,7 +26,7 @@ def after_single_change(members: Configuration, change: Change, greatest_id: int
 
 
 def entering_joint(members: Configuration, change: JointChange, greatest_id: int) -> Configuration | None:
-    """Return C_old,new of section 6: both the old voters and the new ones decide."""
+    """Return the joint configuration C_old,new, in which both the old and the new voters must agree (section 6)."""
     voters = (members.voters | change.added) - change.removed
     may_join = all(0 <= server <= greatest_id and server not in members.removed for server in voters - members.voters)
     if not (may_join and voters and voters != members.voters):
@@ -33,5 +35,5 @@ def entering_joint(members: Configuration, change: JointChange, greatest_id: int
 
 
 def leaving_joint(members: Configuration) -> Configuration:
-    """Return C_new of section 6: the new voters decide alone, and the other old ones are removed."""
+    """Return C_new, in which the new voters decide alone and all other old voters are removed (section 6)."""
     return Configuration(members.voters, members.learners, members.removed | (members.all_voters - members.voters))

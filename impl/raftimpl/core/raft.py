@@ -1,10 +1,64 @@
-"""The Raft protocol of one server, as a pure function: `Raft.step`.
+"""The Raft protocol for one server, as a pure function from a state and an input to the next state and outputs.
 
-It has no clock, randomness or I/O. The driver (`raftimpl.node`, or the checker) keeps the state, gives inputs and
-executes outputs. Each decision of the protocol is a method. To try another rule, override its method in a subclass;
-the checker, the simulator and the cluster accept subclasses. `raftproof.raft.mutants` has many examples.
+The entry point is `Raft.step`. The core has no clock, randomness or I/O: a *driver* (`raftimpl.node`, or the model
+checker) stores the state, supplies inputs such as messages and timeouts, and executes the outputs.
 
-How much a leader sends at a time is in `raftimpl.core.flow`, and the result of a change in `raftimpl.core.members`.
+Each decision of the protocol is a method. To try a different rule, override its method in a subclass, which the model
+checker, the simulator and the cluster all accept. `raftproof.raft.mutants` contains many examples.
+
+Index: from Figure 2 of the Raft paper to the code
+
+    State (the fields of `ServerState`)
+        persistent on all servers             `current_term`, `voted_for`, `log`
+        written before responding to RPCs     `durable_writes`, `order_outputs`
+        volatile on all servers               `commit_index`, which also serves as lastApplied
+        volatile on leaders                   `next_index`, `match_index`, initialized by `with_followers`
+
+    AppendEntries RPC (`AppendEntries`, `AppendEntriesResponse`)
+        1. reject a stale term                `handle_append_entries`
+        2. check the previous entry           `log_matches`
+        3. delete conflicting entries         `merged_log`
+        4. append new entries                 `merged_log`
+        5. advance commitIndex                `follower_commit_index`
+
+    RequestVote RPC (`RequestVote`, `RequestVoteResponse`)
+        1. reject a stale term                `handle_request_vote`
+        2. grant the vote                     `has_vote_for`, `is_log_up_to_date`
+
+    Rules for Servers: all servers
+        apply committed entries               `applied_outputs`
+        become a follower on a newer term     `handle_message`, `follower_in_term`
+
+    Rules for Servers: followers
+        respond to RPCs                       `handle_request_vote`, `handle_append_entries`
+        become a candidate on a timeout       `handle_election_timeout`
+
+    Rules for Servers: candidates
+        start an election                     `start_election`, `request_votes`
+        win with a majority of the votes      `handle_vote_response`, `count_vote`, `become_leader`
+        yield to a new leader                 `recognize_leader`
+        start again on a timeout              `handle_election_timeout`
+
+    Rules for Servers: leaders
+        send heartbeats                       `handle_heartbeat_timeout`, `broadcast`
+        append a client's command             `handle_client_request`, `replicate`, `append`
+        send entries from nextIndex           `send_append_or_snapshot`, `entries_from`
+        on success, advance matchIndex        `handle_acknowledgement`
+        on failure, lower nextIndex           `handle_rejection`, `next_index_after_rejection`
+        advance commitIndex                   `commit`, `leader_commit_index`
+
+Index: the extensions, which you can skip on a first reading
+
+    PreVote (thesis 9.6)                      `campaign`, `request_pre_votes`, `handle_request_pre_vote`
+    leader stickiness (thesis 4.2.3)          `ignores_candidate`
+    CheckQuorum (thesis 6.2)                  `handle_check_quorum`
+    learners (thesis 4.2.1)                   `is_quorum`, `may_campaign`, `must_campaign`, `must_step_down`
+    membership changes (section 6, thesis 4)  `configuration`, `configuration_after`, `may_change`
+    snapshots (section 7)                     `handle_compact`, `needs_snapshot`, `handle_install_snapshot`
+    linearizable reads (thesis 6.4)           `handle_read_request`, `read_index`, `confirm_reads`, `release_reads`
+    leadership transfer (thesis 3.10)         `handle_transfer_leadership`, `handle_timeout_now`
+    parallel disk writes (thesis 10.2.1)      `may_write_last`
+    flow control (thesis 10.2.2)              `entries_allowed`, `after_sending`, inherited from `FlowControl`
 """
 
 from collections.abc import Collection
@@ -72,10 +126,15 @@ MAX_APPEND_BYTES = 1 << 20
 
 
 class Raft(FlowControl):
-    """The protocol for a cluster that starts with `servers` voters; `spares` more can join. Instances are immutable.
+    """The rules of Raft for one cluster. An instance holds only settings and is immutable; the driver owns the state.
 
-    With `pre_vote`, a server starts an election only if it would win (thesis 9.6). An AppendEntries message has at most
-    `max_append_entries` entries. Their commands have at most `max_append_bytes` bytes, except for a single larger one.
+    Args:
+        servers: Number of voters in the initial configuration. Their ids are 0 to `servers - 1`.
+        max_append_entries: Maximum number of entries in one AppendEntries message.
+        max_append_bytes: Maximum total size of the commands in one AppendEntries message. A larger command is sent in a
+            message of its own.
+        spares: Number of ids to reserve, after those of the initial voters, for servers that may join later.
+        pre_vote: Whether a server first asks the voters if it could win before it starts an election (thesis 9.6).
     """
 
     def __init__(
@@ -86,7 +145,7 @@ class Raft(FlowControl):
         spares: int = 0,
         pre_vote: bool = False,
     ) -> None:
-        """Raises ValueError for invalid arguments."""
+        """Store the settings. Raises ValueError if `servers` or `max_append_entries` is out of range."""
         if not 1 <= servers <= MAX_SERVERS:
             raise ValueError(f"servers must be from 1 to {MAX_SERVERS}, not {servers}")
         if max_append_entries < 1:
@@ -98,7 +157,10 @@ class Raft(FlowControl):
         self.pre_vote = pre_vote
 
     def start(self, server: int, disk: DurableState = EMPTY_DISK) -> ServerState:
-        """Return a follower with the durable state. The entries in its snapshot are committed (section 7)."""
+        """Return the state of a server that starts or restarts as a follower, given the contents of its disk.
+
+        The commit index starts at the end of the snapshot, because only committed entries are compacted (section 7).
+        """
         return ServerState(
             id=server,
             current_term=disk.current_term,
@@ -108,10 +170,10 @@ class Raft(FlowControl):
         )
 
     def step(self, state: ServerState, input: Input) -> Step:
-        """Return the next state of a server, and the outputs to execute in order.
+        """Process one input, and return the server's next state and the outputs that the driver must execute in order.
 
-        Raises MalformedInputError for an input that no correct peer or driver sends, and InvariantViolationError if
-        something has happened that Raft excludes.
+        Raises MalformedInputError for an input that no correct peer or driver would send, and InvariantViolationError
+        in a situation that Raft rules out, such as two leaders in one term.
         """
         check_input(state, self.configuration(state).voters, input)
         handled = self.handle(state, input)
@@ -120,7 +182,7 @@ class Raft(FlowControl):
         return Step(after, self.order_outputs(self.durable_writes(state, after), others))
 
     def handle(self, state: ServerState, input: Input) -> Step:
-        """Call the handler of an input. `step` adds the outputs that follow from the change of state."""
+        """Dispatch an input to its handler. `step` then adds the disk write, applied entries and finished reads."""
         match input:
             case Receive():
                 return self.handle_message(state, input)
@@ -140,7 +202,7 @@ class Raft(FlowControl):
                 return self.handle_transfer_leadership(state, input)
 
     def handle_message(self, state: ServerState, input: Receive) -> Step:  # noqa: C901 - one case for each message
-        """Call the handler of a message. Before that, a newer term makes any server a follower (Figure 2)."""
+        """Dispatch a message to its handler. A newer term first turns the server into a follower (Figure 2)."""
         sender, message = input.sender, input.message
         if self.ignores_candidate(input):
             return Step(state)
@@ -172,7 +234,7 @@ class Raft(FlowControl):
                 return self.handle_timeout_now(state, message)
 
     def follower_in_term(self, state: ServerState, term: int, voted_for: int | None = None) -> ServerState:
-        """Return a follower of `term`. In a newer term, it has not voted yet (section 5.1)."""
+        """Return the server as a follower in `term`. Omit `voted_for` if the term is a new one (section 5.1)."""
         return ServerState(
             id=state.id,
             current_term=term,
@@ -182,41 +244,42 @@ class Raft(FlowControl):
             confirmed_reads=state.confirmed_reads,
         )
 
-    # Members (thesis 4.1)
+    # Configurations and quorums (thesis 4.1)
 
     def configuration(self, state: ServerState) -> Configuration:
-        """The last configuration in the log, committed or not (thesis 4.1)."""
+        """Return the configuration in effect: the latest one in the log, even if it is uncommitted (thesis 4.1)."""
         return state.log.configuration_at(state.log.last_index) or self.first_configuration
 
     def peers(self, state: ServerState) -> tuple[int, ...]:
-        """Return the ids of the other members."""
+        """Return the ids of all other voters and learners, in ascending order."""
         return tuple(sorted(self.configuration(state).members - {state.id}))
 
     def is_quorum(self, state: ServerState, servers: Collection[int]) -> bool:
-        """Whether some servers include a quorum of the voters; in joint consensus, of the old and the new (section 6).
+        """Return whether `servers` include a quorum of the voters. Learners do not count (thesis 4.2.1).
 
-        Learners do not count (thesis 4.2.1).
+        During joint consensus, `servers` must include a quorum of both the old and the new voters (section 6).
         """
         voter_sets = self.configuration(state).voter_sets
         return all(len(voters.intersection(servers)) >= self.quorum(len(voters)) for voters in voter_sets)
 
     def quorum(self, voters: int) -> int:
-        """Number of voters that elect a leader and commit an entry: a majority (section 5.2 and 5.3)."""
+        """Return how many of the voters it takes to elect a leader or commit: a majority (sections 5.2 and 5.3)."""
         return majority(voters)
 
     # Leader election (section 5.2)
 
     def handle_election_timeout(self, state: ServerState) -> Step:
-        """Campaign, because no leader is heard (Figure 2, Followers and Candidates)."""
+        """Campaign for leadership when the election timer expires (Figure 2, Followers and Candidates)."""
         if state.role is Role.LEADER or not self.may_campaign(state):
             return Step(state)
         return self.campaign(state)
 
     def may_campaign(self, state: ServerState) -> bool:
-        """Voters start elections. A removed server does until it knows that the change is committed (thesis 4.2.2).
+        """Return whether this server may start an election. Normally only voters may (thesis 4.2.2).
 
-        The other voters may lack that entry, and then none of them could win without its vote. A learner only repeats a
-        campaign that `must_campaign` has begun.
+        A removed server keeps campaigning until it knows that its removal is committed. The remaining voters may not
+        have that entry yet, so they may still need its vote, which it refuses because their logs are behind. A learner
+        may only retry a campaign that `must_campaign` started.
         """
         members = self.configuration(state)
         if state.id in members.removed:
@@ -224,37 +287,40 @@ class Raft(FlowControl):
         return state.id in members.all_voters or state.role is not Role.FOLLOWER
 
     def must_campaign(self, state: ServerState, request: VoteRequest) -> bool:
-        """A learner campaigns when it refuses its vote to a less up-to-date log (thesis 4.2.2, extended to learners).
+        """Return whether a learner must campaign because it refuses this vote (thesis 4.2.2, extended to learners).
 
-        Whoever can block an election must be able to win it. Only voters are asked, so the candidate has an uncommitted
-        promotion of this learner, and may need its vote. The learner does not count itself, and leads only until it has
+        Candidates ask only voters, so a request that reaches a learner comes from a candidate whose log contains an
+        uncommitted promotion of that learner. If the candidate's log is less up to date, the learner refuses a vote
+        that the candidate may need, and the cluster could stay without a leader. A server that can block an election
+        must therefore be able to win one. The learner does not count its own vote, and leads only until it has
         committed an entry: see `must_step_down`.
         """
         is_learner = state.role is Role.FOLLOWER and state.id in self.configuration(state).learners
         return is_learner and request.term >= state.current_term and not self.is_log_up_to_date(request, state.log)
 
     def campaign(self, state: ServerState) -> Step:
-        """Start an election, or first ask the other voters whether it would win (thesis 9.6)."""
+        """Start an election. With PreVote, first ask the other voters whether this server could win (thesis 9.6)."""
         asks_first = self.pre_vote and not self.is_quorum(state, {state.id})
         return self.request_pre_votes(state) if asks_first else self.start_election(state)
 
     def start_election(self, state: ServerState, is_transfer: bool = False) -> Step:
-        """Increment the term, vote for itself, request the other votes (Figure 2, Candidates)."""
+        """Become a candidate: increment the term, vote for itself and request votes (Figure 2, Candidates)."""
         candidate = replace(self.follower_in_term(state, state.current_term + 1, state.id), role=Role.CANDIDATE)
         request = RequestVote(candidate.current_term, state.log.last_index, state.log.last_term, is_transfer)
         return self.request_votes(candidate, request)
 
     def request_votes(self, candidate: ServerState, request: VoteRequest) -> Step:
-        """Vote for itself, and request the votes of all other voters (section 5.2)."""
+        """Send `request` to all other voters, and count the candidate's own vote (section 5.2)."""
         voters = self.configuration(candidate).all_voters
         requests = tuple(Send(peer, request) for peer in self.peers(candidate) if peer in voters)
         counted = self.count_vote(candidate, candidate.id)
         return Step(counted.state, (*requests, *counted.outputs, ResetElectionTimer()))
 
     def handle_request_vote(self, state: ServerState, candidate: int, request: RequestVote) -> Step:
-        """Vote for a candidate, or not (Figure 2, RequestVote).
+        """Decide whether to vote for a candidate (Figure 2, RequestVote).
 
-        A refusal is sent only if it contains a newer term. Otherwise the candidate could not use it.
+        Unlike in the paper, a refusal is sent only if it tells the candidate about a newer term. A candidate counts
+        only granted votes, so any other refusal would have no effect.
         """
         if request.term < state.current_term:
             return Step(state, (Send(candidate, RequestVoteResponse(state.current_term, vote_granted=False)),))
@@ -264,44 +330,53 @@ class Raft(FlowControl):
         return Step(replace(state, voted_for=candidate), (Send(candidate, response), ResetElectionTimer()))
 
     def has_vote_for(self, state: ServerState, candidate: int) -> bool:
-        """A server votes for at most one candidate in a term (Figure 2, RequestVote 2)."""
+        """Return whether the server's vote in this term is unused or went to `candidate` (Figure 2, RequestVote 2)."""
         return state.voted_for in (None, candidate)
 
     def is_log_up_to_date(self, request: VoteRequest, log: Log) -> bool:
-        """The candidate's log must be at least as up-to-date as the voter's: the election restriction (section 5.4.1).
+        """Return whether the candidate's log is at least as up to date as the voter's `log` (section 5.4.1).
 
-        The log with the later last term is more up-to-date; if the last terms are equal, the longer log. Every majority
-        has a server with all committed entries, so no candidate that lacks one can win.
+        The log whose last entry has the later term is more up to date; if the terms are equal, the longer log is. This
+        is the election restriction: every committed entry is stored on a member of every majority, so a candidate that
+        lacks a committed entry cannot win.
         """
         return (request.last_log_term, request.last_log_index) >= (log.last_term, log.last_index)
 
     def handle_vote_response(self, state: ServerState, voter: int, response: VoteResponse) -> Step:
-        """Count a vote, unless it is a refusal or too late (section 5.2)."""
+        """Count a vote or pre-vote, unless it is a refusal or is stale (section 5.2)."""
         return self.count_vote(state, voter) if self.counts_vote(state, response) else Step(state)
 
     def counts_vote(self, state: ServerState, response: VoteResponse) -> bool:
-        """A vote counts only in its term (section 5.1). A PreVote counts only for a pre-candidate (thesis 9.6)."""
+        """Return whether a response grants a vote in the server's current campaign (section 5.1; thesis 9.6).
+
+        A vote from an earlier term does not count, and neither does a pre-vote in a real election: in both cases the
+        voter is still free to vote for someone else in this term.
+        """
         role = Role.CANDIDATE if isinstance(response, RequestVoteResponse) else Role.PRE_CANDIDATE
         return state.role is role and response.vote_granted and response.term == state.current_term
 
     def count_vote(self, state: ServerState, voter: int) -> Step:
-        """Add a vote. With a quorum, a candidate becomes the leader (section 5.2), a pre-candidate a candidate."""
+        """Record a vote. With a quorum, a candidate becomes leader and a pre-candidate a candidate (section 5.2)."""
         state = replace(state, votes_granted=state.votes_granted | {voter})
         if not self.is_quorum(state, state.votes_granted):
             return Step(state)
         return self.become_leader(state) if state.role is Role.CANDIDATE else self.start_election(state)
 
     def become_leader(self, state: ServerState) -> Step:
-        """Initialize the leader's state (Figure 2) and replicate a no-op.
+        """Initialize the leader's state (Figure 2), and replicate a no-op entry.
 
-        The no-op commits the entries of earlier terms (section 5.4.2 and 8).
+        A leader can commit entries from earlier terms only together with an entry from its own term. Without the no-op,
+        they would stay uncommitted until the next client request (sections 5.4.2 and 8).
         """
         leader = replace(state, role=Role.LEADER, leader_id=state.id, votes_granted=frozenset())
         leader = self.with_followers(leader, self.number_of_ids(self.configuration(state)))
         return self.replicate(replace(leader, next_index=with_item(leader.next_index, state.id, 0)), None)
 
     def with_followers(self, leader: ServerState, id_count: int) -> ServerState:
-        """Add next_index and match_index for the followers of a new leader, or for a server that joins (Figure 2)."""
+        """Extend next_index, match_index and the other per-server fields to `id_count` servers (Figure 2, State).
+
+        A leader calls this when it is elected, and again when a membership change may add a server.
+        """
         new = id_count - len(leader.next_index)
         return replace(
             leader,
@@ -311,15 +386,15 @@ class Raft(FlowControl):
             acked_round=leader.acked_round + (0,) * new,
         )
 
-    # PreVote and stickiness: a server that was cut off or removed causes no election (thesis 9.6 and 4.2.3)
+    # PreVote and leader stickiness keep a partitioned or removed server from deposing the leader (thesis 9.6 and 4.2.3)
 
     def request_pre_votes(self, state: ServerState) -> Step:
-        """Ask the other voters whether they would vote for this server; its term stays the same (thesis 9.6)."""
+        """Ask the other voters whether they would vote for this server, without incrementing its term (thesis 9.6)."""
         asking = replace(state, role=Role.PRE_CANDIDATE, leader_id=None, votes_granted=frozenset())
         return self.request_votes(asking, RequestPreVote(state.current_term, state.log.last_index, state.log.last_term))
 
     def handle_request_pre_vote(self, state: ServerState, sender: int, request: RequestPreVote) -> Step:
-        """Answer whether this server would vote for another one; it does not vote yet (thesis 9.6)."""
+        """Tell a pre-candidate whether this server would vote for it. No vote is recorded (thesis 9.6)."""
         if request.term < state.current_term:
             return Step(state, (Send(sender, PreVoteResponse(state.current_term, vote_granted=False)),))
         if not self.is_log_up_to_date(request, state.log):
@@ -327,9 +402,10 @@ class Raft(FlowControl):
         return Step(state, (Send(sender, PreVoteResponse(state.current_term, vote_granted=True)),))
 
     def ignores_candidate(self, input: Receive) -> bool:
-        """A server that hears from a leader ignores candidates, and their newer term (thesis 4.2.3).
+        """Return whether to drop a vote request because this server is in contact with a leader (thesis 4.2.3).
 
-        If the leader itself has requested the election, they are heard.
+        The request's term is ignored too, since adopting it would depose a working leader. The exception is a
+        leadership transfer, where the leader itself asked for the election.
         """
         is_transfer = isinstance(input.message, RequestVote) and input.message.is_transfer
         return input.hears_leader and isinstance(input.message, VoteRequest) and not is_transfer
@@ -337,9 +413,10 @@ class Raft(FlowControl):
     # Log replication (section 5.3): the leader sends entries
 
     def handle_client_request(self, state: ServerState, request: ClientRequest | ForwardedRequest) -> Step:
-        """Replicate a client's command. A follower forwards it to the leader (thesis 6.2).
+        """Replicate a client's command if this server is the leader, or else forward it to the leader (thesis 6.2).
 
-        It is forwarded only once. If it misses the leader, it is lost, and the driver repeats it after a timeout.
+        A request is forwarded at most once, so it cannot circulate between servers with stale information. If it
+        reaches a server that is no longer the leader, it is dropped, and the driver retries after a timeout.
         """
         if state.role is Role.LEADER:
             return self.replicate(state, request.command, request.change)
@@ -348,13 +425,13 @@ class Raft(FlowControl):
         return self.to_leader(state, ForwardedRequest(state.current_term, request.command, request.change))
 
     def to_leader(self, state: ServerState, request: ClientMessage) -> Step:
-        """Forward a client's request to the leader, or refuse it if none is known (thesis 6.2)."""
+        """Forward a client's request to the leader, or refuse the request if no leader is known (thesis 6.2)."""
         return Step(state, (Send(state.leader_id, request) if state.leader_id is not None else RefuseNoLeader(),))
 
     def replicate(self, state: ServerState, command: bytes | None, change: Change | JointChange | None = None) -> Step:
-        """Append a command to the leader's log and send it to all followers (Figure 2, Leaders).
+        """Append a command, and an optional membership change, to the leader's log and send it (Figure 2, Leaders).
 
-        If the configuration cannot change now, the request is ignored, and the driver repeats it.
+        If the membership change is not possible at the moment, the whole request is ignored, and the driver retries.
         """
         configuration = self.configuration_after(state, change)
         if configuration:
@@ -364,36 +441,44 @@ class Raft(FlowControl):
         return self.append(state, Entry(state.current_term, command, configuration))
 
     def append(self, state: ServerState, entry: Entry) -> Step:
-        """Append an entry to the leader's log, and send it (Figure 2, Leaders)."""
+        """Append an entry to the leader's log, and send it to the followers (Figure 2, Leaders)."""
         log = self.appended_log(state, entry)
         leader = replace(state, log=log, match_index=with_item(state.match_index, state.id, log.last_index))
-        return self.commit(leader)  # a single server is a quorum
+        return self.commit(leader)  # a leader that is the only voter commits the entry immediately
 
     def appended_log(self, state: ServerState, entry: Entry) -> Log:
-        """Leader Append-Only: a leader never overwrites or deletes entries in its log (Figure 3)."""
+        """Return the leader's log plus `entry`. A leader never overwrites or deletes its entries (Figure 3)."""
         return state.log.extended((entry,))
 
     def handle_heartbeat_timeout(self, state: ServerState) -> Step:
-        """Send heartbeats, which also reveal lost entries (section 5.3). Joint consensus ends here (section 6)."""
+        """Send heartbeats. A follower that missed entries rejects the heartbeat, which reveals the loss (section 5.3).
+
+        This is also where the leader leaves joint consensus, once the joint configuration is committed (section 6).
+        """
         if state.role is not Role.LEADER:
             return Step(state)
         members = self.configuration(state)
         if members.outgoing and self.may_change(state):
             return self.append(state, Entry(state.current_term, None, leaving_joint(members)))
-        leader, responses = self.answer_confirmed_reads(state)  # after a change, earlier answers may be a quorum
+        # After a membership change, the heartbeat responses already received may be enough to confirm a read.
+        leader, responses = self.answer_confirmed_reads(state)
         return Step(leader, self.broadcast(leader) + responses)
 
     def broadcast(self, leader: ServerState) -> tuple[Send, ...]:
-        """Send each follower its next entries, or a heartbeat (Figure 2, Leaders)."""
+        """Return a message for each follower: its next entries, a heartbeat or a snapshot (Figure 2, Leaders)."""
         return tuple(self.send_append_or_snapshot(leader, peer) for peer in self.peers(leader))
 
     def send_append_or_snapshot(self, leader: ServerState, follower: int) -> Send:
-        """Send a follower its next entries, as flow control allows; if they are compacted, the snapshot (section 7)."""
+        """Return the next message for a follower, with as many entries as flow control allows.
+
+        If the entries that the follower needs have been compacted, the leader sends its snapshot instead (section 7).
+        """
         next_index = leader.next_index[follower]
         if self.needs_snapshot(leader.log, next_index):
             if leader.flow[follower] is not Flow.SNAPSHOT:
                 return Send(follower, InstallSnapshot(leader.current_term, leader.log.snapshot, leader.read_round))
-            next_index = leader.log.first_index  # a heartbeat, which is acknowledged once the snapshot is installed
+            # The snapshot is in flight, so send a heartbeat that the follower accepts once it has installed it.
+            next_index = leader.log.first_index
         prev_log_term, entries = self.entries_from(leader.log, next_index, self.entries_allowed(leader, follower))
         request = AppendEntries(
             term=leader.current_term,
@@ -406,17 +491,17 @@ class Raft(FlowControl):
         return Send(follower, request)
 
     def needs_snapshot(self, log: Log, next_index: int) -> bool:
-        """Whether the next entry for a follower is compacted (section 7)."""
+        """Return whether the entry at a follower's `next_index` has been compacted (section 7)."""
         return next_index < log.first_index
 
     def entries_from(self, log: Log, next_index: int, limit: int) -> tuple[int, Entries]:
-        """The term of the previous entry, and at most `limit` entries from `next_index` on (Figure 2, Leaders)."""
+        """Return prevLogTerm and up to `limit` entries starting at `next_index` (Figure 2, Leaders)."""
         return log.term_at(next_index - 1), log.after(next_index - 1, limit)
 
     # Log replication: a follower receives entries
 
     def handle_append_entries(self, state: ServerState, leader: int, request: AppendEntries) -> Step:
-        """Append the leader's entries if the log contains the previous entry (Figure 2, AppendEntries)."""
+        """Accept the leader's entries if the log contains the entry that precedes them (Figure 2, AppendEntries)."""
         if request.term < state.current_term:
             return Step(state, (Send(leader, AppendEntriesResponse(state.current_term, success=False)),))
         follower = self.recognize_leader(state, leader)
@@ -432,13 +517,17 @@ class Raft(FlowControl):
             log=self.merged_log(follower.log, request.prev_log_index, request.entries),
             commit_index=self.follower_commit_index(follower.commit_index, request.leader_commit, last_new_index),
         )
-        response = AppendEntriesResponse(  # later entries of the log may not match
+        # Acknowledge only up to the request's last entry: any entries after it may be left over from another leader.
+        response = AppendEntriesResponse(
             follower.current_term, success=True, index=last_new_index, read_round=request.read_round
         )
         return Step(follower, (Send(leader, response), ResetElectionTimer()))
 
     def recognize_leader(self, state: ServerState, leader: int) -> ServerState:
-        """Follow the only leader of the term. A candidate gives up, but its vote remains (Figure 2, Candidates)."""
+        """Become a follower of the current term's leader (Figure 2, Candidates).
+
+        A candidate abandons its campaign but keeps `voted_for`, so that it cannot vote a second time in this term.
+        """
         if state.role is Role.LEADER:
             raise InvariantViolationError(
                 f"servers {leader} and {state.id} are both leaders of term {state.current_term}"
@@ -446,27 +535,30 @@ class Raft(FlowControl):
         return replace(state, role=Role.FOLLOWER, votes_granted=frozenset(), leader_id=leader)
 
     def log_matches(self, log: Log, prev_log_index: int, prev_log_term: int) -> bool:
-        """The consistency check: the log must contain the previous entry (Figure 2, AppendEntries 2).
+        """Return whether the log contains the entry that precedes the new ones (Figure 2, AppendEntries 2).
 
-        Compacted entries are committed, so all leaders have the same ones (section 7).
+        This is the paper's consistency check. A compacted entry always passes, because it is committed and therefore
+        also in the leader's log (section 7).
         """
         return prev_log_index < log.snapshot.last_included_index or log.has_entry(prev_log_index, prev_log_term)
 
     def conflict_hint(self, log: Log, prev_log_index: int) -> tuple[int, int]:
-        """Return the first index of the conflicting term, and that term, so that the leader skips it (section 5.3).
+        """Return the (conflict_index, conflict_term) of a rejection, which let the leader skip a term (section 5.3).
 
-        If the log is too short, return the index after its last entry, and 0.
+        conflict_term is the term of the follower's entry at `prev_log_index`, and conflict_index is the first index of
+        that term. If the log ends before `prev_log_index`, the result is (last index + 1, 0).
         """
         if prev_log_index > log.last_index:
             return log.last_index + 1, 0
         term = log.term_at(prev_log_index)
-        first_index = log.first_index_of_term(term) or prev_log_index  # None if the term is only in the snapshot
+        first_index = log.first_index_of_term(term) or prev_log_index  # the term may occur only in the snapshot
         return min(first_index, prev_log_index), term
 
     def merged_log(self, log: Log, prev_log_index: int, entries: Entries) -> Log:
-        """Delete the first conflicting entry and all after it, then append new entries (AppendEntries 3 and 4).
+        """Delete the first conflicting entry and all that follow it, then append new entries (AppendEntries 3 and 4).
 
-        Without a conflict, nothing is deleted: the request may be old, and later entries may already be acknowledged.
+        If there is no conflict, nothing is deleted. The request may be a delayed one, and truncating the log after it
+        would discard entries that this server has since acknowledged.
         """
         for index, entry in enumerate(entries, prev_log_index + 1):
             if index >= log.first_index and not log.has_entry(index, entry.term):
@@ -474,7 +566,10 @@ class Raft(FlowControl):
         return log
 
     def follower_commit_index(self, commit_index: int, leader_commit: int, last_new_index: int) -> int:
-        """The leader's commit index, but only as far as the logs are known to match (AppendEntries 5)."""
+        """Return the follower's new commit index, which never decreases (Figure 2, AppendEntries 5).
+
+        It stops at the request's last entry, because later entries in the follower's log may differ from the leader's.
+        """
         return max(commit_index, min(leader_commit, last_new_index))
 
     # Log replication: the leader receives responses
@@ -482,12 +577,12 @@ class Raft(FlowControl):
     def handle_append_entries_response(
         self, state: ServerState, follower: int, response: AppendEntriesResponse
     ) -> Step:
-        """Update how far a follower's log matches (Figure 2, Leaders).
+        """Update the leader's record of how much of a follower's log matches its own (Figure 2, Leaders).
 
-        Each response, also a rejection, counts for the pending reads: it shows that the follower is in the same term.
+        Even a rejection helps to confirm pending reads, because it shows that the follower is still in this term.
         """
         is_late = state.role is not Role.LEADER or response.term != state.current_term
-        if is_late or follower >= len(state.match_index):  # or from a server that has not joined
+        if is_late or follower >= len(state.match_index):  # the leader does not track a server that has not joined
             return Step(state)
         state, reads = self.confirm_reads(state, follower, response.read_round)
         handle = self.handle_acknowledgement if response.success else self.handle_rejection
@@ -495,9 +590,9 @@ class Raft(FlowControl):
         return Step(handled.state, reads + handled.outputs)
 
     def handle_acknowledgement(self, state: ServerState, follower: int, response: AppendEntriesResponse) -> Step:
-        """Advance the follower's match_index, and commit entries that a quorum has (Figure 2, Leaders).
+        """Advance the follower's match_index, and commit the entries that a quorum now stores (Figure 2, Leaders).
 
-        The followers learn a new commit index immediately.
+        A new commit index is sent to the followers immediately, so that they need not wait for the next heartbeat.
         """
         if response.index > state.log.last_index:
             raise InvariantViolationError(
@@ -511,57 +606,61 @@ class Raft(FlowControl):
         leader = self.replicating_to(leader, follower)
         if self.leader_commit_index(leader) != leader.commit_index:
             return self.commit(leader)
-        lacks_commit_index = state.next_index[follower] <= leader.commit_index  # a heartbeat commits no later entry
+        # A follower commits only up to a request's last entry, so heartbeats told it nothing from next_index onward.
+        lacks_commit_index = state.next_index[follower] <= leader.commit_index
         if lacks_commit_index or leader.next_index[follower] <= leader.log.last_index:
             return Step(leader, (self.send_append_or_snapshot(leader, follower),))
         return Step(leader)
 
     def advanced_match_index(self, match_index: int, acknowledged: int) -> int:
-        """match_index never decreases, because responses may be reordered (Figure 2, State)."""
+        """Return the new match_index. A reordered, older response must not decrease it (Figure 2, State)."""
         return max(match_index, acknowledged)
 
     def commit(self, state: ServerState) -> Step:
-        """Commit the entries that a quorum has, and send the followers their next entries (Figure 2, Leaders)."""
+        """Commit the entries that a quorum stores, and send each follower its next entries (Figure 2, Leaders)."""
         leader = replace(state, commit_index=self.leader_commit_index(state))
         sends = tuple(send for send in self.broadcast(leader) if not self.awaits_response(leader, send.to))
         return Step(self.step_down_in_term(leader) if self.must_step_down(leader) else leader, sends)
 
     def must_step_down(self, leader: ServerState) -> bool:
-        """A leader that is not a voter leads until its last change and an entry of its term are committed.
+        """Return whether a leader that is not a voter has finished its job and must step down (thesis 4.2.2).
 
-        It is a removed server (thesis 4.2.2) or a learner. From then on, the voters can elect a leader without it.
+        Such a leader is a removed server or a learner. It leads until it has committed both the latest membership
+        change and an entry from its own term. From then on, the voters can elect a leader without it.
         """
         is_voter = leader.id in self.configuration(leader).all_voters
         return not is_voter and self.is_last_change_committed(leader) and self.has_committed_in_term(leader)
 
     def leader_commit_index(self, state: ServerState) -> int:
-        """The highest index that a quorum has, if that entry is of the leader's own term (section 5.4.2).
+        """Return the leader's new commit index: the highest index that a quorum stores, if its entry is from this term.
 
-        Entries of earlier terms are committed only together with it: alone, they could still be overwritten (Figure 8).
+        An entry from an earlier term can still be overwritten even when a quorum stores it (Figure 8), so it is
+        committed only indirectly, together with a later entry from the current term (section 5.4.2).
         """
         held = self.index_held_by_quorum(state)
         advances = held > state.commit_index and state.log.term_at(held) == state.current_term
         return held if advances else state.commit_index
 
     def index_held_by_quorum(self, state: ServerState) -> int:
-        """The highest index up to which a quorum has the leader's log (section 5.3 and 6)."""
+        """Return the highest index up to which the logs of a quorum match the leader's log (sections 5.3 and 6)."""
         return min(
             greatest_index_held_by(self.quorum(len(voters)), [state.match_index[voter] for voter in voters])
             for voters in self.configuration(state).voter_sets
         )
 
     def handle_rejection(self, state: ServerState, follower: int, response: AppendEntriesResponse) -> Step:
-        """Try an earlier next_index (Figure 2, Leaders)."""
+        """Lower the follower's next_index after a failed consistency check, and retry (Figure 2, Leaders)."""
         if not self.counts_rejection(state, follower, response):
             return Step(state)
         leader = self.probing_from(state, follower, self.next_index_after_rejection(state, response))
         return Step(leader, (self.send_append_or_snapshot(leader, follower),))
 
     def counts_rejection(self, state: ServerState, follower: int, response: AppendEntriesResponse) -> bool:
-        """A rejection counts only if it answers a message in flight, or the last probe (section 5.3).
+        """Return whether a rejection is current: it answers a message in flight or the latest probe (section 5.3).
 
-        Up to match_index the logs are known to match, so a rejection there is old. Reacting to it would repeat the same
-        entries without end. A response with index 0 only reports a newer term, and is also ignored.
+        The logs are known to match up to match_index, so a rejection at or below that index is stale. Acting on stale
+        rejections would resend the same entries forever. A rejection with index 0 only reports a newer term, and is
+        ignored as well.
         """
         flow = state.flow[follower]
         last_sent = state.next_index[follower] - 1
@@ -569,10 +668,11 @@ class Raft(FlowControl):
         return is_answer and response.index > state.match_index[follower] and flow is not Flow.SNAPSHOT
 
     def next_index_after_rejection(self, state: ServerState, response: AppendEntriesResponse) -> int:
-        """The index after the leader's last entry of the conflicting term (end of section 5.3).
+        """Return the next_index to try after a rejection, skipping a whole term at a time (end of section 5.3).
 
-        If the leader has no such entry up to the rejected index, it skips all entries of that term. The result is never
-        greater than the rejected index, so each rejection makes progress.
+        If the leader has entries from the conflicting term up to the rejected index, it continues after the last of
+        them. Otherwise it skips all of the follower's entries from that term. The result never exceeds the rejected
+        index, so every rejection makes progress.
         """
         shared = state.log.last_index_of_term(response.conflict_term, response.index)
         return response.conflict_index if shared is None else shared + 1
@@ -580,19 +680,22 @@ class Raft(FlowControl):
     # Log compaction (section 7)
 
     def handle_compact(self, state: ServerState, request: Compact) -> Step:
-        """Replace applied entries by a snapshot of the state machine, unless there is a later one (section 7)."""
+        """Replace applied entries with the driver's snapshot, unless they are already compacted (section 7)."""
         if request.last_included_index < state.log.first_index:
             return Step(state)
         return Step(replace(state, log=self.compacted_log(state.log, request.last_included_index, request.content)))
 
     def compacted_log(self, log: Log, index: int, content: bytes) -> Log:
-        """Replace the entries up to `index` by a snapshot that has the term of the last one (section 7)."""
+        """Return the log with the entries up to `index` replaced by a snapshot (section 7).
+
+        The snapshot records the term at `index` for the consistency check, and the configuration at `index`.
+        """
         return log.compacted_to(Snapshot(index, log.term_at(index), content, log.configuration_at(index)))
 
     def handle_install_snapshot(self, state: ServerState, leader: int, request: InstallSnapshot) -> Step:
-        """Install the leader's snapshot if it is more recent than the state machine (Figure 13).
+        """Install the leader's snapshot if it is ahead of this server's state machine (Figure 13).
 
-        The response is that to AppendEntries: the follower has all entries up to the snapshot's last one.
+        The reply is an ordinary AppendEntriesResponse that acknowledges all entries up to the end of the snapshot.
         """
         if request.term < state.current_term:
             return Step(state, (Send(leader, AppendEntriesResponse(state.current_term, success=False)),))
@@ -606,16 +709,20 @@ class Raft(FlowControl):
         return Step(follower, (Send(leader, response), ResetElectionTimer()))
 
     def installs_snapshot(self, state: ServerState, snapshot: Snapshot) -> bool:
-        """Ignore an old snapshot, which contains no new committed entries (section 7)."""
+        """Return whether a snapshot is new. Installing a stale one would roll back the state machine (section 7)."""
         return snapshot.last_included_index > state.commit_index
 
     def restored(self, state: ServerState, snapshot: Snapshot) -> ServerState:
-        """Reset the state machine to the snapshot; all its entries are committed (Figure 13, step 8)."""
+        """Return the state after installing a snapshot, whose entries are all committed (Figure 13, step 8)."""
         log = self.installed_log(state.log, snapshot)
         return replace(state, log=log, commit_index=snapshot.last_included_index)
 
     def installed_log(self, log: Log, snapshot: Snapshot) -> Log:
-        """Keep the entries after the snapshot if the log contains its last entry (Figure 13, steps 6 and 7)."""
+        """Return the log after installing a snapshot (Figure 13, steps 6 and 7).
+
+        If the log contains the snapshot's last entry, the entries after it are kept, because the server may have
+        acknowledged them. Otherwise the whole log is discarded.
+        """
         if log.has_entry(snapshot.last_included_index, snapshot.last_included_term):
             return log.compacted_to(snapshot)
         return Log((), snapshot)
@@ -623,7 +730,7 @@ class Raft(FlowControl):
     # Membership changes (section 6; thesis, chapter 4)
 
     def configuration_after(self, state: ServerState, change: Change | JointChange | None) -> Configuration | None:
-        """The configuration after a change; None if there is none, or if it is not possible now (thesis 4.1)."""
+        """Return the configuration after `change`, or None if `change` is None or not possible now (thesis 4.1)."""
         members = self.configuration(state)
         if change is None or members.outgoing or not self.may_change(state):
             return None
@@ -633,38 +740,42 @@ class Raft(FlowControl):
         return after_single_change(members, change, greatest_id)
 
     def may_change(self, state: ServerState) -> bool:
-        """Whether a leader may append the next configuration (thesis 4.1)."""
+        """Return whether the leader may append another membership change (thesis 4.1)."""
         return self.is_last_change_committed(state) and self.has_committed_in_term(state)
 
     def number_of_ids(self, configuration: Configuration) -> int:
-        """The number of server ids so far, those of removed servers and of spares included."""
+        """Return how many server ids have been allocated so far, including those of removed servers and spares."""
         return max(self.id_count, 1 + max(configuration.members | configuration.removed))
 
     def is_last_change_committed(self, state: ServerState) -> bool:
-        """The configuration changes one step at a time, so that any two quorums in use share a server (thesis 4.1)."""
+        """Return whether every membership change in the log is committed (thesis 4.1).
+
+        Changes must be made one at a time, because quorums of configurations two changes apart may not overlap.
+        """
         return all(index <= state.commit_index for index in state.log.changes)
 
     def has_committed_in_term(self, state: ServerState) -> bool:
-        """A leader first commits an entry of its own term (the correction of 2015 to thesis 4.1).
+        """Return whether the leader has committed an entry from its own term (the 2015 correction to thesis 4.1).
 
-        Otherwise an earlier leader's change could be uncommitted elsewhere, and two leaders would differ by two voters.
+        Until then it must not change the membership. Another server may hold an earlier leader's uncommitted change and
+        still win an election. The two configurations could then differ by two voters, and have disjoint quorums.
         """
         return state.log.term_at(state.commit_index) == state.current_term
 
-    # The end of a leadership (thesis 3.10 and 6.2)
+    # Stepping down and transferring leadership (thesis 6.2 and 3.10)
 
     def handle_check_quorum(self, state: ServerState) -> Step:
-        """Step down, because no quorum has responded for an election timeout (thesis 6.2)."""
+        """Step down when no quorum has responded for an election timeout, so clients can go elsewhere (thesis 6.2)."""
         if state.role is not Role.LEADER:
             return Step(state)
         return Step(self.step_down_in_term(state), (ResetElectionTimer(),))
 
     def step_down_in_term(self, state: ServerState) -> ServerState:
-        """Become a follower of the current term; the vote for itself remains (thesis 6.2)."""
+        """Become a follower in the same term. `voted_for` is kept to prevent a second vote in it (thesis 6.2)."""
         return self.follower_in_term(state, state.current_term, state.voted_for)
 
     def handle_transfer_leadership(self, state: ServerState, request: TransferLeadership) -> Step:
-        """Ask a follower to take over, or first send it the entries that it lacks (thesis 3.10)."""
+        """Tell the target to start an election or, if its log is behind, send it the missing entries (thesis 3.10)."""
         if state.role is not Role.LEADER or request.target == state.id:
             return Step(state)
         if not self.may_take_over(state, request.target):
@@ -672,26 +783,26 @@ class Raft(FlowControl):
         return Step(state, (Send(request.target, TimeoutNow(state.current_term)),))
 
     def may_take_over(self, state: ServerState, follower: int) -> bool:
-        """Whether a follower has the leader's complete log, and can so be elected (thesis 3.10, step 2)."""
+        """Return whether a follower has the leader's entire log, so that it can be elected (thesis 3.10, step 2)."""
         return state.match_index[follower] == state.log.last_index
 
     def handle_timeout_now(self, state: ServerState, request: TimeoutNow) -> Step:
-        """Start an election immediately (thesis 3.10)."""
+        """Start an election at the leader's request, without waiting for a timeout or for PreVote (thesis 3.10)."""
         if state.role is Role.LEADER or not (self.obeys_timeout_now(state, request) and self.may_campaign(state)):
             return Step(state)
         return self.start_election(state, is_transfer=True)
 
     def obeys_timeout_now(self, state: ServerState, request: TimeoutNow) -> bool:
-        """Whether the leader of the current term requests the election (thesis 3.10)."""
+        """Return whether TimeoutNow is from the current term. A stale one would depose a newer leader (thesis 3.10)."""
         return request.term == state.current_term
 
     # Linearizable reads without log entries: ReadIndex (thesis 6.4)
     #
-    # The leader saves its commit index as the read index. Then it confirms by a round of heartbeats that it is still
-    # the leader. The client's server answers when it has applied the entry at the read index.
+    # The leader records its commit index as the read index, then confirms with a round of heartbeats that it is still
+    # the leader. The server that received the read answers it once it has applied the entry at the read index.
 
     def handle_read_request(self, state: ServerState, origin: int, request: ReadRequest | ReadIndexRequest) -> Step:
-        """Start a client's read; a follower asks the leader for the read index (thesis 6.4)."""
+        """Start a read if this server is the leader, or else ask the leader for a read index (thesis 6.4)."""
         if state.role is Role.LEADER:
             return self.start_read(state, origin, request.request_id)
         if isinstance(request, ReadIndexRequest):
@@ -699,7 +810,7 @@ class Raft(FlowControl):
         return self.to_leader(state, ReadIndexRequest(state.current_term, request.request_id))
 
     def start_read(self, state: ServerState, origin: int, request_id: int) -> Step:
-        """Save the read index and start a round of heartbeats (thesis 6.4, steps 2 and 3)."""
+        """Record the read index of a new read, and start a round of heartbeats (thesis 6.4, steps 2 and 3)."""
         read_round = state.read_round + 1
         read = PendingRead(request_id, origin, read_round, self.read_index(state))
         leader = replace(state, read_round=read_round, pending_reads=(*state.pending_reads, read))
@@ -708,24 +819,24 @@ class Raft(FlowControl):
         return Step(leader, heartbeats + responses)
 
     def read_index(self, state: ServerState) -> int:
-        """The index that must be applied before the read is answered (thesis 6.4, step 1).
+        """Return the index that must be applied before a read is answered (thesis 6.4, step 1).
 
-        This is the commit index, or the index of the leader's first entry in its term if that is not committed yet. A
-        new leader's commit index can be lower than the previous leader's. Its first entry, the no-op, comes after all
-        entries that the previous leader has committed.
+        This is normally the commit index. But a new leader's commit index can lag behind the previous leader's, and a
+        read at that index could be stale. Until the leader has committed an entry from its own term, it therefore uses
+        the index of its no-op, which follows every entry that earlier leaders committed.
         """
         if state.log.term_at(state.commit_index) == state.current_term:
             return state.commit_index
         return max(state.commit_index, state.log.first_index_of_term(state.current_term) or 0)
 
     def confirm_reads(self, state: ServerState, server: int, read_round: int) -> tuple[ServerState, tuple[Send, ...]]:
-        """Count a response to a heartbeat round; answer the reads that it confirms (thesis 6.4, step 3)."""
+        """Record that `server` answered a heartbeat round, and pass on the reads this confirms (thesis 6.4, step 3)."""
         if read_round <= state.acked_round[server]:
             return state, ()
         return self.answer_confirmed_reads(replace(state, acked_round=with_item(state.acked_round, server, read_round)))
 
     def answer_confirmed_reads(self, leader: ServerState) -> tuple[ServerState, tuple[Send, ...]]:
-        """Tell the server of each read that a quorum has confirmed its read index (thesis 6.4, step 3)."""
+        """Hand the read index of each confirmed read to the server that received the read (thesis 6.4, step 3)."""
         confirmed = [read for read in leader.pending_reads if self.is_read_confirmed(leader, read)]
         pending = tuple(read for read in leader.pending_reads if read not in confirmed)
         own = tuple(ConfirmedRead(read.request_id, read.read_index) for read in confirmed if read.origin == leader.id)
@@ -737,14 +848,14 @@ class Raft(FlowControl):
         return replace(leader, pending_reads=pending, confirmed_reads=leader.confirmed_reads + own), responses
 
     def is_read_confirmed(self, state: ServerState, read: PendingRead) -> bool:
-        """Whether a quorum has answered a heartbeat that was sent after the read arrived (thesis 6.4)."""
+        """Return whether a quorum has answered a heartbeat that was sent after the read arrived (thesis 6.4)."""
         answered = (server for server, acked in enumerate(state.acked_round) if acked >= read.read_round)
         return self.is_quorum(state, {state.id, *answered})
 
     def handle_read_index_response(self, state: ServerState, response: ReadIndexResponse) -> Step:
-        """Save the read index until it is applied (thesis 6.4, step 4).
+        """Remember a confirmed read until the entry at its read index is applied (thesis 6.4, step 4).
 
-        The term does not matter: the sender was the leader after the read had started.
+        Even a response from an earlier term is valid, because its sender was still the leader after the read started.
         """
         read = ConfirmedRead(response.request_id, response.read_index)
         if read in state.confirmed_reads:
@@ -752,7 +863,7 @@ class Raft(FlowControl):
         return Step(replace(state, confirmed_reads=(*state.confirmed_reads, read)))
 
     def release_reads(self, state: ServerState) -> tuple[ServerState, tuple[ReadReady, ...]]:
-        """Remove the reads whose index is applied, and answer them (thesis 6.4, step 4)."""
+        """Output ReadReady for each confirmed read whose read index is applied, and forget it (thesis 6.4, step 4)."""
         ready = tuple(read for read in state.confirmed_reads if read.read_index <= state.commit_index)
         if not ready:
             return state, ()
@@ -762,25 +873,30 @@ class Raft(FlowControl):
     # Durability (Figure 2, State: "updated on stable storage before responding to RPCs")
 
     def durable_writes(self, before: ServerState, after: ServerState) -> tuple[Persist, ...]:
-        """Write term, vote and log atomically, so that a crash cannot separate them (Figure 2, State)."""
+        """Return the disk write that a step needs, if any (Figure 2, State).
+
+        The term, the vote and the log go into one atomic write, so that a crash cannot leave them inconsistent.
+        """
         return () if durable(before) == durable(after) else (persist_change(before.log, after),)
 
     def order_outputs(self, writes: tuple[Persist, ...], others: tuple[Output, ...]) -> tuple[Output, ...]:
-        """Persist first: messages and responses may depend on the write (Figure 2, State)."""
+        """Put the disk write first, so that no message promises what a crash could still undo (Figure 2, State)."""
         return (*writes, *others)
 
     def may_write_last(self, disk: DurableState, state: ServerState) -> bool:
-        """Whether a driver may execute the other outputs first, and then make a state durable (thesis 10.2.1).
+        """Return whether the driver may execute a step's other outputs before its disk write (thesis 10.2.1).
 
-        So a leader writes its new entries while its followers do. A crash may lose them, so none may be committed, and
-        the driver gives no further input until they are written: the core counts its own last index.
+        This lets a leader write new entries in parallel with its followers. A crash may lose those entries, so none of
+        them may be committed yet. The driver must not supply another input until the write is done, because the core
+        counts the leader's whole log toward a quorum.
         """
         return self.lacks_only_new_entries(disk, state) and state.commit_index <= disk.log.last_index
 
     def lacks_only_new_entries(self, disk: DurableState, state: ServerState) -> bool:
-        """Whether a leader's disk has its state, except for the last entries of its own term (thesis 10.2.1).
+        """Return whether a leader's disk is current except for new entries from its own term (thesis 10.2.1).
 
-        None may be a membership change: a driver acts on that at once, by opening and closing connections.
+        The result is False if one of those entries is a membership change, because the driver acts on a change
+        immediately, by opening and closing connections.
         """
         written = len(disk.log.entries)
         if state.role is not Role.LEADER or written >= len(state.log.entries):
@@ -791,7 +907,7 @@ class Raft(FlowControl):
 
 
 def applied_outputs(before: ServerState, after: ServerState) -> tuple[Output, ...]:
-    """Return the outputs that restore a new snapshot, and apply the newly committed entries (Figure 2, All servers)."""
+    """Return the outputs that restore a new snapshot and apply newly committed entries (Figure 2, All Servers)."""
     snapshot = after.log.snapshot
     restore = (Restore(snapshot),) if snapshot.last_included_index > before.commit_index else ()
     first = max(before.commit_index + 1, after.log.first_index)
@@ -800,16 +916,16 @@ def applied_outputs(before: ServerState, after: ServerState) -> tuple[Output, ..
 
 
 def persist_change(log: Log, after: ServerState) -> Persist:
-    """Return the write for the state `after`, if the durable log is `log`: the entries from the first difference on."""
+    """Return the write that brings a disk holding `log` up to the state `after`, omitting unchanged entries."""
     snapshot = after.log.snapshot if after.log.snapshot != log.snapshot else None
     old, new = (log.compacted_to(snapshot) if snapshot else log).entries, after.log.entries
     equal = min(len(old), len(new))
-    if old[:equal] != new[:equal]:  # fast for the usual case
+    if old[:equal] != new[:equal]:  # a step usually only appends, so search for a difference only if there is one
         equal = next(position for position, (a, b) in enumerate(zip(old, new, strict=False)) if a != b)
     return Persist(after.current_term, after.voted_for, after.log.first_index + equal, new[equal:], snapshot)
 
 
 def persisted(disk: DurableState, write: Persist) -> DurableState:
-    """Return the durable state after a write."""
+    """Return the contents of `disk` after `write` has been executed."""
     log = disk.log.compacted_to(write.snapshot) if write.snapshot else disk.log
     return DurableState(write.current_term, write.voted_for, log.up_to(write.first_index - 1).extended(write.entries))

@@ -1,8 +1,11 @@
-"""Types of the core: log, messages, server state, inputs and outputs (Raft paper, Figure 2).
+"""The core's data types: the log, messages, server state, inputs and outputs (Raft paper, Figure 2).
 
-Servers have the ids 0, 1, and so on. Log indexes start at 1; index 0 and term 0 mean "before the first entry" and
-"before the first election". "Section" and "Figure" refer to the Raft paper (Ongaro and Ousterhout, "In Search of an
-Understandable Consensus Algorithm", extended version), "thesis" to Ongaro's "Consensus: Bridging Theory and Practice".
+Server ids start at 0. Log indexes start at 1: index 0 means "before the first entry", and term 0 means "before the
+first election".
+
+Throughout the core, "section" and "Figure" refer to the Raft paper (Ongaro and Ousterhout, "In Search of an
+Understandable Consensus Algorithm", extended version), and "thesis" refers to Ongaro's "Consensus: Bridging Theory and
+Practice".
 """
 
 import enum
@@ -14,43 +17,49 @@ T = TypeVar("T")
 
 
 class Value(Struct, frozen=True, cache_hash=True, forbid_unknown_fields=True):
-    """Base of all immutable records. Equality and hash cover all fields; subclasses must not override them.
+    """Base class of all immutable records. Equality and hashing cover every field, and must not be overridden.
 
-    The checker compares millions of records, so each caches its hash.
+    Each record caches its hash, because the model checker compares millions of them.
     """
 
 
 class RaftError(Exception):
-    """Base of all errors of this package."""
+    """Base class of the errors that the core and the `raftimpl` library raise to their callers."""
 
 
 class MalformedInputError(RaftError):
-    """An input that no correct peer or driver sends. The state is unchanged. The text names the fault."""
+    """The core received an input that no correct peer or driver would send. The server's state is unchanged."""
 
 
 class InvariantViolationError(RaftError):
-    """Raft excludes this situation: a bug, a faulty peer, or lost durable state.
+    """Something happened that Raft rules out, which points to a bug, a faulty peer or lost durable state.
 
-    The server must stop, because continuing could spread the damage.
+    The server must stop, because continuing could spread the damage to other servers.
     """
 
 
-# The members of a cluster (thesis, chapter 4)
+# Cluster membership (thesis, chapter 4)
 
 
 def no_servers() -> frozenset[int]:
-    """The default of a field that is always encoded. A constant default would be left out, but not an equal set."""
+    """Return an empty set, as the default for a field that must always be encoded.
+
+    With a constant default, msgspec would omit the default object but encode an equal set, so equal values would have
+    different encodings.
+    """
     return frozenset()
 
 
 class Configuration(Value, frozen=True, omit_defaults=True):
-    """The members of a cluster. Only voters elect leaders and commit entries.
+    """The members of a cluster and their roles.
 
-    Learners receive entries until they have caught up (thesis 4.2.1). The id of a removed server is never used again: a
-    server that returns under its id with an empty disk would have forgotten its vote and its entries.
-
-    In joint consensus (section 6), `voters` are the new voters and `outgoing` the old ones; otherwise it is None,
-    and is not encoded: earlier versions refuse unknown fields.
+    Attributes:
+        voters: The servers that elect leaders and commit entries. During joint consensus, these are the new voters.
+        learners: The servers that receive entries without voting, typically while they catch up (thesis 4.2.1).
+        removed: The ids of removed servers. They are never reused, because a server that returned under its old id with
+            an empty disk would have forgotten its vote and its entries.
+        outgoing: The old voters during joint consensus (section 6), and otherwise None. None is omitted from the
+            encoding, because earlier versions reject unknown fields.
     """
 
     voters: frozenset[int]
@@ -60,22 +69,22 @@ class Configuration(Value, frozen=True, omit_defaults=True):
 
     @property
     def voter_sets(self) -> tuple[frozenset[int], ...]:
-        """A quorum has a majority of each of these sets."""
+        """The sets of voters from each of which a quorum needs a majority: two during joint consensus, else one."""
         return (self.voters,) if self.outgoing is None else (self.voters, self.outgoing)
 
     @property
     def all_voters(self) -> frozenset[int]:
-        """The voters, with the outgoing ones."""
+        """All voters, including the outgoing voters during joint consensus."""
         return self.voters if self.outgoing is None else self.voters | self.outgoing
 
     @property
     def members(self) -> frozenset[int]:
-        """All voters and the learners."""
+        """All voters and learners."""
         return self.all_voters | self.learners
 
 
 class Membership(enum.Enum):
-    """Whether a server votes, only learns, or was removed."""
+    """A server's status in a configuration: voter, non-voting learner, or removed."""
 
     VOTER = "voter"
     LEARNER = "learner"
@@ -83,16 +92,16 @@ class Membership(enum.Enum):
 
 
 class Change(Value, frozen=True):
-    """A change of the configuration: `server` becomes a voter or a learner, or is removed (thesis 4.1)."""
+    """A single-server membership change: `server` becomes a voter or a learner, or is removed (thesis 4.1)."""
 
     server: int
     to: Membership
 
 
 class JointChange(NamedTuple):
-    """A change of any number of voters, by joint consensus (section 6): some become voters, and some are removed.
+    """A membership change that adds and removes any number of voters at once, using joint consensus (section 6).
 
-    It is a tuple, so that decoders can tell it from a Change, which has no tag.
+    This class is a tuple so that decoders can distinguish it from a Change, whose encoding has no type tag.
     """
 
     added: frozenset[int]
@@ -103,10 +112,10 @@ class JointChange(NamedTuple):
 
 
 class Entry(Value, frozen=True, omit_defaults=True):
-    """A log entry: the term in which a leader received it, and a command for the state machine.
+    """A log entry: a command for the state machine, and the term in which a leader received it.
 
-    The core never reads a command. None is the no-op that a new leader appends (section 8). An entry that changes the
-    members of the cluster contains the new `configuration`.
+    The core never interprets `command`. It is None in the no-op entry that a new leader appends (section 8). If the
+    entry is a membership change, `configuration` is the new configuration.
     """
 
     term: int
@@ -115,10 +124,10 @@ class Entry(Value, frozen=True, omit_defaults=True):
 
 
 class Snapshot(Value, frozen=True):
-    """The state machine after the entry at `last_included_index`. It replaces the log up to that entry (section 7).
+    """The state machine's state as of `last_included_index`. It replaces the log up to that index (section 7).
 
-    The core never reads `content`: the state machine's data, or the name of a file that has it. `configuration` is the
-    last one up to that entry, None if it has never changed.
+    The core never interprets `content`, which holds either the state machine's data or the name of a file with that
+    data. `configuration` is the latest configuration up to that index, or None if the membership has never changed.
     """
 
     last_included_index: int = 0
@@ -131,11 +140,11 @@ Entries = tuple[Entry, ...]
 
 
 class Log(Value, frozen=True):
-    """A snapshot and the entries after it. Compaction does not change the index of an entry."""
+    """A server's log: a snapshot, followed by the remaining entries. Entries keep their indexes after compaction."""
 
     entries: Entries = ()
     snapshot: Snapshot = Snapshot()
-    changes: tuple[int, ...] = ()  # the indexes of the entries that change the configuration
+    changes: tuple[int, ...] = ()  # the indexes of the membership changes in `entries`, to avoid scanning for them
 
     @property
     def first_index(self) -> int:
@@ -153,26 +162,29 @@ class Log(Value, frozen=True):
         return self.term_at(self.last_index)
 
     def entry_at(self, index: int) -> Entry:
-        """Return the entry at an index. Raises IndexError if it is compacted, or beyond the log."""
+        """Return the entry at `index`. Raises IndexError if that entry is compacted or past the end of the log."""
         if index < self.first_index:
             raise IndexError(f"entry {index} is compacted: the log starts at {self.first_index}")
         return self.entries[index - self.first_index]
 
     def term_at(self, index: int) -> int:
-        """Return the term of the entry at an index; 0 for index 0. Raises IndexError if it is unknown."""
+        """Return the term of the entry at `index`, or 0 for index 0.
+
+        Raises IndexError if `index` is before the snapshot's last included index or past the end of the log.
+        """
         if index == self.snapshot.last_included_index:
             return self.snapshot.last_included_term
         return self.entry_at(index).term
 
     def has_entry(self, index: int, term: int) -> bool:
-        """Return whether the log contains an entry with that index and term; every log contains (0, 0).
+        """Return whether the log contains an entry with this index and term. An uncompacted log contains (0, 0).
 
-        Raises IndexError if the entry at that index is compacted.
+        Raises IndexError if `index` is before the snapshot's last included index.
         """
         return index <= self.last_index and self.term_at(index) == term
 
     def after(self, index: int, limit: int) -> Entries:
-        """Return at most `limit` entries after the one at `index`."""
+        """Return up to `limit` entries, starting at `index + 1`."""
         start = index + 1 - self.first_index
         return self.entries[start : start + limit]
 
@@ -187,21 +199,21 @@ class Log(Value, frozen=True):
         return Log(self.entries + entries, self.snapshot, self.changes + new)
 
     def compacted_to(self, snapshot: Snapshot) -> "Log":
-        """Return the log with a later snapshot instead of the entries up to its last included index."""
+        """Return the log with a newer snapshot in place of the entries that this snapshot covers."""
         last = snapshot.last_included_index
         return Log(self.entries[last + 1 - self.first_index :], snapshot, tuple(i for i in self.changes if i > last))
 
     def configuration_at(self, index: int) -> Configuration | None:
-        """Return the last configuration up to `index`; None if it has never changed."""
+        """Return the latest configuration up to `index`, or None if the membership had not changed by then."""
         last = max((change for change in self.changes if change <= index), default=0)
         return self.entry_at(last).configuration if last else self.snapshot.configuration
 
     def first_index_of_term(self, term: int) -> int | None:
-        """Return the index of the first entry of a term after the snapshot; None if there is none."""
+        """Return the index of the first uncompacted entry from `term`, or None if there is no such entry."""
         return next((index for index, entry in enumerate(self.entries, self.first_index) if entry.term == term), None)
 
     def last_index_of_term(self, term: int, at_most: int) -> int | None:
-        """Return the index of the last entry of a term up to `at_most`; None if there is none."""
+        """Return the index of the last entry from `term` at or before `at_most`, or None if there is no such entry."""
         known = range(min(at_most, self.last_index), max(self.snapshot.last_included_index, 1) - 1, -1)
         return next((index for index in known if self.term_at(index) == term), None)
 
@@ -209,7 +221,7 @@ class Log(Value, frozen=True):
 EMPTY_LOG = Log()
 
 
-# Messages. They have no candidateId or leaderId, because the transport tells the receiver who sent a message.
+# Messages. The paper's candidateId and leaderId are omitted, because the transport identifies the sender.
 
 
 class RequestVote(Value, frozen=True, tag=True):
@@ -218,7 +230,7 @@ class RequestVote(Value, frozen=True, tag=True):
     term: int
     last_log_index: int
     last_log_term: int
-    is_transfer: bool = False  # the leader itself has requested this election (thesis 4.2.3)
+    is_transfer: bool = False  # the leader asked for this election, so voters must not ignore it (thesis 4.2.3)
 
 
 class RequestVoteResponse(Value, frozen=True, tag=True):
@@ -229,7 +241,7 @@ class RequestVoteResponse(Value, frozen=True, tag=True):
 
 
 class RequestPreVote(Value, frozen=True, tag=True):
-    """A server asks who would vote for it in the term after `term`, before it starts an election (thesis 9.6)."""
+    """Before starting an election, a server asks whether it would get a vote in term `term + 1` (thesis 9.6)."""
 
     term: int
     last_log_index: int
@@ -237,17 +249,17 @@ class RequestPreVote(Value, frozen=True, tag=True):
 
 
 class PreVoteResponse(Value, frozen=True, tag=True):
-    """The response to RequestPreVote. Unlike a vote, it promises nothing."""
+    """The response to RequestPreVote. Unlike a real vote, a pre-vote does not bind the voter."""
 
     term: int
     vote_granted: bool
 
 
 class AppendEntries(Value, frozen=True, tag=True):
-    """A leader replicates entries; without entries it is a heartbeat (section 5.3).
+    """A leader replicates log entries to a follower. With no entries, the message is a heartbeat (section 5.3).
 
-    `leader_commit` is the leader's commit index, which can be beyond these entries. `read_round` is the number of the
-    last heartbeat round that a linearizable read has started (thesis 6.4); 0 without reads.
+    `leader_commit` is the leader's commit index, which may lie beyond these entries. `read_round` numbers the latest
+    round of heartbeats that the leader started for a linearizable read, or is 0 if there was none (thesis 6.4).
     """
 
     term: int
@@ -259,13 +271,18 @@ class AppendEntries(Value, frozen=True, tag=True):
 
 
 class AppendEntriesResponse(Value, frozen=True, tag=True):
-    """The response to AppendEntries and InstallSnapshot.
+    """The response to AppendEntries or InstallSnapshot. A response to a stale leader carries only the newer term.
 
-    On success, `index` is the last index at which the follower's log is known to match the leader's. If the log does
-    not contain the previous entry, `index` is prev_log_index, and the other fields let the leader skip a whole term
-    (section 5.3): `conflict_term` is the term of the follower's entry there (0: no entry), `conflict_index` the first
-    index of that term (without an entry, the index after the follower's last). A response to a leader of an old term
-    contains only the new term.
+    Attributes:
+        term: The follower's current term.
+        success: Whether the follower accepted the request.
+        index: On success, the index up to which the follower's log is known to match the leader's. After a failed
+            consistency check, the request's prev_log_index.
+        conflict_index: After a failed consistency check, the follower's first index in `conflict_term`, so that the
+            leader can skip that whole term (section 5.3). If the follower's log is too short, its last index + 1.
+        conflict_term: After a failed consistency check, the term of the follower's entry at `index`, or 0 if the
+            follower has no entry there.
+        read_round: The request's read_round, echoed so that the leader can confirm reads.
     """
 
     term: int
@@ -277,9 +294,10 @@ class AppendEntriesResponse(Value, frozen=True, tag=True):
 
 
 class InstallSnapshot(Value, frozen=True, tag=True):
-    """A leader sends its snapshot to a follower that needs compacted entries (Figure 13).
+    """A leader sends its snapshot to a follower that needs entries which have been compacted (Figure 13).
 
-    The snapshot is sent as a whole; the transport may divide it. The response is an AppendEntriesResponse.
+    The core sends the snapshot as one message, which the transport may split into chunks. The follower replies with an
+    AppendEntriesResponse.
     """
 
     term: int
@@ -288,7 +306,7 @@ class InstallSnapshot(Value, frozen=True, tag=True):
 
 
 class TimeoutNow(Value, frozen=True, tag=True):
-    """A leader asks a follower to start an election immediately, and so to replace it (thesis 3.10)."""
+    """A leader transfers leadership by telling a follower to start an election immediately (thesis 3.10)."""
 
     term: int
 
@@ -309,7 +327,7 @@ class ReadIndexRequest(Value, frozen=True, tag=True):
 
 
 class ReadIndexResponse(Value, frozen=True, tag=True):
-    """The follower may answer the read when it has applied the entry at `read_index`."""
+    """The leader confirms a read: the follower may answer it once it has applied the entry at `read_index`."""
 
     term: int
     request_id: int
@@ -327,7 +345,7 @@ Message = VoteRequest | VoteResponse | LogMessage | ClientMessage | TimeoutNow
 
 
 class Role(enum.Enum):
-    """The role of a server in its term (section 5.1). A pre-candidate asks whether it would win an election."""
+    """A server's role in its current term (section 5.1). A pre-candidate is collecting pre-votes (thesis 9.6)."""
 
     FOLLOWER = "follower"
     PRE_CANDIDATE = "pre-candidate"
@@ -336,12 +354,12 @@ class Role(enum.Enum):
 
 
 class Flow(enum.Enum):
-    """How a leader sends entries to a follower (thesis 10.2.2). In each state, it sends heartbeats.
+    """A leader's flow control state for one follower (thesis 10.2.2). Heartbeats are sent in every state.
 
-    - PROBE: it does not know where their logs match. It sends one message, from next_index on
-    - PROBE_SENT: it waits for the response
-    - REPLICATE: the logs match. It sends new entries at once, as long as few are in flight
-    - SNAPSHOT: it has sent its snapshot, and waits for the acknowledgement
+    - PROBE: the leader does not know where the two logs match, and will send one message starting at next_index.
+    - PROBE_SENT: the leader is waiting for the response to that message.
+    - REPLICATE: the logs match, so the leader sends new entries immediately while the window has room.
+    - SNAPSHOT: the leader has sent its snapshot, and is waiting for the acknowledgement.
     """
 
     PROBE = "probe"
@@ -362,9 +380,10 @@ EMPTY_DISK = DurableState()
 
 
 class PendingRead(Value, frozen=True):
-    """A read at the leader that waits until a quorum has answered heartbeat round `read_round`.
+    """A read that the leader cannot confirm until a quorum has answered heartbeat round `read_round`.
 
-    A client of the server `origin` sent it. That server may answer when it has applied the entry at `read_index`.
+    `origin` is the server that received the read from a client. After the confirmation, that server may answer the read
+    once it has applied the entry at `read_index`.
     """
 
     request_id: int
@@ -374,16 +393,16 @@ class PendingRead(Value, frozen=True):
 
 
 class ConfirmedRead(Value, frozen=True):
-    """A read that waits until this server has applied the entry at `read_index`."""
+    """A read that the leader has confirmed. It waits until this server has applied the entry at `read_index`."""
 
     request_id: int
     read_index: int
 
 
 class ServerState(Value, frozen=True):
-    """The complete state of one server.
+    """The complete state of one server (Figure 2, State).
 
-    There is no last_applied: each step applies the entries that it commits, so last_applied equals `commit_index`.
+    The paper's lastApplied always equals `commit_index` here, because each step applies the entries that it commits.
     """
 
     id: int
@@ -402,12 +421,12 @@ class ServerState(Value, frozen=True):
     # Volatile on candidates and pre-candidates
     votes_granted: frozenset[int] = frozenset()
 
-    # Volatile on leaders; the tuples have one item for each server id, and are empty on other servers
-    next_index: tuple[int, ...] = ()  # 0 for the leader itself
-    match_index: tuple[int, ...] = ()  # the last log index for the leader itself
+    # Volatile on leaders, and empty or 0 on all other servers. Tuples are indexed by server id, except pending_reads.
+    next_index: tuple[int, ...] = ()  # always above a follower's match_index; the leader's own item is 0
+    match_index: tuple[int, ...] = ()  # never decreases within a term; the leader's own item is its last log index
     flow: tuple[Flow, ...] = ()
-    read_round: int = 0  # the last heartbeat round that a read has started
-    acked_round: tuple[int, ...] = ()  # the last read_round that each server has answered in this term
+    read_round: int = 0  # each read increments this, so that responses to earlier heartbeats cannot confirm it
+    acked_round: tuple[int, ...] = ()  # the highest read_round that each server has answered in this term
     pending_reads: tuple[PendingRead, ...] = ()
 
 
@@ -416,7 +435,7 @@ def durable(state: ServerState) -> DurableState:
     return DurableState(state.current_term, state.voted_for, state.log)
 
 
-# Inputs. Time is an input, too: the driver has the timers.
+# Inputs. The driver owns the timers, so the passing of time reaches the core as timeout inputs.
 
 
 class ElectionTimeout(Value, frozen=True, tag=True):
@@ -424,43 +443,45 @@ class ElectionTimeout(Value, frozen=True, tag=True):
 
 
 class HeartbeatTimeout(Value, frozen=True, tag=True, omit_defaults=True):
-    """It is time for heartbeats; only a leader reacts."""
+    """The heartbeat timer has expired. Servers other than the leader ignore this input."""
 
     snapshots_under_way: tuple[int, ...] = ()  # the servers to which the driver is still sending a snapshot
 
 
 class Receive(Value, frozen=True, tag=True):
-    """A message has arrived. The transport guarantees that `sender` has sent it."""
+    """A message has arrived. The transport guarantees that it really came from `sender`."""
 
     sender: int
     message: Message
-    hears_leader: bool = False  # whether the server leads, or has recently heard from a leader (thesis 4.2.3)
+    hears_leader: bool = False  # whether the receiver is the leader or has recently heard from one (thesis 4.2.3)
 
 
 class ClientRequest(Value, frozen=True, tag=True):
-    """A client of this server requests to replicate a command, and perhaps to change the configuration."""
+    """A client asks this server to replicate a command, optionally together with a membership change."""
 
     command: bytes | None
-    change: Change | JointChange | None = None  # if the configuration cannot change now, the request has no effect
+    change: Change | JointChange | None = None  # if this change is not possible now, the whole request is ignored
 
 
 class ReadRequest(Value, frozen=True, tag=True):
-    """A client of this server requests a linearizable read.
+    """A client asks this server for a linearizable read.
 
-    A server must never use a `request_id` twice, not even after a restart: an old response would confirm this read.
+    A server must never reuse a `request_id`, even after a restart. Otherwise a delayed response to the earlier read
+    could confirm the new one, which could then return stale data.
     """
 
     request_id: int
 
 
 class CheckQuorum(Value, frozen=True, tag=True):
-    """The leader has not heard from a quorum for an election timeout (thesis 6.2); only a leader reacts."""
+    """The leader has not heard from a quorum for an election timeout (thesis 6.2). Other servers ignore this input."""
 
 
 class Compact(Value, frozen=True, tag=True):
-    """The driver has saved a snapshot of the state machine after the entry at `last_included_index` (section 7).
+    """The driver has saved a snapshot of the state machine as of `last_included_index` (section 7).
 
-    `content` is that of the Snapshot. It must already be durable.
+    `content` becomes `Snapshot.content`. The snapshot must already be durable, because the core discards the entries
+    that it covers.
     """
 
     last_included_index: int
@@ -468,9 +489,9 @@ class Compact(Value, frozen=True, tag=True):
 
 
 class TransferLeadership(Value, frozen=True, tag=True):
-    """The leader should transfer its leadership (thesis 3.10).
+    """Ask the leader to transfer leadership to the server `target` (thesis 3.10).
 
-    If the target lacks entries, it gets them first, and the request must be repeated.
+    If the target's log is behind, the leader only sends it missing entries, and the driver must repeat the request.
     """
 
     target: int
@@ -480,15 +501,15 @@ Timeout = ElectionTimeout | HeartbeatTimeout | CheckQuorum
 Input = Timeout | Receive | ClientRequest | ReadRequest | Compact | TransferLeadership
 
 
-# Outputs. The driver must execute them in order; a Persist must be on disk before it continues, unless the rule
-# `may_write_last` allows otherwise.
+# Outputs. The driver must execute them in order. It must wait until a Persist is on disk before it executes the next
+# output, unless `Raft.may_write_last` allows otherwise.
 
 
 class Persist(Value, frozen=True, tag=True):
-    """Write to disk atomically.
+    """Write the term, the vote and the changes to the log to disk, all in one atomic operation.
 
-    First, a `snapshot` replaces the log up to its last included index. Then `entries` replace all durable entries from
-    `first_index` on.
+    First `snapshot`, if there is one, replaces the log up to its last included index. Then `entries` replace all stored
+    entries from `first_index` onward.
     """
 
     current_term: int
@@ -499,7 +520,7 @@ class Persist(Value, frozen=True, tag=True):
 
 
 class Send(Value, frozen=True, tag=True):
-    """Send a message. It may be lost, duplicated, delayed and reordered."""
+    """Send a message to the server `to`. The network may lose, duplicate, delay or reorder it."""
 
     to: int
     message: Message
@@ -510,33 +531,33 @@ class ResetElectionTimer(Value, frozen=True, tag=True):
 
 
 class Apply(Value, frozen=True, tag=True):
-    """Apply the committed entry at `index` to the state machine; the result is the response to the client."""
+    """Apply the committed entry at `index` to the state machine, and return the result to any waiting client."""
 
     index: int
     entry: Entry
 
 
 class Restore(Value, frozen=True, tag=True):
-    """Replace the state machine by the content of a snapshot."""
+    """Replace the state machine's state with the content of a snapshot."""
 
     snapshot: Snapshot
 
 
 class ReadReady(Value, frozen=True, tag=True):
-    """Answer a read now, after the earlier Apply outputs."""
+    """Answer a read from the state machine, which is recent enough once the preceding outputs have been executed."""
 
     request_id: int
 
 
 class RefuseNoLeader(Value, frozen=True, tag=True):
-    """Refuse the client's request: this server knows no leader. The request has had no effect."""
+    """Refuse the client's request because this server does not know of a leader. The request had no effect."""
 
 
 Output = Persist | Send | ResetElectionTimer | Restore | Apply | ReadReady | RefuseNoLeader
 
 
 class Step(NamedTuple):
-    """The result of a step: the next state, and outputs in the order of their execution."""
+    """The result of a step: the server's next state, and the outputs that the driver must execute in order."""
 
     state: ServerState
     outputs: tuple[Output, ...] = ()
