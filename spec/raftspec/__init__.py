@@ -1,8 +1,9 @@
-"""The specification of Raft: the implementation calls it, the checker and the proofs check it.
+"""The formal specification of Raft, against which the implementation is model-checked and proved.
 
-Read `raft` first: the actions and the safety properties, in the language of `logic`. `invariant` and `proof` are the
-argument for its safety, and `universe` has finite clusters on which it can be executed. `properties` is the catalogue
-of all property names. `quorum` and `keyvalue` are plain Python.
+Start with `raft`, which defines the actions and safety properties in the formula language of `logic`. `invariant` and
+`proof` contain the safety proof, and `universe` defines small clusters on which the specification can be executed.
+`properties` is the catalogue of named properties. `quorum` (quorum sizes) and `keyvalue` (the key-value store's
+semantics) are plain Python.
 """
 
 __version__ = "0.1.0"

@@ -1,7 +1,10 @@
-"""The inductive invariant of Raft: true initially, and preserved by every action.
+"""Raft's inductive invariant: formulas that are true initially and that every action preserves.
 
-The formulas describe votes, logs, acknowledgements, configurations and reads. Their patterns help the solver and do not
-change their meaning.
+The formulas describe votes, logs, acknowledgements, configurations and reads. The lists after each formula are
+patterns: they tell the solver when to instantiate the formula, and do not change its meaning.
+
+"A leader's recorded log" is the ghost variable `leader_log`, which keeps each term's log even after its leader has
+crashed or stepped down.
 """
 
 from raftspec import properties
@@ -12,48 +15,48 @@ leader_has = Definition(
     "leader_has",
     (u, t, i),
     all_of(i <= leader_last[u], term_of[leader_log[u, i]] == t),
-    "The leader of term u has the entry of term t at index i.",
+    "Term u's leader has an entry from term t at index i.",
 )
 server_has = Definition(
     "server_has",
     (n, t, i),
     all_of(i <= last_index[n], term_of[log[n, i]] == t),
-    "Server n has the entry of term t at index i.",
+    "Server n has an entry from term t at index i.",
 )
 kept_until = Definition(
     "kept_until",
     (t, i, u),
     for_all([w], implies(all_of(elected[w], t < w, w <= u), leader_has(w, t, i)), [elected[w]]),
-    "Every leader of a term after t up to u has the entry of term t at index i.",
+    "Every leader after term t, up to and including term u, has term t's entry at index i.",
 )
 kept_before = Definition(
     "kept_before",
     (t, i, u),
     for_all([w], implies(all_of(elected[w], t < w, w < u), leader_has(w, t, i)), [elected[w]]),
-    "Every leader of a term between t and u has the entry of term t at index i.",
+    "Every leader strictly between terms t and u has term t's entry at index i.",
 )
 configuration_after = Definition(
     "configuration_after",
     (t, i),
     if_else(i == 0, first_configuration[()], configuration_of[leader_log[t, i]]),
-    "The configuration of the leader of term t at an index of its log.",
+    "The configuration at index i in the log of term t's leader.",
 )
 change_before = Definition(
     "change_before",
     (t, i),
     if_else(i == 0, 0, changed_at[leader_log[t, i]]),
-    "The index of the last configuration change there, up to index i.",
+    "The index of the last membership change up to i in the log of term t's leader.",
 )
 is_own_change = Definition(
     "is_own_change",
     (t, i),
     all_of(i >= 1, i <= leader_last[t], changed_at[leader_log[t, i]] == i, term_of[leader_log[t, i]] == t),
-    "The leader of term t has appended a configuration change at index i.",
+    "Term t's leader itself appended a membership change at index i.",
 )
 
 
 def comes_from_leader(entry: Expression, index: Expression, latest: Expression) -> Expression:
-    """The leader of the entry's term has it at the same index. The term is at most `latest`."""
+    """Return the formula: `entry` is from a term up to `latest`, and that term's leader has it at `index`."""
     term = term_of[entry]
     return all_of(
         term >= 1, term <= latest, elected[term], index <= leader_last[term], entry == leader_log[term, index]
@@ -61,12 +64,12 @@ def comes_from_leader(entry: Expression, index: Expression, latest: Expression) 
 
 
 ACKNOWLEDGED_ENTRY = (i >= 1, i <= acknowledged[n, t], term_of[leader_log[t, i]] == t)
-"""Server n has acknowledged the entry at index i to the leader of term t, which appended it."""
+"""The premises that term t's leader created the entry at index i, and that server n acknowledged it to that leader."""
 
 NUMBERS = (
     proposition(
         "Server Numbers",
-        "Terms and indexes are not negative, candidates have a term, and no server is candidate and leader at once.",
+        "Terms and indexes are non-negative, a candidate's term is positive, and no candidate is also a leader.",
         [n],
         all_of(
             current_term[n] >= 0,
@@ -81,7 +84,7 @@ NUMBERS = (
     ),
     proposition(
         "Term Numbers",
-        "Elections are won in terms from 1 on; the leader's log of another term is empty.",
+        "Leaders are elected only in positive terms. A term without a leader has an empty recorded log.",
         [t],
         all_of(
             leader_last[t] >= 0,
@@ -117,21 +120,21 @@ VOTES = (
     ),
     proposition(
         "Counted Votes Were Given",
-        "A candidate or leader counts only votes given to it in its term.",
+        "A candidate or leader counts only votes cast for it in its current term.",
         [n, v],
         implies(all_of(any_of(candidate[n], leader[n]), votes_granted[n, v]), vote[v, current_term[n], n]),
         [votes_granted[n, v]],
     ),
     proposition(
         "Voters Voted",
-        "The quorum that elected a leader voted for it.",
+        "Every member of a leader's election quorum voted for that leader.",
         [t, v],
         implies(all_of(elected[t], member[v, voters[t]]), vote[v, t, leader_of[t]]),
         [member[v, voters[t]]],
     ),
     proposition(
         "Winners Move On",
-        "The winner of an election is no longer a candidate of that term. It may be in a later term.",
+        "The winner of an election is never again a candidate in that term.",
         [t],
         implies(
             elected[t],
@@ -144,14 +147,14 @@ VOTES = (
     ),
     proposition(
         "Leaders Were Elected",
-        "A leader is the one that won the election of its term.",
+        "Every leader won the election of its current term.",
         [n],
         implies(leader[n], all_of(elected[current_term[n]], leader_of[current_term[n]] == n)),
         [leader[n]],
     ),
     proposition(
         "Requests Show the Log",
-        "The vote requests of a candidate in its current term have the index and term of its last entry.",
+        "A candidate's current vote requests carry the index and term of its last entry.",
         [c, t, i, u],
         implies(
             request_vote[c, t, i, u],
@@ -167,28 +170,28 @@ VOTES = (
 LOGS = (
     proposition(
         "Entries Come From Leaders",
-        "Every entry is also in the log of the leader of the entry's term.",
+        "Every entry is in the recorded log of the leader that created it.",
         [n, i],
         implies(all_of(i >= 1, i <= last_index[n]), comes_from_leader(log[n, i], i, current_term[n])),
         [log[n, i]],
     ),
     proposition(
         "Logs Are Prefixes of Leaders' Logs",
-        "Up to an entry of a term, a log equals the log of that term's leader.",
+        "Up to any entry, a server's log equals the log of the leader that created that entry.",
         [n, i, j],
         implies(all_of(j >= 1, j <= i, i <= last_index[n]), log[n, j] == leader_log[term_of[log[n, i]], j]),
         [log[n, i], log[n, j]],
     ),
     proposition(
         "Leaders' Entries Come From Leaders",
-        "An entry of a leader's log comes from the leader of the entry's own term.",
+        "Every entry in a leader's recorded log is also in the log of the leader that created it.",
         [t, i],
         implies(all_of(i >= 1, i <= leader_last[t]), comes_from_leader(leader_log[t, i], i, t)),
         [leader_log[t, i]],
     ),
     proposition(
         "Leaders' Logs Are Prefixes of Leaders' Logs",
-        "Up to an entry of a term, a leader's log equals the log of that term's leader.",
+        "Up to any entry, a leader's recorded log equals the log of the leader that created that entry.",
         [t, i, j],
         implies(
             all_of(j >= 1, j <= i, i <= leader_last[t]), leader_log[t, j] == leader_log[term_of[leader_log[t, i]], j]
@@ -197,14 +200,14 @@ LOGS = (
     ),
     proposition(
         "Leader's Log Ends There",
-        "The recorded log of a leader is as long as its log.",
+        "A current leader's recorded log is as long as its actual log.",
         [n],
         implies(leader[n], leader_last[current_term[n]] == last_index[n]),
         [leader[n]],
     ),
     proposition(
         "Leader's Log Is That",
-        "The recorded log of a leader has the entries of its log.",
+        "A current leader's recorded log has the same entries as its actual log.",
         [n, i],
         implies(all_of(leader[n], i >= 1, i <= last_index[n]), leader_log[current_term[n], i] == log[n, i]),
         [leader[n], log[n, i]],
@@ -212,7 +215,7 @@ LOGS = (
     ),
     proposition(
         "Messages Come From Leaders",
-        "AppendEntries was sent by the leader of its term, about a part of its log.",
+        "Every AppendEntries comes from its term's leader and describes a range of that leader's log.",
         [m],
         implies(
             append_sent[m],
@@ -232,7 +235,7 @@ LOGS = (
     ),
     proposition(
         "Messages Carry the Leader's Entries",
-        "The entries of AppendEntries are those of the leader's log.",
+        "The entries in an AppendEntries match its sender's recorded log.",
         [m, i],
         implies(
             all_of(append_sent[m], append_prev[m] < i, i <= append_last[m]),
@@ -246,7 +249,7 @@ LOGS = (
 COMMITMENT = (
     proposition(
         "Acknowledged Is There",
-        "Entries acknowledged in a term are in the log of its leader; the term is no later than the server's.",
+        "A server acknowledges only entries that the leader has, and only in terms that the server has reached.",
         [n, t],
         implies(
             acknowledged[n, t] >= 1, all_of(t <= current_term[n], elected[t], acknowledged[n, t] <= leader_last[t])
@@ -262,36 +265,36 @@ COMMITMENT = (
     ),
     proposition(
         "Acknowledgements Are Kept",
-        "No acknowledgement claims more than the server has acknowledged.",
+        "The ghost variable acknowledged covers every acknowledgement message.",
         [n, t, i],
         implies(acknowledgement[n, t, i], i <= acknowledged[n, t]),
         [acknowledgement[n, t, i]],
     ),
     proposition(
         "Leaders Send No Acknowledgement",
-        "An acknowledgement is of a term that has a leader, and does not come from a server that still leads it.",
+        "Acknowledgements exist only in terms with a leader, and never come from a server still leading that term.",
         [n, t, i],
         implies(acknowledgement[n, t, i], all_of(elected[t], ~all_of(leader[n], t == current_term[n]))),
         [acknowledgement[n, t, i]],
     ),
     proposition(
         "Match Index Was Acknowledged",
-        "The follower has acknowledged all entries up to the match index.",
+        "A follower has acknowledged all entries up to the leader's match index for it.",
         [n, p],
         implies(all_of(leader[n], match_index[n, p] >= 1), match_index[n, p] <= acknowledged[p, current_term[n]]),
         [match_index[n, p]],
     ),
     proposition(
         "Servers Keep Acknowledged Entries",
-        "A server that has acknowledged an entry of a term still has it, unless a later leader lacks it.",
+        "A server that acknowledged an entry in the entry's own term still has it, unless a later leader lacks it.",
         [n, t, i],
         implies(all_of(*ACKNOWLEDGED_ENTRY, kept_until(t, i, current_term[n])), server_has(n, t, i)),
         [acknowledged[n, t], leader_log[t, i]],
     ),
     proposition(
         "Candidates Have the Entries of Their Voters",
-        "If a server that has acknowledged an entry votes for a candidate, the candidate has the entry, unless a later "
-        "leader lacks it.",
+        "If a server acknowledged an entry in the entry's own term and later voted for a candidate, the candidate has "
+        "the entry, unless a later leader lacks it.",
         [n, c, t, i],
         implies(
             all_of(
@@ -307,8 +310,8 @@ COMMITMENT = (
     ),
     proposition(
         "Leaders Have the Entries of Their Voters",
-        "If a server that has acknowledged an entry elected a leader, the leader has the entry, unless a leader in "
-        "between lacks it.",
+        "If a server acknowledged an entry in the entry's own term and later helped elect a leader, that leader has "
+        "the entry, unless an intermediate leader lacks it.",
         [n, u, t, i],
         implies(
             all_of(elected[u], member[n, voters[u]], t < u, *ACKNOWLEDGED_ENTRY, kept_before(t, i, u)),
@@ -318,21 +321,22 @@ COMMITMENT = (
     ),
     proposition(
         "Committed Entries Are of Their Term",
-        "A leader commits entries of its log and of its term.",
+        "A leader directly commits only entries from its own term.",
         [t, i],
         implies(committed[t, i], all_of(elected[t], i >= 1, i <= leader_last[t], term_of[leader_log[t, i]] == t)),
         [committed[t, i]],
     ),
     proposition(
         "Committers Acknowledged",
-        "The quorum by which an entry was committed has acknowledged it.",
+        "Every member of the quorum that committed an entry has acknowledged it.",
         [t, i, n],
         implies(all_of(committed[t, i], member[n, committers[t, i]]), i <= acknowledged[n, t]),
         [committed[t, i], member[n, committers[t, i]]],
     ),
     proposition(
         "Commit Index Rests on a Commit",
-        "The entries up to commit_index were committed by a leader of no later term, and are in the server's log.",
+        "A server has all entries up to its commit index, and a leader of its current or an earlier term committed "
+        "them.",
         [n],
         implies(
             commit_index[n] >= 1,
@@ -354,7 +358,7 @@ COMMITMENT = (
     ),
     proposition(
         "Messages' Commit Index Rests on a Commit",
-        "The entries up to leaderCommit were committed by a leader of no later term.",
+        "The entries up to a message's leaderCommit were committed in the message's term or earlier.",
         [m],
         implies(
             all_of(append_sent[m], append_commit[m] >= 1),
@@ -371,14 +375,14 @@ COMMITMENT = (
 CONFIGURATIONS = (
     proposition(
         "Candidates' Entries Are Older",
-        "A candidate has no entries of its term.",
+        "All of a candidate's entries are from earlier terms.",
         [n, i],
         implies(all_of(candidate[n], i >= 1, i <= last_index[n]), term_of[log[n, i]] < current_term[n]),
         [candidate[n], log[n, i]],
     ),
     proposition(
         "Leaders Start Where They Were Elected",
-        "A leader has older entries up to where its log ended at the election, and then entries of its term.",
+        "A leader's log consists of the older entries it had when elected, followed by entries from its own term.",
         [t, i],
         implies(
             all_of(elected[t], i >= 1, i <= leader_last[t]),
@@ -391,7 +395,7 @@ CONFIGURATIONS = (
     ),
     proposition(
         "Entries Know the Last Change",
-        "The last change up to an entry is not after it; without one, the first configuration remains.",
+        "An entry's changed_at is at most its index. If changed_at is 0, the entry has the initial configuration.",
         [t, i],
         implies(
             all_of(i >= 1, i <= leader_last[t]),
@@ -407,7 +411,7 @@ CONFIGURATIONS = (
     ),
     proposition(
         "Configurations Last",
-        "From a change on, the configuration stays until the next one.",
+        "The configuration stays the same between membership changes.",
         [t, i, j],
         implies(
             all_of(j >= 1, j <= i, i <= leader_last[t], changed_at[leader_log[t, i]] <= j),
@@ -427,7 +431,7 @@ CONFIGURATIONS = (
     ),
     proposition(
         "One Change Ahead",
-        "Of the changes in the log of a candidate or leader, at most one does not count yet.",
+        "In a candidate's or leader's log, at most one membership change does not count yet.",
         [n, j],
         implies(
             all_of(any_of(candidate[n], leader[n]), j >= 1, j < last_change(n)), changed_at[log[n, j]] <= counted(n)
@@ -437,7 +441,7 @@ CONFIGURATIONS = (
     ),
     proposition(
         "Own Commits",
-        "If a leader has advanced its commit index itself, it has committed everything up to there.",
+        "If a leader advanced its commit index itself, its commit_point equals that index.",
         [n],
         implies(
             all_of(leader[n], commit_index[n] >= 1, commit_term[n] == current_term[n]),
@@ -447,8 +451,8 @@ CONFIGURATIONS = (
     ),
     proposition(
         "One Step",
-        "A change is one step from the configuration that was settled for its leader. Where changes count at once, "
-        "that leader had committed an entry of its term.",
+        "A new configuration is one step from its leader's settled configuration. If changes count once appended, that "
+        "leader had already committed an entry from its term.",
         [t, i],
         implies(
             is_own_change(t, i),
@@ -463,21 +467,21 @@ CONFIGURATIONS = (
     ),
     proposition(
         "No Change Between",
-        "The configuration that was settled then was the last one in the leader's log.",
+        "When a leader appended a membership change, all earlier changes in its log were settled.",
         [t, i, j],
         implies(all_of(is_own_change(t, i), j >= 1, j < i), changed_at[leader_log[t, j]] <= change_settled[t, i]),
         [changed_at[leader_log[t, i]], leader_log[t, j]],
     ),
     proposition(
         "Changes Come Before Later Commits",
-        "A leader's settled index when it appends a change is below all indexes that it commits afterwards.",
+        "After appending a membership change, a leader commits only indexes above its settled index at that time.",
         [t, i, j],
         implies(all_of(committed[t, i], is_own_change(t, j), j <= commit_last[t, i]), change_settled[t, j] < i),
         [committed[t, i], changed_at[leader_log[t, j]]],
     ),
     proposition(
         "Settled Is Committed",
-        "A leader's commit index does not go below its settled index when it appended a change.",
+        "A leader's commit index is at least the settled index at which it appended any membership change.",
         [n, i],
         implies(
             all_of(leader[n], is_own_change(current_term[n], i)), change_settled[current_term[n], i] <= commit_index[n]
@@ -486,8 +490,8 @@ CONFIGURATIONS = (
     ),
     proposition(
         "Voters Are a Quorum",
-        "A leader was elected by a quorum of the configuration that counted for it. If that was applied, an earlier "
-        "leader had committed it.",
+        "A leader was elected by a quorum of the configuration in effect on it. If changes count once applied, an "
+        "earlier leader had committed that configuration.",
         [t],
         implies(
             elected[t],
@@ -513,7 +517,7 @@ CONFIGURATIONS = (
     ),
     proposition(
         "One Change Ahead at the Election",
-        "Of the changes in the log of a leader at its election, at most one did not count.",
+        "When a leader was elected, at most one membership change in its log did not count yet.",
         [t, j],
         implies(
             all_of(elected[t], j >= 1, j < change_before(t, election_last[t])),
@@ -523,8 +527,8 @@ CONFIGURATIONS = (
     ),
     proposition(
         "Committers Are a Quorum",
-        "An entry was committed by a quorum of the configuration that counted for the leader. If that was applied, it "
-        "was committed before.",
+        "An entry was committed by a quorum of the leader's configuration. If changes count once applied, that "
+        "configuration was committed earlier.",
         [t, i],
         implies(
             committed[t, i],
@@ -553,7 +557,7 @@ CONFIGURATIONS = (
     ),
     proposition(
         "One Change Ahead at the Commit",
-        "Of the changes in the log of a leader that commits an entry, at most one does not count.",
+        "When a leader committed an entry, at most one membership change in its log did not count yet.",
         [t, i, j],
         implies(
             all_of(committed[t, i], j >= 1, j < change_before(t, commit_last[t, i])),
@@ -563,7 +567,7 @@ CONFIGURATIONS = (
     ),
     proposition(
         "Reported Commits Are Committed",
-        "If a server reports that an entry is committed, a leader of no later term has committed it.",
+        "An entry announced as committed was committed in the announcer's term or earlier.",
         [i, u, t],
         implies(
             told[i, u, t],
@@ -582,8 +586,8 @@ CONFIGURATIONS = (
 READS = (
     proposition(
         "Elected Then",
-        "If a leader was elected before a read started, so were the leaders that its last and its applied entries "
-        "come from.",
+        "If a leader was elected before a read started, so were the leaders that created its last entry and committed "
+        "its applied entries.",
         [x, u],
         implies(
             elected_then[x, u],
@@ -597,7 +601,7 @@ READS = (
     ),
     proposition(
         "Committed Then",
-        "An entry that was committed before a read started is committed, by a leader that was elected by then.",
+        "An entry committed before a read started is still committed, by a leader that was elected before the read.",
         [x, t, i],
         implies(committed_then[x, t, i], all_of(committed[t, i], elected_then[x, t])),
         [committed_then[x, t, i]],
@@ -619,14 +623,14 @@ READS = (
     ),
     proposition(
         "Acknowledged Reads Have Started",
-        "A heartbeat counts only for reads that have started.",
+        "A heartbeat response counts only for reads that have started.",
         [v, t, x],
         implies(read_ack[v, t, x], requested[x]),
         [read_ack[v, t, x]],
     ),
     proposition(
         "Voters Report Their Term",
-        "A server that has elected a leader before a read started answers for that read in no earlier term.",
+        "A server that helped elect a leader before a read started cannot acknowledge that read in an earlier term.",
         [x, u, v, t],
         implies(all_of(elected_then[x, u], member[v, voters[u]], read_ack[v, t, x]), u <= t),
         [elected_then[x, u], member[v, voters[u]], read_ack[v, t, x]],
@@ -640,14 +644,14 @@ READS = (
     ),
     proposition(
         "Read Index Covers Earlier Terms",
-        "A read index is at least every index that was committed before the read, up to the term of its leader.",
+        "A read index covers every index committed before the read, in the choosing leader's term or earlier.",
         [x, u, j, t, i],
         implies(all_of(read_index[x, u, j], committed_then[x, t, i], t <= u), i <= j),
         [read_index[x, u, j], committed_then[x, t, i]],
     ),
     proposition(
         "Confirmed Index Covers All Terms",
-        "A confirmed index, and the index of an answer, is at least every index that was committed before the read.",
+        "A read is confirmed and answered at an index that covers everything committed before the read.",
         [x, j, t, i],
         implies(all_of(any_of(confirmed[x, j], answered[x, j]), committed_then[x, t, i]), i <= j),
         [confirmed[x, j], committed_then[x, t, i]],
@@ -656,4 +660,4 @@ READS = (
 )
 
 INVARIANTS = NUMBERS + VOTES + LOGS + COMMITMENT + CONFIGURATIONS + READS
-"""The inductive invariant. The patterns of its formulas help the solver and do not change their meaning."""
+"""The inductive invariant: the conjunction of all formulas above."""

@@ -1,7 +1,7 @@
 """The sequential specification of the key-value store.
 
-A store maps keys to documents. Each operation is a function from a store to the next store and a result. The replicated
-store must be linearizable: it must behave as if all operations went through `apply` one after another.
+A store maps keys to JSON documents. Each operation takes a store, and returns the next store and a result. The
+replicated store must be linearizable: it must behave as if all operations went through `apply` one at a time.
 """
 
 import json
@@ -12,7 +12,7 @@ from typing import Any
 Key = str
 
 Document = str
-"""A JSON value in canonical form (see `document`): equal documents are equal strings."""
+"""A JSON value as canonical text (see `document`), so that documents can be compared as strings."""
 
 Store = Mapping[Key, Document]
 
@@ -27,7 +27,7 @@ def document(value: Any) -> Document:
     _require_string_keys(value)
     try:
         text = json.dumps(value, sort_keys=True, separators=(",", ":"), allow_nan=False, ensure_ascii=False)
-        text.encode()  # fails for a lone surrogate
+        text.encode()  # rejects lone surrogates, which json.dumps accepts but UTF-8 cannot encode
         return text
     except (TypeError, ValueError, RecursionError) as error:
         raise ValueError(f"not a JSON document: {error}") from error
@@ -64,7 +64,7 @@ class DeleteDocument:
 class CompareAndSet:
     """Store `document` under `key` if the current document is `expected`.
 
-    With `expected` None, the key must be absent. The result holds the previous document, whether or not it was
+    If `expected` is None, the key must be absent. The result holds the previous document, whether or not it was
     replaced.
     """
 
@@ -94,7 +94,7 @@ Operation = Write | Read
 
 @dataclass(frozen=True)
 class OperationResult:
-    """The response to a client, with the documents that were found or replaced."""
+    """The response to a client: whether the operation succeeded, and the documents that it found or replaced."""
 
     succeeded: bool
     documents: tuple[tuple[Key, Document], ...] = ()

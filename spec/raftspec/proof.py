@@ -1,20 +1,20 @@
-"""The proof of Raft's safety: an inductive invariant, and its consequences in every state.
+"""The safety proof consists of an inductive invariant and the consequences that it has in every state.
 
-The invariants (`raftspec.invariant`) are true initially, and every action preserves them. The central ones say: a
-server that has acknowledged an entry keeps it, and votes only for candidates that have it, as long as no later leader
+The invariants (`raftspec.invariant`) are true initially, and every action preserves them. The central ones say that a
+server keeps an entry it has acknowledged, and votes only for candidates that have the entry, unless some later leader
 lacks it.
 
-That no later leader lacks a committed entry is Leader Completeness. It is derived in every state, by induction on terms
-and indexes. Suppose that all leaders between the commit and an election have the entry. The quorum that acknowledged it
-and the quorum that elected the leader share a server, so the leader has it, too.
+Leader Completeness says that no later leader lacks a committed entry. It follows by induction on terms and indexes.
+Suppose that all leaders between the commit and some election have the entry. The quorum that acknowledged the entry and
+the quorum that voted share a server, so the new leader has the entry too.
 
-The two quorums share a server if their configurations are the same or one change apart. This follows from the same
-induction. A leader appends a change only when the one before is committed, so both leaders have all changes up to that
-one, and at most one of them knows another.
+Two quorums share a server if their configurations are at most one step apart, which the same induction shows. A leader
+appends a membership change only after the previous change is committed. Both leaders therefore have all changes up to
+that one, and at most one of them has a further change.
 
-Reads follow by the same argument. If a later leader had been elected before a read started, the first such leader would
-have a configuration at most one change from that of the leader that confirms the read. So one of its voters would have
-answered the heartbeat in an earlier term, after it had voted.
+Reads use the same argument. Suppose that later leaders were elected before a read started. The first of them has a
+configuration at most one step from that of the leader confirming the read. Some server must then have voted in the
+later term and afterwards answered a heartbeat in the earlier term, which is impossible.
 """
 
 from collections.abc import Callable, Iterable
@@ -35,13 +35,19 @@ from raftspec.invariant import (
 from raftspec.logic import *
 from raftspec.raft import *
 
-# Leader Completeness, derived in every state
+# Leader Completeness, which is derived from the invariants in every state
 
 
 class LogEnd(NamedTuple):
-    """The log of a server at its election: `has(t, i)` says whether it has the entry of term t at index i.
+    """A server's log at the time of its election, so that one argument can serve for both leaders and candidates.
 
-    `counted` is the index up to which configuration changes counted, `quorum` the quorum that voted.
+    Attributes:
+        name: How the names of proof steps refer to the server.
+        entry: `entry(i)` is the entry at index i.
+        has: `has(t, i)` is the formula that the log has an entry from term t at index i.
+        last: The index of the last entry.
+        counted: The index up to which membership changes were in effect.
+        quorum: The quorum that voted for the server.
     """
 
     name: str
@@ -57,12 +63,12 @@ class LogEnd(NamedTuple):
 
     @property
     def configuration(self) -> Expression:
-        """The configuration that counted."""
+        """The configuration that was in effect at the election."""
         return self.configuration_at(self.counted)
 
     @property
     def change(self) -> Expression:
-        """The index of the last configuration change in the log."""
+        """The index of the last membership change in the log."""
         return self.change_before(self.last)
 
     @property
@@ -71,19 +77,19 @@ class LogEnd(NamedTuple):
 
     @property
     def settled(self) -> Expression:
-        """The settled index when that change was appended."""
+        """The settled index of the leader that appended the last membership change, at the time it did so."""
         return change_settled[self.change_term, self.change]
 
     def configuration_at(self, index: Expression) -> Expression:
         return if_else(index == 0, first_configuration[()], configuration_of[self.entry(index)])
 
     def change_before(self, index: Expression) -> Expression:
-        """The index of the last configuration change up to an index."""
+        """Return the index of the last membership change at or before `index`, or 0."""
         return if_else(index == 0, 0, changed_at[self.entry(index)])
 
 
 def end_of_leader(term: Expression, name: str = "the leader") -> LogEnd:
-    """Return the log of the leader of a term at its election."""
+    """Return the log that the leader of `term` had when it was elected."""
     return LogEnd(
         name,
         lambda index: leader_log[term, index],
@@ -109,12 +115,12 @@ def one_step_apart(one: Expression, other: Expression) -> Expression:
 
 
 def share_a_server(one: Expression, other: Expression) -> Expression:
-    """Two quorums share a server, named by `common` in one order or the other."""
+    """Return the formula that two quorums share a server. `common` names that server, in either argument order."""
     return any_of(*(all_of(member[common[a, b], a], member[common[a, b], b]) for a, b in ((one, other), (other, one))))
 
 
 def steps_if(condition: Expression, steps: Iterable[Proposition]) -> tuple[Proposition, ...]:
-    """Return the steps for one case."""
+    """Return the steps with `condition` as an additional premise, for one branch of a case split."""
     return tuple(replace(step, formula=implies(condition, step.formula)) for step in steps)
 
 
@@ -123,10 +129,10 @@ def step(name: str, *premises: Expression, then: Expression) -> Proposition:
 
 
 def steps_between(one: LogEnd, other: LogEnd, *premises: Expression) -> tuple[Proposition, ...]:
-    """Return steps to: the last configurations in two logs are at most one step apart.
+    """Return proof steps which show that the latest configurations of two logs are at most one step apart.
 
-    Each change was appended after an entry was committed. By induction the other log has this entry. So one of the two
-    changes is the other's predecessor, or they are the same.
+    Each log's last membership change was appended after some entry was committed, and by the induction hypothesis the
+    other log contains that entry. So either the two changes are the same, or one directly follows the other.
     """
     pairs = ((one, other), (other, one))
     return (
@@ -164,10 +170,11 @@ def steps_between(one: LogEnd, other: LogEnd, *premises: Expression) -> tuple[Pr
 def steps_ahead(
     name: str, end: LogEnd, behind: Expression, ahead: Expression, unless: Expression, then: Expression
 ) -> tuple[Proposition, ...]:
-    """Return steps to: the configurations at two indexes of a log are at most one step apart.
+    """Return proof steps which show that the configurations at two indexes of a log are at most one step apart.
 
-    Its server had applied all changes but one when those up to `behind` counted for it. So there is at most one change
-    between the two indexes, and the configuration settled before it is the one at `behind`.
+    When the changes up to index `behind` were in effect on the server, at most one change in its log was still
+    unapplied. So at most one change lies between `behind` and `ahead`, and it starts from the configuration at
+    `behind`.
     """
     entry = end.entry
     change = end.change_before(ahead)
@@ -193,9 +200,9 @@ def steps_ahead(
 
 
 def steps_to_commit(end: LogEnd, kept: Expression) -> tuple[Proposition, ...]:
-    """Return steps to: a log has the entry that the leader of term t has committed at index i.
+    """Return proof steps which show that the log `end` contains the entry that term t's leader committed at index i.
 
-    `kept` says that all leaders in between have it, which is the induction hypothesis.
+    `kept` is the induction hypothesis: the leaders of all intermediate terms have that entry.
     """
     has = end.has(t, i)
     own = end_of_leader(t, "the committer")
@@ -245,7 +252,7 @@ DERIVED = (
     Derivation(
         proposition(
             "Later Leaders Have Committed Entries",
-            "The leaders of all later terms have an entry that was committed in a term.",
+            "An entry that a leader committed is in the logs of all later leaders.",
             [t, i, u],
             implies(all_of(committed[t, i], elected[u], t < u), leader_has(u, t, i)),
             [committed[t, i], elected[u]],
@@ -256,7 +263,7 @@ DERIVED = (
     Derivation(
         proposition(
             "Leaders Have the Same Entry",
-            "Leaders from the term on in which an entry was committed have it at the same index.",
+            "The leader that committed an entry and all later leaders have that same entry at its index.",
             [t, i, u],
             implies(
                 all_of(committed[t, i], elected[u], t <= u),
@@ -266,7 +273,7 @@ DERIVED = (
         ),
     ),
 )
-"""The consequences of the invariant in every state."""
+"""Propositions that follow from the invariant in every state, so that no action has to be shown to preserve them."""
 
 now = current_term[n]
 LEADER = end_of_leader(now)
@@ -276,7 +283,7 @@ NEW_LEADER: tuple[Lemma, ...] = (
     Derivation(
         proposition(
             "the candidate has the committed entries",
-            "A candidate with the votes of a quorum has all that was committed in earlier terms.",
+            "A candidate with the votes of a quorum has every entry committed in earlier terms.",
             [t, i],
             implies(all_of(committed[t, i], t < now), server_has(n, t, i)),
             [committed[t, i]],
@@ -308,11 +315,11 @@ NEW_LEADER: tuple[Lemma, ...] = (
     Proposition("fresh term", ~elected[now], "No other server has won the term."),
 )
 
-# A leader that confirms a read was the latest one when the read started
+# Linearizable reads: a leader that confirms a read was the most recent leader when the read started
 
 
 def steps_to_a_common_server(later: LogEnd) -> tuple[Proposition, ...]:
-    """Return steps to: the quorum q of leader n shares a server with the voters of the first later leader."""
+    """Return proof steps which show that leader n's quorum q overlaps the voters of the first later leader."""
     at = change_before(now, last_index[n])
     is_own = all_of(at >= 1, term_of[leader_log[now, at]] == now)
     known = change_settled[now, at]
@@ -368,7 +375,7 @@ NO_LATER_LEADER = Derivation(
 
 
 def up_to(index: Expression, body: Expression, *patterns: Iterable[Expression]) -> ForAll:
-    """The body is true of every index j from 1 to this one."""
+    """Return the formula that `body` holds for every index j from 1 to `index`."""
     return for_all([j], implies(all_of(j >= 1, j <= index), body), *patterns)
 
 
@@ -388,7 +395,7 @@ LEMMAS: dict[str, tuple[Lemma, ...]] = {
         Proposition(
             "prefix",
             up_to(append_prev[m], log[n, j] == leader_log[append_term[m], j], [log[n, j]]),
-            "Up to the message's entries, the log equals the leader's.",
+            "Up to prevLogIndex, the follower's log equals the leader's.",
         ),
         Proposition(
             "overlap",
@@ -400,17 +407,17 @@ LEMMAS: dict[str, tuple[Lemma, ...]] = {
                 ),
                 [log[n, j]],
             ),
-            "Before k, the log also equals the leader's.",
+            "Between prevLogIndex and index k, the follower's log also equals the leader's.",
         ),
         Proposition(
             "new log",
             up_to(append_last[m], all_of(j <= last_index.after[n], log.after[n, j] == leader_log[append_term[m], j])),
-            "Up to the message's last entry, the new log equals the leader's.",
+            "Up to the message's last entry, the follower's new log equals the leader's.",
         ),
         Proposition(
             "kept",
             up_to(commit_index[n], all_of(j <= last_index.after[n], log.after[n, j] == log[n, j]), [log[n, j]]),
-            "Committed entries stay.",
+            "The follower keeps its committed entries.",
         ),
         Proposition(
             "message's commits",
@@ -442,7 +449,7 @@ LEMMAS: dict[str, tuple[Lemma, ...]] = {
                 ),
                 [log[n, j]],
             ),
-            "From the message's previous index on, the log has no entry of the leader's log.",
+            "From prevLogIndex onward, the follower's log has no entry in common with the leader's.",
         ),
         Proposition(
             "the leader has the acknowledged entries",
@@ -454,10 +461,11 @@ LEMMAS: dict[str, tuple[Lemma, ...]] = {
                 ),
                 [acknowledged[n, t], leader_log[t, i]],
             ),
-            "The leader has the entries that the server has acknowledged, unless a leader in between lacks it.",
+            "The leader has every entry that the follower has acknowledged, unless an intermediate leader lacks the "
+            "entry.",
         ),
     ),
 }
 
 RAFT = Specification(FUNCTIONS, AXIOMS, ACTIONS, SAFETY, INVARIANTS, STEPS, LEMMAS, DERIVED)
-"""The specification with all its propositions."""
+"""The complete specification of Raft, with its properties, invariants and lemmas."""

@@ -1,25 +1,24 @@
-"""Abstract Raft: the possible steps of a cluster of any size (Raft paper, section 5 and Figure 2; thesis, chapter 4).
+"""Abstract Raft: the steps that a cluster can take (Raft paper, section 5 and Figure 2; thesis, chapter 4).
 
-The actions are elections, replication with truncation, commits, reads, membership changes, crashes and restarts, for
-any number of servers, terms and entries. The network may lose, duplicate and reorder messages. Index 0 means "before
-the first entry", term 0 "before any election".
+The actions cover elections, log replication, commitment, reads, membership changes and crashes, for any number of
+servers, terms and entries. The network may lose, duplicate and reorder messages. Index 0 means "before the first
+entry", and term 0 "before any election".
 
-Choices that affect speed but not safety are left open: when a server times out, which entries a leader sends and when,
-and how it finds the index where a follower's log diverges. So there is no nextIndex. A server may reject any request
-for a vote, so that is no action.
+Choices that affect only performance are left open: when a server times out, which entries a leader sends, and how it
+finds where a follower's log diverges. There is therefore no nextIndex. Refusing a vote is always allowed, so it needs
+no action.
 
-Snapshots (section 7) need no state of their own. Logs are never compacted here, so compacted entries are still in the
-log. InstallSnapshot is an AppendEntries with all entries up to a committed index. A server that restarts from a
-snapshot knows that its entries are committed. Leadership transfer is a Timeout at a chosen time. A learner is a server
-that is not a voter of the configuration. A server that joins the cluster has an empty log.
+Snapshots (section 7) need no extra state, because logs are never compacted here: InstallSnapshot is an AppendEntries
+that carries all entries up to a committed index. A server that restarts from a snapshot knows that those entries are
+committed. Leadership transfer is a well-timed Timeout, a learner is a server that is not a voter, and a joining server
+starts with an empty log.
 
-Each action is durable at once, with one exception: a leader may write its new entries while it replicates them, as long
-as it has not committed them (LoseEntries). A server that loses its disk is outside Raft's assumptions.
+Every action is durable immediately, with one exception: a leader may replicate uncommitted entries while it is still
+writing them (LoseEntries). Losing a disk is outside Raft's assumptions.
 
-To read the basic protocol first, think of `configuration(n)` as all servers, and skip the last section. In that
-section, log entries change the configuration. Implementations differ in when such a change takes effect on a server:
-when the entry is in its log (thesis), or when the server has applied it (etcd). `when_appended` selects one of the two,
-and the proof covers both.
+On a first reading, treat `configuration(n)` as all servers, and skip ChangeConfiguration. Implementations differ in
+when a membership change *counts* (takes effect) on a server: when the entry is appended (thesis), or when it is applied
+(etcd). `when_appended` selects the rule, and the proof covers both.
 """
 
 from collections.abc import Callable
@@ -48,7 +47,7 @@ prev, last, commit = (Variable(name, INDEX) for name in ("prev", "last", "commit
 
 
 def of_kind(kind: FunctionKind) -> Callable[..., Function]:
-    """Return a constructor for functions of a kind. Truth values that may change are false initially."""
+    """Return a constructor for functions of the given kind. Boolean state functions start out false."""
 
     def function(
         name: str, arguments: tuple[Sort, ...], result: Sort, meaning: str, initially: int | None = None
@@ -68,161 +67,183 @@ constant, persistent, volatile, message, ghost = map(
 
 member = constant("member", (SERVER, QUORUM), BOOLEAN, "Server n belongs to quorum q.")
 common = constant("common", (QUORUM, QUORUM), SERVER, "A server that belongs to both quorums.")
-term_of = constant("term_of", (ENTRY,), TERM, "The term in which a leader received the entry.")
-is_voter = constant("is_voter", (SERVER, CONFIGURATION), BOOLEAN, "Server n votes in the configuration.")
+term_of = constant("term_of", (ENTRY,), TERM, "The term in which entry e was created.")
+is_voter = constant("is_voter", (SERVER, CONFIGURATION), BOOLEAN, "Server n is a voter in configuration g.")
 is_quorum = constant(
     "is_quorum",
     (QUORUM, CONFIGURATION),
     BOOLEAN,
-    "The servers of q can elect a leader. Usually a majority of the voters; in joint consensus, of both sets.",
+    "Quorum q can elect a leader in configuration g. Usually q is a majority of the voters, or in joint consensus of "
+    "both voter sets.",
 )
 is_commit_quorum = constant(
     "is_commit_quorum",
     (QUORUM, CONFIGURATION),
     BOOLEAN,
-    "They can commit an entry and confirm a read. Usually the same as is_quorum; flexible quorums may be smaller.",
+    "Quorum q can commit entries and confirm reads in configuration g. This differs from is_quorum only with flexible "
+    "quorums.",
 )
 may_follow = constant(
     "may_follow",
     (CONFIGURATION, CONFIGURATION),
     BOOLEAN,
-    "The second has at most one voter more or less than the first, or one of the two is in joint consensus.",
+    "Configuration g may be followed by h: at most one voter changes, or joint consensus begins or ends.",
 )
-first_configuration = constant("first_configuration", (), CONFIGURATION, "The configuration before any change.")
-configuration_of = constant(
-    "configuration_of", (ENTRY,), CONFIGURATION, "The configuration after the entry: a new one, or that before it."
-)
-changed_at = constant(
-    "changed_at", (ENTRY,), INDEX, "The index of the last configuration change up to the entry; 0 if there is none."
-)
+first_configuration = constant("first_configuration", (), CONFIGURATION, "The initial configuration.")
+configuration_of = constant("configuration_of", (ENTRY,), CONFIGURATION, "The latest configuration as of entry e.")
+changed_at = constant("changed_at", (ENTRY,), INDEX, "The index of the latest membership change as of entry e, or 0.")
 when_appended = constant(
-    "when_appended", (), BOOLEAN, "A configuration counts for a server when it is in its log, not when it is applied."
+    "when_appended", (), BOOLEAN, "True if membership changes count once appended; false if once applied."
 )
 
 # The state of each server (Figure 2, State)
 
 current_term = persistent("current_term", (SERVER,), TERM, "The latest term that server n has seen.", 0)
-voted = persistent("voted", (SERVER,), BOOLEAN, "It has voted in its term.")
-voted_for = persistent("voted_for", (SERVER,), SERVER, "The server that it voted for, if it has voted.")
-last_index = persistent("last_index", (SERVER,), INDEX, "The index of the last entry in its log.", 0)
-log = persistent("log", (SERVER, INDEX), ENTRY, "Its entry at index i, from 1 to last_index.")
-candidate = volatile("candidate", (SERVER,), BOOLEAN, "It is a candidate in its term.")
-leader = volatile("leader", (SERVER,), BOOLEAN, "It leads its term. A server that is neither is a follower.")
-commit_index = volatile(
-    "commit_index", (SERVER,), INDEX, "It knows that the entries up to this index are committed.", 0
-)
-applied = volatile("applied", (SERVER,), INDEX, "lastApplied: it has applied the entries up to here.", 0)
-votes_granted = volatile("votes_granted", (SERVER, SERVER), BOOLEAN, "As a candidate it has the vote of server p.")
+voted = persistent("voted", (SERVER,), BOOLEAN, "Server n has voted in its current term.")
+voted_for = persistent("voted_for", (SERVER,), SERVER, "The candidate that server n voted for, if any.")
+last_index = persistent("last_index", (SERVER,), INDEX, "The index of server n's last log entry.", 0)
+log = persistent("log", (SERVER, INDEX), ENTRY, "Server n's entry at index i, from 1 to last_index.")
+candidate = volatile("candidate", (SERVER,), BOOLEAN, "Server n is a candidate.")
+leader = volatile("leader", (SERVER,), BOOLEAN, "Server n is a leader. Followers are neither candidates nor leaders.")
+commit_index = volatile("commit_index", (SERVER,), INDEX, "The highest index that server n knows to be committed.", 0)
+applied = volatile("applied", (SERVER,), INDEX, "lastApplied: the highest index that server n has applied.", 0)
+votes_granted = volatile("votes_granted", (SERVER, SERVER), BOOLEAN, "Candidate n has received server p's vote.")
 match_index = volatile(
     "match_index",
     (SERVER, SERVER),
     INDEX,
-    "As a leader, it knows that the log of p matches its own up to this index.",
+    "The index up to which leader n knows that server p's log matches its own.",
     0,
 )
 
-# All messages sent so far. A message may be handled any number of times, in any order, or never.
+# All messages sent so far. Each may be handled any number of times, in any order, or never, which models the network.
 
 reached = message("reached", (TERM,), BOOLEAN, "A server has started an election in term t.")
 pre_vote_request = message(
     "pre_vote_request",
     (SERVER, TERM, INDEX, TERM),
     BOOLEAN,
-    "Server c asks who would vote for it in term t; its log ends at index i with an entry of term u.",
+    "Server c requests pre-votes for term t; its final entry has index i and term u.",
 )
-pre_vote = message("pre_vote", (SERVER, TERM, SERVER), BOOLEAN, "Server v would vote in term t for c.")
+pre_vote = message("pre_vote", (SERVER, TERM, SERVER), BOOLEAN, "Server v would vote for c in term t.")
 
 request_vote = message(
     "request_vote",
     (SERVER, TERM, INDEX, TERM),
     BOOLEAN,
-    "Candidate c asks for votes in term t; its log ends at index i with an entry of term u.",
+    "Candidate c requests votes in term t; its final entry has index i and term u.",
 )
-vote = message("vote", (SERVER, TERM, SERVER), BOOLEAN, "Server v votes in term t for c.")
+vote = message("vote", (SERVER, TERM, SERVER), BOOLEAN, "Server v voted for c in term t.")
 append_sent = message("append_sent", (MESSAGE,), BOOLEAN, "AppendEntries m was sent.")
-append_term = message("append_term", (MESSAGE,), TERM, "Its term.")
-append_leader = message("append_leader", (MESSAGE,), SERVER, "The leader that sent it.")
-append_prev = message("append_prev", (MESSAGE,), INDEX, "prevLogIndex: the index before its first entry.")
-append_prev_term = message("append_prev_term", (MESSAGE,), TERM, "prevLogTerm: the term of the entry there.")
-append_last = message("append_last", (MESSAGE,), INDEX, "The index of its last entry; without entries, prevLogIndex.")
-append_entry = message(
-    "append_entry", (MESSAGE, INDEX), ENTRY, "Its entry at index i, from prevLogIndex + 1 to append_last."
+append_term = message("append_term", (MESSAGE,), TERM, "The term of message m.")
+append_leader = message("append_leader", (MESSAGE,), SERVER, "The leader that sent message m.")
+append_prev = message("append_prev", (MESSAGE,), INDEX, "The prevLogIndex of message m.")
+append_prev_term = message("append_prev_term", (MESSAGE,), TERM, "The prevLogTerm of message m.")
+append_last = message(
+    "append_last", (MESSAGE,), INDEX, "The index of message m's last entry; prevLogIndex for a heartbeat."
 )
-append_commit = message("append_commit", (MESSAGE,), INDEX, "leaderCommit: the entries up to this index are committed.")
+append_entry = message(
+    "append_entry", (MESSAGE, INDEX), ENTRY, "Message m's entry at index i, from prevLogIndex + 1 to append_last."
+)
+append_commit = message("append_commit", (MESSAGE,), INDEX, "The leaderCommit of message m.")
 acknowledgement = message(
     "acknowledgement",
     (SERVER, TERM, INDEX),
     BOOLEAN,
-    "Server p has answered the leader of term t that its log matches up to index i.",
+    "Server p told term t's leader that their logs match up to index i.",
 )
 told = message(
     "told",
     (INDEX, TERM, TERM),
     BOOLEAN,
-    "A server in term t has told that the entry of term u at index i is committed.",
+    "The entry with index i and term u was announced as committed by a server in term t.",
 )
 requested = message("requested", (READ,), BOOLEAN, "A client has started read x.")
 read_index = message(
-    "read_index", (READ, TERM, INDEX), BOOLEAN, "For read x, the leader of term t has chosen index i, or a lower one."
+    "read_index", (READ, TERM, INDEX), BOOLEAN, "The read index that term t's leader chose for read x is at most i."
 )
 read_ack = message("read_ack", (SERVER, TERM, READ), BOOLEAN, "Server p was in term t after read x had started.")
-confirmed = message("confirmed", (READ, INDEX), BOOLEAN, "Read x may be answered by a server that has applied index i.")
-answered = message("answered", (READ, INDEX), BOOLEAN, "Read x was answered from the state after the entry at index i.")
+confirmed = message("confirmed", (READ, INDEX), BOOLEAN, "Read x may be answered once index i is applied.")
+answered = message("answered", (READ, INDEX), BOOLEAN, "Read x was answered from the state as of index i.")
 
-# History variables: only the proof reads them
+# Ghost variables record history for the proof. The protocol itself never reads them.
 
 elected = ghost("elected", (TERM,), BOOLEAN, "An election was won in term t.")
-leader_of = ghost("leader_of", (TERM,), SERVER, "The winner of the election of term t.")
-voters = ghost("voters", (TERM,), QUORUM, "The quorum that elected the leader of term t.")
-leader_last = ghost(
-    "leader_last", (TERM,), INDEX, "The last index in the log of the leader of term t, while it led.", 0
-)
-leader_log = ghost("leader_log", (TERM, INDEX), ENTRY, "The entry at index i of that log.")
+leader_of = ghost("leader_of", (TERM,), SERVER, "The leader elected in term t.")
+voters = ghost("voters", (TERM,), QUORUM, "The quorum that elected term t's leader.")
+leader_last = ghost("leader_last", (TERM,), INDEX, "The last log index of term t's leader while in office.", 0)
+leader_log = ghost("leader_log", (TERM, INDEX), ENTRY, "The entry that term t's leader had at index i.")
 acknowledged = ghost(
     "acknowledged",
     (SERVER, TERM),
     INDEX,
-    "The greatest index that server n has acknowledged to the leader of term t.",
+    "The highest index that server n acknowledged to term t's leader.",
     0,
 )
-committed = ghost("committed", (TERM, INDEX), BOOLEAN, "The leader of term t has advanced its commit index to i.")
-committers = ghost("committers", (TERM, INDEX), QUORUM, "The quorum that had acknowledged index i to that leader.")
-commit_term = ghost("commit_term", (SERVER,), TERM, "The term whose leader committed the entries up to commit_index.")
-commit_point = ghost("commit_point", (SERVER,), INDEX, "Up to where the leader of that term had committed.")
-append_commit_term = ghost("append_commit_term", (MESSAGE,), TERM, "commit_term of the sender of m.")
-append_commit_point = ghost("append_commit_point", (MESSAGE,), INDEX, "commit_point of the sender of m.")
-told_commit_term = ghost("told_commit_term", (INDEX, TERM, TERM), TERM, "commit_term of the server that told so.")
-told_commit_point = ghost("told_commit_point", (INDEX, TERM, TERM), INDEX, "commit_point of the server that told so.")
-elected_then = ghost("elected_then", (READ, TERM), BOOLEAN, "When read x started, the election of term t was won.")
+committed = ghost("committed", (TERM, INDEX), BOOLEAN, "Term t's leader advanced its commit_index to i.")
+committers = ghost("committers", (TERM, INDEX), QUORUM, "The quorum with which term t's leader committed index i.")
+commit_term = ghost(
+    "commit_term", (SERVER,), TERM, "The term whose leader committed server n's entries up to commit_index."
+)
+commit_point = ghost("commit_point", (SERVER,), INDEX, "The index that the leader of commit_term[n] had committed.")
+append_commit_term = ghost("append_commit_term", (MESSAGE,), TERM, "The commit_term of message m's sender.")
+append_commit_point = ghost("append_commit_point", (MESSAGE,), INDEX, "The commit_point of message m's sender.")
+told_commit_term = ghost(
+    "told_commit_term", (INDEX, TERM, TERM), TERM, "The commit_term of the server that announced told[i, u, t]."
+)
+told_commit_point = ghost(
+    "told_commit_point", (INDEX, TERM, TERM), INDEX, "The commit_point of the server that announced told[i, u, t]."
+)
+elected_then = ghost("elected_then", (READ, TERM), BOOLEAN, "Term t's leader was elected before read x started.")
 committed_then = ghost(
-    "committed_then", (READ, TERM, INDEX), BOOLEAN, "When read x started, the leader of term t had committed index i."
+    "committed_then", (READ, TERM, INDEX), BOOLEAN, "Term t's leader committed index i before read x started."
 )
 
-# The configuration when a leader of term t was elected, committed index i, or appended a change at i
+# Ghost variables for membership changes. They record which configuration was in effect when the leader of term t was
+# elected, committed index i, or appended a change at index i.
 
-election_last = ghost("election_last", (TERM,), INDEX, "last_index of the leader of term t at its election.", 0)
-election_counted = ghost("election_counted", (TERM,), INDEX, "Up to where changes counted for it.", 0)
-election_commit_term = ghost("election_commit_term", (TERM,), TERM, "Its commit_term then.")
-election_commit_point = ghost("election_commit_point", (TERM,), INDEX, "Its commit_point then.")
-commit_last = ghost("commit_last", (TERM, INDEX), INDEX, "last_index of the leader of term t when it committed i.", 0)
-commit_counted = ghost("commit_counted", (TERM, INDEX), INDEX, "Up to where changes counted for it.", 0)
-earlier_commit_term = ghost("earlier_commit_term", (TERM, INDEX), TERM, "Its commit_term before.")
-earlier_commit_point = ghost("earlier_commit_point", (TERM, INDEX), INDEX, "Its commit_point before.")
+election_last = ghost("election_last", (TERM,), INDEX, "The last_index of term t's leader when elected.", 0)
+election_counted = ghost(
+    "election_counted", (TERM,), INDEX, "The index up to which changes counted on term t's leader when elected.", 0
+)
+election_commit_term = ghost("election_commit_term", (TERM,), TERM, "The commit_term of term t's leader when elected.")
+election_commit_point = ghost(
+    "election_commit_point", (TERM,), INDEX, "The commit_point of term t's leader when elected."
+)
+commit_last = ghost("commit_last", (TERM, INDEX), INDEX, "The last_index of term t's leader when it committed i.", 0)
+commit_counted = ghost(
+    "commit_counted",
+    (TERM, INDEX),
+    INDEX,
+    "The index up to which changes counted on term t's leader when it committed i.",
+    0,
+)
+earlier_commit_term = ghost(
+    "earlier_commit_term", (TERM, INDEX), TERM, "The commit_term of term t's leader before it committed i."
+)
+earlier_commit_point = ghost(
+    "earlier_commit_point", (TERM, INDEX), INDEX, "The commit_point of term t's leader before it committed i."
+)
 change_settled = ghost(
-    "change_settled", (TERM, INDEX), INDEX, "Up to where changes were settled when the leader appended that at i.", 0
+    "change_settled", (TERM, INDEX), INDEX, "The settled index of term t's leader when it appended the change at i.", 0
 )
 
 # Definitions
 
 last_term = Definition(
-    "last_term", (n,), if_else(last_index[n] == 0, 0, term_of[log[n, last_index[n]]]), "The term of the last entry."
+    "last_term",
+    (n,),
+    if_else(last_index[n] == 0, 0, term_of[log[n, last_index[n]]]),
+    "The term of server n's last entry.",
 )
-term_at = Definition("term_at", (n, i), if_else(i == 0, 0, term_of[log[n, i]]), "The term of the entry at an index.")
+term_at = Definition(
+    "term_at", (n, i), if_else(i == 0, 0, term_of[log[n, i]]), "The term of server n's entry at index i."
+)
 is_up_to_date = Definition(
     "is_up_to_date",
     (n, i, u),
     any_of(u > last_term(n), all_of(u == last_term(n), i >= last_index[n])),
-    "A log that ends at index i with an entry of term u is at least as up to date as the server's.",
+    "A log ending with index i and term u is at least as up to date as server n's.",
 )
 greater = Definition("greater", (i, j), if_else(i >= j, i, j), "The greater of two indexes.")
 lesser = Definition("lesser", (i, j), if_else(i <= j, i, j), "The lesser of two indexes.")
@@ -230,29 +251,29 @@ configuration_at = Definition(
     "configuration_at",
     (n, i),
     if_else(i == 0, first_configuration[()], configuration_of[log[n, i]]),
-    "The configuration in a server's log at an index.",
+    "The configuration at index i of server n's log.",
 )
 counted = Definition(
     "counted",
     (n,),
     if_else(when_appended[()], last_index[n], applied[n]),
-    "The index up to which configuration changes count for a server.",
+    "The index up to which membership changes count on server n.",
 )
 configuration = Definition(
-    "configuration", (n,), configuration_at(n, counted(n)), "The configuration that counts for a server."
+    "configuration", (n,), configuration_at(n, counted(n)), "The configuration in effect on server n."
 )
 last_change = Definition(
     "last_change",
     (n,),
     if_else(last_index[n] == 0, 0, changed_at[log[n, last_index[n]]]),
-    "The index of the last configuration change in a server's log.",
+    "The index of the last membership change in server n's log.",
 )
 
-# Elections (section 5.2 and 5.4.1)
+# Elections (sections 5.2 and 5.4.1)
 
 TIMEOUT = Action(
     "Timeout",
-    "A server that does not hear from a leader starts an election: it increments its term and votes for itself.",
+    "A server times out and starts an election: it increments its term and votes for itself.",
     "section 5.2",
     (n,),
     guard={
@@ -274,7 +295,7 @@ TIMEOUT = Action(
 )
 REQUEST_VOTE = Action(
     "RequestVote",
-    "A candidate requests votes, with the index and term of its last entry.",
+    "A candidate requests votes, sending the index and term of its last entry.",
     "section 5.2",
     (n,),
     guard={"it is a candidate": candidate[n]},
@@ -282,7 +303,7 @@ REQUEST_VOTE = Action(
 )
 UPDATE_TERM = Action(
     "UpdateTerm",
-    "A server that sees a newer term becomes a follower of that term, and has not voted in it yet.",
+    "A server that sees a newer term adopts it, becomes a follower, and clears its vote.",
     "section 5.1; Figure 2, All Servers",
     (n, t),
     guard={"the term is newer": t > current_term[n], "some server has started an election in it": reached[t]},
@@ -295,8 +316,8 @@ UPDATE_TERM = Action(
 )
 HANDLE_REQUEST_VOTE = Action(
     "HandleRequestVote",
-    "A server votes for a candidate of its term. It votes for one candidate a term, and only if the candidate's log is "
-    "at least as up to date as its own.",
+    "A server votes for at most one candidate per term, and only if the candidate's log is at least as up to date as "
+    "its own.",
     "section 5.2 and 5.4.1; Figure 2, RequestVote",
     (n, c, i, u),
     guard={
@@ -312,7 +333,7 @@ HANDLE_REQUEST_VOTE = Action(
 )
 HANDLE_VOTE = Action(
     "HandleVote",
-    "A candidate counts a vote that was given in its term.",
+    "A candidate counts a vote cast in its current term.",
     "section 5.2",
     (n, v, t),
     guard={
@@ -352,14 +373,14 @@ BECOME_LEADER = Action(
 )
 STEP_ASIDE = Action(
     "StepAside",
-    "A candidate that cannot win, or a leader that hears of no quorum, becomes a follower of its own term.",
+    "A candidate that cannot win, or a leader that cannot reach a quorum, becomes a follower in the same term.",
     "section 5.2; thesis, section 6.2",
     (n,),
     guard={"it is a candidate or leads": any_of(candidate[n], leader[n])},
     update=(candidate[n].becomes(FALSE), leader[n].becomes(FALSE)),
 )
 
-# PreVote: before an election, a server may ask whether it would win. This changes the state of no server.
+# PreVote: before an election, a server may ask whether it would win. These actions change no server's state.
 
 REQUEST_PRE_VOTE = Action(
     "RequestPreVote",
@@ -371,7 +392,7 @@ REQUEST_PRE_VOTE = Action(
 )
 HANDLE_REQUEST_PRE_VOTE = Action(
     "HandleRequestPreVote",
-    "A server says that it would vote, if the log is as up to date as its own. It may say so to several.",
+    "A server grants a pre-vote to any server whose log is at least as up to date as its own.",
     "thesis, section 9.6",
     (n, c, t, i, u),
     guard={
@@ -393,7 +414,7 @@ APPEND = (
 )
 CLIENT_REQUEST = Action(
     "ClientRequest",
-    "A leader appends an entry of its term to its log: a client's command, or a no-op of its own.",
+    "A leader appends a client's command or a no-op to its log.",
     "section 5.3; Figure 2, Leaders",
     (n, e),
     guard={
@@ -407,7 +428,7 @@ CLIENT_REQUEST = Action(
 )
 APPEND_ENTRIES = Action(
     "AppendEntries",
-    "A leader sends any part of its log, and a commit index. Without entries, the message is a heartbeat.",
+    "A leader sends any range of its log, and a commit index. An empty range is a heartbeat.",
     "section 5.3",
     (n, m, prev, last, commit),
     guard={
@@ -441,17 +462,17 @@ STEP_DOWN = Action(
     },
     update=(candidate[n].becomes(FALSE),),
 )
-writes = Definition("writes", (m, k), k <= append_last[m], "The message has an entry at index k.")
+writes = Definition("writes", (m, k), k <= append_last[m], "Message m has an entry at index k.")
 new_commit = Definition(
     "new_commit",
     (m,),
     lesser(append_commit[m], append_last[m]),
-    "leaderCommit, but at most the index of the last new entry.",
+    "Message m's leaderCommit, capped at the index of its last entry.",
 )
 HANDLE_APPEND_ENTRIES = Action(
     "HandleAppendEntries",
-    "A follower that has the entry before the new ones deletes conflicting entries and appends missing ones. k is the "
-    "index of the first conflicting or missing entry; if there is none, the index after the message's last entry.",
+    "A follower that passes the consistency check deletes conflicting entries and appends missing ones. Index k is the "
+    "first conflicting or missing entry, or else the index after the message's last entry.",
     "section 5.3; Figure 2, AppendEntries",
     (n, m, k),
     guard={
@@ -490,8 +511,8 @@ HANDLE_APPEND_ENTRIES = Action(
 )
 REFUSE_APPEND_ENTRIES = Action(
     "RefuseAppendEntries",
-    "A follower that lacks the entry before the new ones refuses them. If it has another entry there, it may delete "
-    "that one and all after it; i is the last index then.",
+    "A follower that fails the consistency check rejects the message. It may delete a conflicting entry at "
+    "prevLogIndex and all later entries; i is its new last index.",
     "section 5.3; Figure 2, AppendEntries",
     (n, m, i),
     guard={
@@ -510,7 +531,8 @@ REFUSE_APPEND_ENTRIES = Action(
 )
 ACKNOWLEDGE_COMMITTED = Action(
     "AcknowledgeCommitted",
-    "A follower that gets old entries tells the leader up to where it knows its log as committed: the leader has that.",
+    "A follower may answer a stale message by acknowledging entries it knows are committed, because the leader must "
+    "have them too.",
     "section 5.4",
     (n, m, i),
     guard={
@@ -539,7 +561,7 @@ HANDLE_ACKNOWLEDGEMENT = Action(
 )
 ADVANCE_COMMIT_INDEX = Action(
     "AdvanceCommitIndex",
-    "A leader commits an entry of its own term that a quorum has, and all before it.",
+    "A leader commits an entry from its own term that a quorum stores, and with it all earlier entries.",
     "section 5.3 and 5.4.2; Figure 2, Leaders",
     (n, i, q),
     guard={
@@ -574,7 +596,7 @@ APPLY = Action(
 )
 TELL_COMMITTED = Action(
     "TellCommitted",
-    "A server tells another that an entry is committed, and the term of the entry. Heartbeats and votes may carry it.",
+    "A server announces the index and term of a committed entry, for example in a heartbeat or vote.",
     "etcd/raft, where heartbeats carry a commit index only; raft-rs, where votes do",
     (n, i),
     guard={"it knows so": all_of(i >= 1, i <= commit_index[n])},
@@ -586,8 +608,8 @@ TELL_COMMITTED = Action(
 )
 LEARN_COMMITTED = Action(
     "LearnCommitted",
-    "A server that has an entry learns that it is committed. Of a server in a later term it must not: a leader in "
-    "between could still make it delete the entry.",
+    "A server learns that one of its entries is committed. It must ignore announcements from later terms, because the "
+    "leader of an intermediate term could still make it delete the entry.",
     "section 5.3, Log Matching: it has all that were committed with the entry",
     (n, i, u, t),
     guard={
@@ -608,7 +630,7 @@ LEARN_COMMITTED = Action(
 
 START_READ = Action(
     "StartRead",
-    "A client of a server starts a read. The server must never use its request id again, not even after a restart.",
+    "A client starts a read. The server must never reuse the request id, even after a restart.",
     "thesis, section 6.4",
     (n, x),
     guard={"the read is a new one": ~requested[x]},
@@ -620,8 +642,8 @@ START_READ = Action(
 )
 CHOOSE_READ_INDEX = Action(
     "ChooseReadIndex",
-    "A leader chooses the index that must be applied before a read is answered. An entry of its own term comes after "
-    "all entries that earlier leaders have committed.",
+    "A leader chooses the index that must be applied before a read is answered. The entry there must be from its own "
+    "term, so that it follows everything that earlier leaders committed.",
     "thesis, section 6.4, steps 1 and 2",
     (n, x, i),
     guard={
@@ -634,7 +656,7 @@ CHOOSE_READ_INDEX = Action(
 )
 ACKNOWLEDGE_READS = Action(
     "AcknowledgeReads",
-    "A server answers a heartbeat. That shows its term to all reads that have started by now.",
+    "A server answers a heartbeat, which confirms its term for all reads started so far.",
     "thesis, section 6.4, step 3",
     (n,),
     guard={},
@@ -642,7 +664,7 @@ ACKNOWLEDGE_READS = Action(
 )
 CONFIRM_READ = Action(
     "ConfirmRead",
-    "A leader confirms a read index: a quorum was still in its term after the read had started.",
+    "A leader confirms a read index, because a quorum was still in its term after the read started.",
     "thesis, section 6.4, step 3",
     (n, x, k, q),
     guard={
@@ -668,8 +690,8 @@ ANSWER_READ = Action(
 
 RESTART = Action(
     "Restart",
-    "A server crashes and restarts as a follower with its term, vote and log. Its commit index may be any up to the "
-    "one before the crash: a snapshot contains committed entries only. It reapplies the entries after the snapshot.",
+    "A server crashes and restarts as a follower, keeping its term, vote and log. Its commit index may fall back to "
+    "any earlier value, such as the end of its snapshot, and it reapplies the later entries.",
     "Figure 2, State; section 7",
     (n, commit, i),
     guard={
@@ -687,8 +709,7 @@ RESTART = Action(
 )
 LOSE_ENTRIES = Action(
     "LoseEntries",
-    "A leader may send its new entries while it writes them. If it crashes meanwhile, it loses those after some index. "
-    "Restart follows.",
+    "A leader crashes while writing new entries that it may already have sent, and loses them. Restart follows.",
     "thesis, section 10.2.1",
     (n, last),
     guard={
@@ -706,11 +727,12 @@ settled = Definition(
     "settled",
     (n,),
     if_else(when_appended[()], commit_index[n], applied[n]),
-    "The index up to which configuration changes are settled for a server: a leader may append the next.",
+    "Server n's settled index: a leader may append a membership change only if the previous one is at or below this "
+    "index.",
 )
 CHANGE_CONFIGURATION = Action(
     "ChangeConfiguration",
-    "A leader appends an entry that changes the configuration, once the change before it is settled.",
+    "A leader appends a membership change, once the previous change is settled.",
     "thesis, sections 4.1 and 4.3; the last guard is the correction of 2015",
     (n, e),
     guard={
@@ -733,7 +755,7 @@ FUNCTIONS = tuple(value for value in [*vars().values()] if isinstance(value, Fun
 AXIOMS = (
     proposition(
         "Quorums Intersect",
-        "Two election quorums of one configuration, or of two that are one step apart, share a server.",
+        "Two election quorums share a server if their configurations are equal or one step apart.",
         [q, r, g, h],
         implies(
             all_of(is_quorum[q, g], is_quorum[r, h], any_of(g == h, may_follow[g, h])),
@@ -746,7 +768,8 @@ AXIOMS = (
     ),
     proposition(
         "Commit Quorums Intersect Election Quorums",
-        "So do an election quorum and a commit quorum. Two commit quorums may be disjoint.",
+        "An election quorum and a commit quorum share a server if their configurations are equal or one step apart. "
+        "Two commit quorums may be disjoint.",
         [q, r, g, h],
         implies(
             all_of(is_quorum[q, g], is_commit_quorum[r, h], any_of(g == h, may_follow[g, h], may_follow[h, g])),
@@ -756,13 +779,13 @@ AXIOMS = (
         source="Howard, Malkhi, Spiegelman, Flexible Paxos, 2016",
     ),
 )
-"""The assumptions of the proof."""
+"""The proof's only assumptions about quorums."""
 
-# Safety properties: of single states (Figure 3), and of steps
+# Safety properties (Figure 3). SAFETY must hold in every state, and STEPS for every pair of consecutive states.
 
 
 def formalize(entry: properties.RaftProperty, variables: list[Variable], body: Expression) -> Proposition:
-    """Return a property of the catalogue with its formula, which holds for all values of the variables."""
+    """Attach a formula to a property from the catalogue. `body` must hold for all values of `variables`."""
     return proposition(entry.name, entry.meaning, variables, body, source=entry.source)
 
 

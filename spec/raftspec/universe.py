@@ -1,6 +1,7 @@
-"""Finite universes for the specification of Raft: the servers, quorums, entries and configurations of a small cluster.
+"""Finite universes for the Raft specification: the servers, quorums, entries and configurations of a small cluster.
 
-`raftspec.raft` leaves these sorts abstract. With the values here, `raftspec.logic.evaluator` can execute it.
+`raftspec.raft` leaves these sorts abstract. Given concrete values for them, `raftspec.logic.evaluator` can execute the
+specification.
 """
 
 from collections.abc import Sequence
@@ -13,7 +14,7 @@ from raftspec.raft import CONFIGURATION, ENTRY, INDEX, MESSAGE, QUORUM, READ, SE
 
 
 class VoterSets(NamedTuple):
-    """A configuration: its voters and, in joint consensus, the outgoing ones (thesis, section 4.3)."""
+    """A configuration: its voters and, during joint consensus, the outgoing voters (thesis, section 4.3)."""
 
     voters: frozenset[Any]
     outgoing: frozenset[Any] = frozenset()
@@ -28,7 +29,7 @@ class VoterSets(NamedTuple):
         return self.is_quorum(servers) and not any(self.is_quorum(servers - {server}) for server in servers)
 
     def may_lead_to(self, other: "VoterSets") -> bool:
-        """Return whether the other is one step away: one voter more or less, or into or out of joint consensus."""
+        """Return whether `other` is one step away: at most one voter changes, or joint consensus begins or ends."""
         if not other.voters:
             return False
         if self.outgoing:
@@ -39,13 +40,13 @@ class VoterSets(NamedTuple):
 
 
 def smallest_quorums(servers: int, configurations: Sequence[VoterSets]) -> tuple[frozenset[int], ...]:
-    """Return the quorums of all configurations that are no longer quorums without one of their servers."""
+    """Return the minimal quorums of all the configurations: the quorums from which no server can be dropped."""
     subsets = [frozenset(chosen) for size in range(1, servers + 1) for chosen in combinations(range(servers), size)]
     return tuple(subset for subset in subsets if any(each.is_minimal_quorum(subset) for each in configurations))
 
 
 class Entry(NamedTuple):
-    """A log entry: the configuration after it, and the index of the last change up to it. See `raftspec.raft`."""
+    """A log entry. `members` and `changed_at` implement `configuration_of` and `changed_at` of `raftspec.raft`."""
 
     term: int
     value: int = 0
@@ -65,9 +66,9 @@ def cluster(
 ) -> Universe:
     """Return the universe of a small cluster.
 
-    Terms are 0 to `terms`, indexes 0 to `indexes`, and there are `messages` AppendEntries messages and `reads` reads.
-    If there are `configurations`, the cluster begins with the first, and entries may change to the others; else the
-    voters never change.
+    Terms range from 0 to `terms`, and indexes from 0 to `indexes`. `messages`, `values` and `reads` are the numbers of
+    distinct AppendEntries messages, commands and reads. If `configurations` are given, the cluster starts in the first
+    one, and log entries may switch to the others. Otherwise the voters never change.
     """
     first = configurations[0] if configurations else VoterSets(frozenset(range(servers)))
     members = configurations or (None,)

@@ -1,3 +1,3 @@
-"""The language of the specification, its evaluator, and its well-formedness checks. It knows no Raft."""
+"""The specification language, with its evaluator and well-formedness checks. Nothing here is specific to Raft."""
 
 from raftspec.logic.language import *

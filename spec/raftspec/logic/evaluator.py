@@ -1,7 +1,8 @@
-"""Evaluation of the specification on finite states.
+"""Evaluate a specification's formulas and actions on finite states.
 
-A state stores only the values that differ from the default, the first value of the domain (0, False, server 0, ...).
-Two states are therefore the same if and only if they are equal. Each formula is compiled to Python closures once.
+A state stores only the values that differ from the default, which is the first value of the domain (0, False, server 0,
+...). Each state therefore has exactly one representation, and states can be compared with `==`. For speed, each formula
+is compiled once into Python closures.
 """
 
 import operator
@@ -15,10 +16,10 @@ from raftspec.logic.language import *
 Value = Hashable
 Values = Mapping[tuple[Value, ...], Value]
 State = Mapping[str, Values]
-"""The values of each function that differ from the default."""
+"""A state maps each function's name to those of its values that differ from the default."""
 
 Change = tuple[Function, tuple[Value, ...], Value]
-"""A function, its arguments, and the new value there."""
+"""One update to a state: a function, its arguments, and its new value for those arguments."""
 
 Bindings = dict[str, Any]
 
@@ -26,7 +27,7 @@ EMPTY: State = {}
 
 
 class Scope(NamedTuple):
-    """The context for evaluating an expression: two states and the variable bindings."""
+    """The context for evaluating an expression: the states before and after a step, and the variable bindings."""
 
     state: State
     after: State
@@ -40,7 +41,7 @@ BINARY = {"+": operator.add, "=": operator.eq, "<=": operator.le, "<": operator.
 
 @dataclass(frozen=True)
 class Universe:
-    """Finite domains, each starting with the default value, and the constant functions."""
+    """A finite domain for each sort, starting with its default value, and an implementation of each constant."""
 
     domains: Mapping[Sort, Sequence[Value]]
     constants: Mapping[str, Callable[..., Value]] = field(default_factory=dict)
@@ -90,8 +91,8 @@ class FormulaEvaluator:
     def changes(self, action: Action, state: State, arguments: Mapping[str, Value]) -> Iterator[Change]:
         """Yield the changes that an action makes.
 
-        Raises SpecificationError if one leaves the universe. Reads the state only with `get`, and only the functions
-        that the action's formulas mention.
+        Raises SpecificationError if a change uses a value outside the universe. The state is read only through `get`,
+        and only for the functions that the action's formulas mention.
         """
         for assignment in action.update:
             function = assignment.function
@@ -108,7 +109,7 @@ class FormulaEvaluator:
                     yield function, at, new
 
     def _require_inside(self, action: Action, function: Function, arguments: tuple[Value, ...], value: Value) -> None:
-        """Raise SpecificationError for values outside the universe: quantifiers would miss them."""
+        """Raise SpecificationError for values outside the universe, because quantifiers would not range over them."""
         for sort, one in zip((*function.arguments, function.result), (*arguments, value), strict=True):
             if one not in self.universe.domain(sort):
                 where = ", ".join(map(repr, arguments))
@@ -180,7 +181,7 @@ class FormulaEvaluator:
 
 
 def operation(sign: Sign, operands: Sequence[Compiled]) -> Compiled:
-    """Return an operator applied to compiled operands. Logical operators evaluate only what decides, as in Python."""
+    """Return the compiled form of an operator and its operands. Logical operators short-circuit, as in Python."""
     match sign, operands:
         case "if", (condition, then, otherwise):
             return lambda scope: (then if condition(scope) else otherwise)(scope)

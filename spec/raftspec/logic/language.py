@@ -1,12 +1,12 @@
 """The specification language: typed first-order formulas as Python values.
 
-A formula is built once, then evaluated on finite states (`raftspec.logic.evaluator`), given to a solver, or printed.
-Python operators build formulas: `a == b`, `a <= b`, `a + 1`, `~a`. Formulas have no truth value, so `and`, `or`, `not`
-and chains such as `a < b < c` raise an error: write `all_of`, `any_of` and `~`.
+A formula is built once, and can then be evaluated on finite states (`raftspec.logic.evaluator`), passed to a solver, or
+printed. Python operators build formulas: `a == b`, `a <= b`, `a + 1`, `~a`. A formula has no Python truth value, so
+`and`, `or`, `not` and chains such as `a < b < c` raise an error. Use `all_of`, `any_of` and `~` instead.
 
-All state is in functions: TLA+'s log[n][i] is `log[n, i]` here. PERSISTENT, VOLATILE and MESSAGE functions are the
-state of the system; GHOST functions are history variables for the proof; CONSTANT functions never change. An action has
-guards, and assignments to the functions that it changes.
+All state is stored in functions: TLA+'s log[n][i] is `log[n, i]` here. PERSISTENT, VOLATILE and MESSAGE functions make
+up the system's state, GHOST functions record history for the proof, and CONSTANT functions never change. An action
+consists of guards, which say when it is enabled, and assignments to the functions that it changes.
 """
 
 import enum
@@ -16,12 +16,12 @@ from typing import Literal, NoReturn, TypeGuard
 
 
 class SpecificationError(Exception):
-    """An ill-formed formula. The message names the wrong part and the expected form."""
+    """A formula or specification is ill-formed. The message says which part is wrong and what was expected."""
 
 
 @dataclass(frozen=True)
 class Sort:
-    """The type of a term: integers, or elements that can only be compared for equality."""
+    """The type of an expression: either integers, or opaque values that can only be compared for equality."""
 
     name: str
     is_number: bool = False
@@ -33,7 +33,7 @@ NUMBER = Sort("Number", is_number=True)
 
 
 class Expression:
-    """A term or a formula. The module's docstring lists the operators."""
+    """Base class of values and formulas. The module's docstring lists the operators that combine expressions."""
 
     def __eq__(self, other: object) -> "Operator":  # type: ignore[override]
         return Operator("=", (self, lifted(other)))
@@ -84,7 +84,7 @@ def require_sort(what: str, expression: Expression, expected: Sort) -> None:
         raise SpecificationError(f"{what} must be of sort {expected.name}, not {sort.name}")
 
 
-# Terms
+# Variables, constants and functions
 
 
 @dataclass(frozen=True, eq=False)
@@ -107,23 +107,23 @@ FALSE = Constant(False)
 
 
 class FunctionKind(enum.Enum):
-    """The role of a function."""
+    """What a function represents: server state, messages, history for the proof, or a constant."""
 
     PERSISTENT = "persistent"
     """Server state that survives a crash. The first argument is the server."""
     VOLATILE = "volatile"
     """Server state that is lost in a crash. The first argument is the server."""
     MESSAGE = "message"
-    """Sent messages. They are never removed: a lost message is one that no server handles."""
+    """The messages sent so far. They are never removed: a lost message is simply one that no server handles."""
     GHOST = "ghost"
-    """A history variable for the proof. Guards and the other functions do not depend on it."""
+    """A history variable for the proof. No guard, and no function of another kind, may depend on it."""
     CONSTANT = "constant"
-    """The same in all states."""
+    """A function that has the same values in every state."""
 
 
 @dataclass(frozen=True)
 class Function:
-    """A state function or a constant one. `initially`: its value at the start, None for any."""
+    """A state variable or constant with arguments. `initially` is its initial value, or None if that is arbitrary."""
 
     name: str
     arguments: tuple[Sort, ...]
@@ -153,7 +153,7 @@ def lifted_arguments(arguments: Arguments) -> tuple[Expression, ...]:
 
 @dataclass(frozen=True)
 class After:
-    """A function after a step: `f.after[x]` is TLA+'s f'[x]."""
+    """A function's values after a step: `f.after[x]` is TLA+'s f'[x]."""
 
     function: Function
 
@@ -163,7 +163,7 @@ class After:
 
 @dataclass(frozen=True, eq=False)
 class Application(Expression):
-    """A function's value before or after a step; its arguments are evaluated before the step."""
+    """A function applied to arguments, before or after a step. The arguments are evaluated before the step."""
 
     function: Function
     operands: tuple[Expression, ...]
@@ -178,7 +178,7 @@ class Application(Expression):
             require_sort(f"argument {position} of {name}", argument, sort)
 
     def becomes(self, value: Expression | bool | int, where: Expression = TRUE) -> "Assignment":
-        """Return the assignment of a value at these arguments: see `Assignment`."""
+        """Return an `Assignment` that sets the function to `value` at these arguments, wherever `where` is true."""
         return Assignment(self.function, self.operands, lifted(value), where)
 
 
@@ -214,7 +214,7 @@ Sign = Literal["+", "if", "=", "<=", "<", "not", "and", "or", "implies"]
 
 @dataclass(frozen=True, eq=False)
 class Operator(Expression):
-    """An operator with its operands. "if" has a condition and two values, "and" and "or" any number of formulas."""
+    """An operator applied to operands. "if" takes a condition and two values; "and" and "or" take any number."""
 
     sign: Sign
     operands: tuple[Expression, ...]
@@ -294,15 +294,15 @@ def operands_of(expression: Expression) -> tuple[Expression, ...]:
             return ()
 
 
-# Actions, properties, the whole
+# Actions, propositions and specifications
 
 
 @dataclass(frozen=True, eq=False)
 class Assignment:
-    """The assignment f[arguments] := value, if `where` is true.
+    """The assignment f[arguments] := value, made only if `where` is true.
 
-    Variables that are not parameters of the action range over all values. Value, arguments and `where` are evaluated
-    before the step.
+    An argument that is a variable but not a parameter of the action ranges over all values, so one assignment can
+    update many positions. The value, the arguments and `where` are all evaluated before the step.
     """
 
     function: Function
@@ -317,9 +317,10 @@ class Assignment:
 
 @dataclass(frozen=True, eq=False)
 class Action:
-    """A transition: if all guards are true, all assignments may be made at once.
+    """A state transition. It is enabled when all its guards are true, and makes all its assignments simultaneously.
 
-    `meaning` is one sentence and `source` the section of the paper. The keys of `guard` describe the guards.
+    `meaning` describes the action in words, and `source` cites the paper. `guard` maps each guard's name to its
+    formula.
     """
 
     name: str
@@ -341,7 +342,7 @@ class Action:
 
 @dataclass(frozen=True)
 class Proposition:
-    """A named formula with its meaning in one sentence and its source."""
+    """A named formula, with its meaning in words and a citation of its source."""
 
     name: str
     formula: Expression
@@ -357,7 +358,7 @@ def proposition(
     *patterns: Iterable[Expression],
     source: str = "",
 ) -> Proposition:
-    """Return the proposition that a formula is true of all values of these variables."""
+    """Return the proposition that `body` holds for all values of `variables`."""
     return Proposition(name, for_all(variables, body, *patterns), meaning, source)
 
 
@@ -365,9 +366,9 @@ def proposition(
 class Derivation:
     """A proposition that follows from other propositions about the same state, by induction if there is a `measure`.
 
-    The measure consists of natural numbers. To prove the proposition for some values of its variables, it may be used
-    for all values with a smaller measure: the first number that differs decides. `steps` are proved first, in this
-    order.
+    The measure is a tuple of natural numbers, ordered lexicographically. The proof for given values of the variables
+    may assume the proposition for all values with a smaller measure. `steps` are intermediate results, which are proved
+    first, in order.
     """
 
     proposition: Proposition
@@ -389,7 +390,7 @@ class Derivation:
         raise SpecificationError(f"{self.name} is derived, so it must have the form for_all(..., implies(...))")
 
     def smaller_cases(self) -> ForAll:
-        """Return the proposition for all values with a smaller measure: the induction hypothesis."""
+        """Return the induction hypothesis: the proposition holds for all values with a smaller measure."""
         formula, premise, conclusion = self.parts()
         free = free_variables(formula).values()
         smaller = [Variable(f"smaller_{variable.name}", variable.sort) for variable in formula.variables]
@@ -409,13 +410,18 @@ Lemma = Proposition | Derivation
 
 @dataclass(frozen=True)
 class Specification:
-    """A system and its properties.
+    """A transition system, together with its properties and the ingredients of their proof.
 
-    `safety` lists the properties that users rely on. They follow from `invariants`, which every action preserves, and
-    from `derived` propositions, which follow from the invariants. `steps` are propositions about two consecutive
-    states. `lemmas` are intermediate propositions by action name; each is proved from the invariants, the guard and the
-    lemmas before
-    it.
+    Attributes:
+        functions: The state variables and constants.
+        axioms: Assumptions about the constants.
+        actions: The possible transitions.
+        safety: The properties that users rely on. They follow from `invariants` and `derived`.
+        invariants: Propositions that are true initially and that every action preserves.
+        steps: Properties of every pair of consecutive states.
+        lemmas: Intermediate propositions, by action name. Each is proved from the invariants, the action's guards and
+            the preceding lemmas.
+        derived: Propositions that follow from the invariants in every state.
     """
 
     functions: tuple[Function, ...]
@@ -446,7 +452,7 @@ class Specification:
 
 
 def parts(expression: Expression) -> Iterator[Expression]:
-    """Yield all subexpressions, definitions expanded, without patterns; each after its own parts."""
+    """Yield all subexpressions, operands first. Definitions are expanded, and solver patterns are skipped."""
     for operand in operands_of(expression):
         yield from parts(operand)
     if isinstance(expression, DefinitionCall):
@@ -460,14 +466,14 @@ def functions_in(expression: Expression) -> set[Function]:
 
 
 def definitions_in(expression: Expression) -> Iterable[Definition]:
-    """Return the definitions used in an expression, each after those that it uses."""
+    """Return the definitions that an expression uses, ordered so that each follows its dependencies."""
     return {
         part.definition.name: part.definition for part in parts(expression) if isinstance(part, DefinitionCall)
     }.values()
 
 
 def free_variables(expression: Expression) -> Mapping[str, Variable]:
-    """Return the free variables by name, without those inside definitions."""
+    """Return an expression's free variables by name. The bodies of definitions are not searched."""
     if isinstance(expression, Variable):
         return {expression.name: expression}
     free = {name: found for operand in operands_of(expression) for name, found in free_variables(operand).items()}

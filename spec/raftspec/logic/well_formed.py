@@ -1,4 +1,4 @@
-"""Well-formedness checks for specifications. Proofs assume them and do not verify them."""
+"""Check that a specification is well formed. The proofs rely on these conditions, but do not verify them."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
@@ -7,11 +7,11 @@ from raftspec.logic.language import *
 
 
 def faults(specification: Specification) -> tuple[str, ...]:
-    """Return descriptions of all well-formedness errors.
+    """Return a description of each well-formedness error in the specification.
 
-    Names must be unique: a second action or proposition with the same name might never be checked. Propositions must
-    have no free variables, which would be captured where the proposition is proved. Guards and assignments to real
-    state must not read ghost functions. Axioms must not depend on the state.
+    Names must be unique, because a second action or proposition with the same name might never be checked. Propositions
+    must have no free variables, because the context of a proof could capture them. Guards and assignments to real state
+    must not read ghost functions, and axioms must not depend on the state.
     """
     return (
         *name_faults(specification),
@@ -83,10 +83,10 @@ def proposition_faults(specification: Specification) -> Iterator[str]:
 
 
 def lemma_faults(action: Action, lemmas: Sequence[Lemma]) -> Iterator[str]:
-    """Yield errors for the lemmas of an action.
+    """Yield the well-formedness errors in the lemmas of an action.
 
-    A derivation is proved of a state in which nothing changes. So neither it nor a lemma before it, which it may use,
-    may refer to the state after the action.
+    A derivation is proved about a single state, and may use the lemmas that precede it. Neither the derivation nor
+    those lemmas may therefore refer to the state after the action.
     """
     parameters = {parameter.name for parameter in action.parameters}
     last_derivation = max((at for at, lemma in enumerate(lemmas) if isinstance(lemma, Derivation)), default=-1)
@@ -100,7 +100,7 @@ def lemma_faults(action: Action, lemmas: Sequence[Lemma]) -> Iterator[str]:
 
 
 def derivation_faults(what: str, derivation: Derivation, parameters: set[str]) -> Iterator[str]:
-    """Yield errors for a proposition that is derived, its measure, and the steps of its proof."""
+    """Yield the well-formedness errors in a derived proposition, its induction measure and its proof steps."""
     yield from expression_faults(what, derivation.proposition.formula, parameters)
     variables = {variable.name for variable in derivation.parts()[0].variables}
     for name in sorted(variables & parameters):
@@ -117,7 +117,7 @@ def expression_faults(
     may_read_ghosts: bool = True,
     may_speak_of_after: bool = False,
 ) -> Iterator[str]:
-    """Yield errors for unbound variables, forbidden ghost functions and forbidden after-states."""
+    """Yield errors for unbound variables, and for forbidden references to ghost functions or to the next state."""
     for name in sorted(free_variables(expression).keys() - known):
         yield f"{what}: the variable {name} is not bound"
     ghosts = {function.name for function in functions_in(expression) if function.kind is FunctionKind.GHOST}

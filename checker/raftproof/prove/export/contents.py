@@ -41,9 +41,9 @@ class Chapter:
 
 
 GROUPS = {
-    FunctionKind.CONSTANT: Group("Constants", "constants", "The same in all states."),
-    FunctionKind.PERSISTENT: Group("Persistent state", "persistent", "On disk: it survives a crash."),
-    FunctionKind.VOLATILE: Group("Volatile state", "volatile", "In memory: a crash resets it."),
+    FunctionKind.CONSTANT: Group("Constants", "constants", "Constants never change."),
+    FunctionKind.PERSISTENT: Group("Persistent state", "persistent", "Persistent state survives a crash."),
+    FunctionKind.VOLATILE: Group("Volatile state", "volatile", "A crash resets volatile state."),
     FunctionKind.MESSAGE: Group(
         "Messages",
         "messages",
@@ -52,7 +52,7 @@ GROUPS = {
     FunctionKind.GHOST: Group(
         "Ghost variables",
         "ghosts",
-        "History for the proof: no guard and no assignment to other variables depends on it.",
+        "Ghost variables record history for the proof; the protocol never reads them.",
     ),
 }
 
@@ -82,17 +82,17 @@ def groups(specification: Specification) -> list[Group]:
 def chapters(specification: Specification) -> list[Chapter]:
     """Return all propositions except lemmas, grouped by kind, without empty groups."""
     found = [
-        Chapter("Axioms", "Assumptions.", specification.axioms),
-        Chapter("Safety", "Guarantees to users, true in every reachable state.", specification.safety),
-        Chapter("Steps", "True of every step. A prime marks the value after it.", specification.steps),
+        Chapter("Axioms", "The proof assumes these statements.", specification.axioms),
+        Chapter("Safety", "These guarantees hold in every reachable state.", specification.safety),
+        Chapter("Steps", "These properties hold for every step.", specification.steps),
         Chapter(
             "Invariants",
-            "True initially and preserved by every action. They imply the safety properties.",
+            "These formulas hold initially, are preserved by every action, and imply the safety properties.",
             specification.invariants,
         ),
         Chapter(
             "Derived properties",
-            "They follow from the invariants in every state, by induction on terms and indexes.",
+            "These properties follow from the invariants, by induction on terms and indexes.",
             tuple(derivation.proposition for derivation in specification.derived),
         ),
     ]

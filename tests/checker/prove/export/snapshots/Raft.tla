@@ -1,50 +1,45 @@
 ------------------------------------------------- MODULE Raft --------------------------------------------------
 
 (*
-Abstract Raft: the possible steps of a cluster of any size (Raft paper, section 5 and Figure 2; thesis,
-chapter 4).
+Abstract Raft: the steps that a cluster can take (Raft paper, section 5 and Figure 2; thesis, chapter 4).
 
-The actions are elections, replication with truncation, commits, reads, membership changes, crashes and
-restarts, for any number of servers, terms and entries. The network may lose, duplicate and reorder
-messages. Index 0 means "before the first entry", term 0 "before any election".
+The actions cover elections, log replication, commitment, reads, membership changes and crashes, for any
+number of servers, terms and entries. The network may lose, duplicate and reorder messages. Index 0 means
+"before the first entry", and term 0 "before any election".
 
-Choices that affect speed but not safety are left open: when a server times out, which entries a leader
-sends and when, and how it finds the index where a follower's log diverges. So there is no nextIndex. A
-server may reject any request for a vote, so that is no action.
+Choices that affect only performance are left open: when a server times out, which entries a leader sends,
+and how it finds where a follower's log diverges. There is therefore no nextIndex. Refusing a vote is always
+allowed, so it needs no action.
 
-Snapshots (section 7) need no state of their own. Logs are never compacted here, so compacted entries are
-still in the log. InstallSnapshot is an AppendEntries with all entries up to a committed index. A server
-that restarts from a snapshot knows that its entries are committed. Leadership transfer is a Timeout at a
-chosen time. A learner is a server that is not a voter of the configuration. A server that joins the cluster
-has an empty log.
+Snapshots (section 7) need no extra state, because logs are never compacted here: InstallSnapshot is an
+AppendEntries that carries all entries up to a committed index. A server that restarts from a snapshot knows
+that those entries are committed. Leadership transfer is a well-timed Timeout, a learner is a server that is
+not a voter, and a joining server starts with an empty log.
 
-Each action is durable at once, with one exception: a leader may write its new entries while it replicates
-them, as long as it has not committed them (LoseEntries). A server that loses its disk is outside Raft's
-assumptions.
+Every action is durable immediately, with one exception: a leader may replicate uncommitted entries while it
+is still writing them (LoseEntries). Losing a disk is outside Raft's assumptions.
 
-To read the basic protocol first, think of `configuration(n)` as all servers, and skip the last section. In
-that section, log entries change the configuration. Implementations differ in when such a change takes
-effect on a server: when the entry is in its log (thesis), or when the server has applied it (etcd).
-`when_appended` selects one of the two, and the proof covers both.
+On a first reading, treat `configuration(n)` as all servers, and skip ChangeConfiguration. Implementations
+differ in when a membership change *counts* (takes effect) on a server: when the entry is appended (thesis),
+or when it is applied (etcd). `when_appended` selects the rule, and the proof covers both.
 
-The proof of Raft's safety: an inductive invariant, and its consequences in every state.
+The safety proof consists of an inductive invariant and the consequences that it has in every state.
 
 The invariants (`raftspec.invariant`) are true initially, and every action preserves them. The central ones
-say: a server that has acknowledged an entry keeps it, and votes only for candidates that have it, as long
-as no later leader lacks it.
+say that a server keeps an entry it has acknowledged, and votes only for candidates that have the entry,
+unless some later leader lacks it.
 
-That no later leader lacks a committed entry is Leader Completeness. It is derived in every state, by
-induction on terms and indexes. Suppose that all leaders between the commit and an election have the entry.
-The quorum that acknowledged it and the quorum that elected the leader share a server, so the leader has it,
-too.
+Leader Completeness says that no later leader lacks a committed entry. It follows by induction on terms and
+indexes. Suppose that all leaders between the commit and some election have the entry. The quorum that
+acknowledged the entry and the quorum that voted share a server, so the new leader has the entry too.
 
-The two quorums share a server if their configurations are the same or one change apart. This follows from
-the same induction. A leader appends a change only when the one before is committed, so both leaders have
-all changes up to that one, and at most one of them knows another.
+Two quorums share a server if their configurations are at most one step apart, which the same induction
+shows. A leader appends a membership change only after the previous change is committed. Both leaders
+therefore have all changes up to that one, and at most one of them has a further change.
 
-Reads follow by the same argument. If a later leader had been elected before a read started, the first such
-leader would have a configuration at most one change from that of the leader that confirms the read. So one
-of its voters would have answered the heartbeat in an earlier term, after it had voted.
+Reads use the same argument. Suppose that later leaders were elected before a read started. The first of
+them has a configuration at most one step from that of the leader confirming the read. Some server must then
+have voted in the later term and afterwards answered a heartbeat in the earlier term, which is impossible.
 
 This module and its small model for TLC are generated from the specification of raftproof. Functions are
 curried. Messages are members of a set if it only matters whether they were sent. Ghost variables are
@@ -73,26 +68,28 @@ Entry == [term : Term, value : Value, configuration : Configuration, changed_at 
 \* A server that belongs to both quorums.
 Common(q, r) == CHOOSE n \in Server : n \in q /\ n \in r
 
-\* Server n votes in the configuration.
+\* Server n is a voter in configuration g.
 IsVoter(n, g) == n \in g.voters \cup g.outgoing
 
-\* The servers of q can elect a leader. Usually a majority of the voters; in joint consensus, of both sets.
+\* Quorum q can elect a leader in configuration g. Usually q is a majority of the voters, or in joint consensus
+\* of both voter sets.
 IsMajority(q, voters) == 2 * Cardinality(q \cap voters) > Cardinality(voters)
 IsQuorum(q, g) == IsMajority(q, g.voters) /\ (g.outgoing = {} \/ IsMajority(q, g.outgoing))
 
-\* They can commit an entry and confirm a read. Usually the same as is_quorum; flexible quorums may be smaller.
+\* Quorum q can commit entries and confirm reads in configuration g. This differs from is_quorum only with
+\* flexible quorums.
 IsCommitQuorum(q, g) == IsQuorum(q, g)
 
-\* The second has at most one voter more or less than the first, or one of the two is in joint consensus.
+\* Configuration g may be followed by h: at most one voter changes, or joint consensus begins or ends.
 MayFollow(g, h) ==
     IF g.outgoing # {} THEN h = [voters |-> g.voters, outgoing |-> {}]
     ELSE IF h.outgoing # {} THEN h.outgoing = g.voters
     ELSE Cardinality((g.voters \ h.voters) \cup (h.voters \ g.voters)) <= 1
 
-\* The configuration before any change.
+\* The initial configuration.
 FirstConfiguration == [voters |-> Server, outgoing |-> {}]
 
-\* Two election quorums of one configuration, or of two that are one step apart, share a server. (section 5.2;
+\* Two election quorums share a server if their configurations are equal or one step apart. (section 5.2;
 \* thesis, sections 4.1 and 4.3. Proved for every number of servers: "Any two quorums share a server", "Adding
 \* or removing one server is safe", "Joint quorums overlap with all others")
 ASSUME QuorumsIntersect ==
@@ -100,75 +97,75 @@ ASSUME QuorumsIntersect ==
           IsQuorum(q, g) /\ IsQuorum(r, h) /\ (g = h \/ MayFollow(g, h))
        => Common(q, r) \in q /\ Common(q, r) \in r
 
-\* So do an election quorum and a commit quorum. Two commit quorums may be disjoint. (Howard, Malkhi,
-\* Spiegelman, Flexible Paxos, 2016)
+\* An election quorum and a commit quorum share a server if their configurations are equal or one step apart.
+\* Two commit quorums may be disjoint. (Howard, Malkhi, Spiegelman, Flexible Paxos, 2016)
 ASSUME CommitQuorumsIntersectElectionQuorums ==
     \A q, r \in Quorum, g, h \in Configuration :
           IsQuorum(q, g) /\ IsCommitQuorum(r, h) /\ (g = h \/ MayFollow(g, h) \/ MayFollow(h, g))
        => Common(q, r) \in q /\ Common(q, r) \in r
 
 VARIABLES
-    \* Persistent state. On disk: it survives a crash.
+    \* Persistent state. Persistent state survives a crash.
     current_term,           \* The latest term that server n has seen.
-    voted,                  \* It has voted in its term.
-    voted_for,              \* The server that it voted for, if it has voted.
-    last_index,             \* The index of the last entry in its log.
-    log,                    \* Its entry at index i, from 1 to last_index.
-    \* Volatile state. In memory: a crash resets it.
-    candidate,              \* It is a candidate in its term.
-    leader,                 \* It leads its term. A server that is neither is a follower.
-    commit_index,           \* It knows that the entries up to this index are committed.
-    applied,                \* lastApplied: it has applied the entries up to here.
-    votes_granted,          \* As a candidate it has the vote of server p.
-    match_index,            \* As a leader, it knows that the log of p matches its own up to this index.
+    voted,                  \* Server n has voted in its current term.
+    voted_for,              \* The candidate that server n voted for, if any.
+    last_index,             \* The index of server n's last log entry.
+    log,                    \* Server n's entry at index i, from 1 to last_index.
+    \* Volatile state. A crash resets volatile state.
+    candidate,              \* Server n is a candidate.
+    leader,                 \* Server n is a leader. Followers are neither candidates nor leaders.
+    commit_index,           \* The highest index that server n knows to be committed.
+    applied,                \* lastApplied: the highest index that server n has applied.
+    votes_granted,          \* Candidate n has received server p's vote.
+    match_index,            \* The index up to which leader n knows that server p's log matches its own.
     \* Messages. Sent messages are never removed: each may be received any number of times, in any order, or
     \* never.
     reached,                \* A server has started an election in term t.
-    pre_vote_request,       \* Server c asks who would vote for it in term t; its log ends at index i with an entry of term u.
-    pre_vote,               \* Server v would vote in term t for c.
-    request_vote,           \* Candidate c asks for votes in term t; its log ends at index i with an entry of term u.
-    vote,                   \* Server v votes in term t for c.
+    pre_vote_request,       \* Server c requests pre-votes for term t; its final entry has index i and term u.
+    pre_vote,               \* Server v would vote for c in term t.
+    request_vote,           \* Candidate c requests votes in term t; its final entry has index i and term u.
+    vote,                   \* Server v voted for c in term t.
     append_sent,            \* AppendEntries m was sent.
-    append_term,            \* Its term.
-    append_leader,          \* The leader that sent it.
-    append_prev,            \* prevLogIndex: the index before its first entry.
-    append_prev_term,       \* prevLogTerm: the term of the entry there.
-    append_last,            \* The index of its last entry; without entries, prevLogIndex.
-    append_entry,           \* Its entry at index i, from prevLogIndex + 1 to append_last.
-    append_commit,          \* leaderCommit: the entries up to this index are committed.
-    acknowledgement,        \* Server p has answered the leader of term t that its log matches up to index i.
-    told,                   \* A server in term t has told that the entry of term u at index i is committed.
+    append_term,            \* The term of message m.
+    append_leader,          \* The leader that sent message m.
+    append_prev,            \* The prevLogIndex of message m.
+    append_prev_term,       \* The prevLogTerm of message m.
+    append_last,            \* The index of message m's last entry; prevLogIndex for a heartbeat.
+    append_entry,           \* Message m's entry at index i, from prevLogIndex + 1 to append_last.
+    append_commit,          \* The leaderCommit of message m.
+    acknowledgement,        \* Server p told term t's leader that their logs match up to index i.
+    told,                   \* The entry with index i and term u was announced as committed by a server in term t.
     requested,              \* A client has started read x.
-    read_index,             \* For read x, the leader of term t has chosen index i, or a lower one.
+    read_index,             \* The read index that term t's leader chose for read x is at most i.
     read_ack,               \* Server p was in term t after read x had started.
-    confirmed,              \* Read x may be answered by a server that has applied index i.
-    answered,               \* Read x was answered from the state after the entry at index i.
-    \* Ghost variables. History for the proof: no guard and no assignment to other variables depends on it.
+    confirmed,              \* Read x may be answered once index i is applied.
+    answered,               \* Read x was answered from the state as of index i.
+    \* Ghost variables. Ghost variables record history for the proof; the protocol never reads them.
     elected,                \* An election was won in term t.
-    leader_of,              \* The winner of the election of term t.
-    voters,                 \* The quorum that elected the leader of term t.
-    leader_last,            \* The last index in the log of the leader of term t, while it led.
-    leader_log,             \* The entry at index i of that log.
-    acknowledged,           \* The greatest index that server n has acknowledged to the leader of term t.
-    committed,              \* The leader of term t has advanced its commit index to i.
-    committers,             \* The quorum that had acknowledged index i to that leader.
-    commit_term,            \* The term whose leader committed the entries up to commit_index.
-    commit_point,           \* Up to where the leader of that term had committed.
-    append_commit_term,     \* commit_term of the sender of m.
-    append_commit_point,    \* commit_point of the sender of m.
-    told_commit_term,       \* commit_term of the server that told so.
-    told_commit_point,      \* commit_point of the server that told so.
-    elected_then,           \* When read x started, the election of term t was won.
-    committed_then,         \* When read x started, the leader of term t had committed index i.
-    election_last,          \* last_index of the leader of term t at its election.
-    election_counted,       \* Up to where changes counted for it.
-    election_commit_term,   \* Its commit_term then.
-    election_commit_point,  \* Its commit_point then.
-    commit_last,            \* last_index of the leader of term t when it committed i.
-    commit_counted,         \* Up to where changes counted for it.
-    earlier_commit_term,    \* Its commit_term before.
-    earlier_commit_point,   \* Its commit_point before.
-    change_settled          \* Up to where changes were settled when the leader appended that at i.
+    leader_of,              \* The leader elected in term t.
+    voters,                 \* The quorum that elected term t's leader.
+    leader_last,            \* The last log index of term t's leader while in office.
+    leader_log,             \* The entry that term t's leader had at index i.
+    acknowledged,           \* The highest index that server n acknowledged to term t's leader.
+    committed,              \* Term t's leader advanced its commit_index to i.
+    committers,             \* The quorum with which term t's leader committed index i.
+    commit_term,            \* The term whose leader committed server n's entries up to commit_index.
+    commit_point,           \* The index that the leader of commit_term[n] had committed.
+    append_commit_term,     \* The commit_term of message m's sender.
+    append_commit_point,    \* The commit_point of message m's sender.
+    told_commit_term,       \* The commit_term of the server that announced told[i, u, t].
+    told_commit_point,      \* The commit_point of the server that announced told[i, u, t].
+    elected_then,           \* Term t's leader was elected before read x started.
+    committed_then,         \* Term t's leader committed index i before read x started.
+    election_last,          \* The last_index of term t's leader when elected.
+    election_counted,       \* The index up to which changes counted on term t's leader when elected.
+    election_commit_term,   \* The commit_term of term t's leader when elected.
+    election_commit_point,  \* The commit_point of term t's leader when elected.
+    commit_last,            \* The last_index of term t's leader when it committed i.
+    commit_counted,         \* The index up to which changes counted on term t's leader when it committed i.
+    earlier_commit_term,    \* The commit_term of term t's leader before it committed i.
+    earlier_commit_point,   \* The commit_point of term t's leader before it committed i.
+    change_settled          \* The settled index of term t's leader when it appended the change at i.
 
 persistent == <<current_term, voted, voted_for, last_index, log>>
 volatile == <<candidate, leader, commit_index, applied, votes_granted, match_index>>
@@ -241,65 +238,66 @@ TypeOK ==
     /\ earlier_commit_point \in [Term -> [Index -> Index]]
     /\ change_settled \in [Term -> [Index -> Index]]
 
-\* The index up to which configuration changes count for a server.
+\* The index up to which membership changes count on server n.
 counted(n) == IF WhenAppended THEN last_index[n] ELSE applied[n]
 
-\* The configuration in a server's log at an index.
+\* The configuration at index i of server n's log.
 configuration_at(n, i) == IF i = 0 THEN FirstConfiguration ELSE log[n][i].configuration
 
-\* The configuration that counts for a server.
+\* The configuration in effect on server n.
 configuration(n) == configuration_at(n, counted(n))
 
-\* The index of the last configuration change in a server's log.
+\* The index of the last membership change in server n's log.
 last_change(n) == IF last_index[n] = 0 THEN 0 ELSE log[n][last_index[n]].changed_at
 
-\* The term of the last entry.
+\* The term of server n's last entry.
 last_term(n) == IF last_index[n] = 0 THEN 0 ELSE log[n][last_index[n]].term
 
-\* A log that ends at index i with an entry of term u is at least as up to date as the server's.
+\* A log ending with index i and term u is at least as up to date as server n's.
 is_up_to_date(n, i, u) == last_term(n) < u \/ (u = last_term(n) /\ last_index[n] <= i)
 
-\* The term of the entry at an index.
+\* The term of server n's entry at index i.
 term_at(n, i) == IF i = 0 THEN 0 ELSE log[n][i].term
 
-\* The message has an entry at index k.
+\* Message m has an entry at index k.
 writes(m, k) == k <= append_last[m]
 
 \* The lesser of two indexes.
 lesser(i, j) == IF i <= j THEN i ELSE j
 
-\* leaderCommit, but at most the index of the last new entry.
+\* Message m's leaderCommit, capped at the index of its last entry.
 new_commit(m) == lesser(append_commit[m], append_last[m])
 
 \* The greater of two indexes.
 greater(i, j) == IF j <= i THEN i ELSE j
 
-\* The index up to which configuration changes are settled for a server: a leader may append the next.
+\* Server n's settled index: a leader may append a membership change only if the previous one is at or below
+\* this index.
 settled(n) == IF WhenAppended THEN commit_index[n] ELSE applied[n]
 
-\* The leader of term u has the entry of term t at index i.
+\* Term u's leader has an entry from term t at index i.
 leader_has(u, t, i) == i <= leader_last[u] /\ leader_log[u][i].term = t
 
-\* Every leader of a term after t up to u has the entry of term t at index i.
+\* Every leader after term t, up to and including term u, has term t's entry at index i.
 kept_until(t, i, u) == \A w \in Term : elected[w] /\ t < w /\ w <= u => leader_has(w, t, i)
 
-\* Server n has the entry of term t at index i.
+\* Server n has an entry from term t at index i.
 server_has(n, t, i) == i <= last_index[n] /\ log[n][i].term = t
 
-\* Every leader of a term between t and u has the entry of term t at index i.
+\* Every leader strictly between terms t and u has term t's entry at index i.
 kept_before(t, i, u) == \A w \in Term : elected[w] /\ t < w /\ w < u => leader_has(w, t, i)
 
-\* The leader of term t has appended a configuration change at index i.
+\* Term t's leader itself appended a membership change at index i.
 is_own_change(t, i) ==
     /\ 1 <= i
     /\ i <= leader_last[t]
     /\ leader_log[t][i].changed_at = i
     /\ leader_log[t][i].term = t
 
-\* The configuration of the leader of term t at an index of its log.
+\* The configuration at index i in the log of term t's leader.
 configuration_after(t, i) == IF i = 0 THEN FirstConfiguration ELSE leader_log[t][i].configuration
 
-\* The index of the last configuration change there, up to index i.
+\* The index of the last membership change up to i in the log of term t's leader.
 change_before(t, i) == IF i = 0 THEN 0 ELSE leader_log[t][i].changed_at
 
 \* The specification allows any initial value for these variables; for TLC they have a definite one: voted_for,
@@ -349,14 +347,14 @@ Init ==
     /\ leader_last = [t \in Term |-> 0]
     /\ leader_log = [t \in Term |-> [i \in Index |-> FirstEntry]]
     /\ acknowledged = [n \in Server |-> [t \in Term |-> 0]]
-    /\ committed = [t \in Term |-> [commit \in Index |-> FALSE]]
+    /\ committed = [t \in Term |-> [i \in Index |-> FALSE]]
     /\ committers = [t \in Term |-> [i \in Index |-> FirstQuorum]]
     /\ commit_term = [n \in Server |-> 0]
     /\ commit_point = [n \in Server |-> 0]
     /\ append_commit_term = [m \in Message |-> 0]
     /\ append_commit_point = [m \in Message |-> 0]
-    /\ told_commit_term = [i \in Index |-> [t \in Term |-> [u \in Term |-> 0]]]
-    /\ told_commit_point = [i \in Index |-> [t \in Term |-> [u \in Term |-> 0]]]
+    /\ told_commit_term = [i \in Index |-> [u \in Term |-> [t \in Term |-> 0]]]
+    /\ told_commit_point = [i \in Index |-> [u \in Term |-> [t \in Term |-> 0]]]
     /\ elected_then = [x \in Read |-> [t \in Term |-> FALSE]]
     /\ committed_then = [x \in Read |-> [t \in Term |-> [i \in Index |-> FALSE]]]
     /\ election_last = [t \in Term |-> 0]
@@ -369,8 +367,7 @@ Init ==
     /\ earlier_commit_point = [t \in Term |-> [i \in Index |-> 0]]
     /\ change_settled = [t \in Term |-> [i \in Index |-> 0]]
 
-\* A server that does not hear from a leader starts an election: it increments its term and votes for itself.
-\* (section 5.2)
+\* A server times out and starts an election: it increments its term and votes for itself. (section 5.2)
 Timeout(n) ==
     \* it does not lead
     /\ ~leader[n]
@@ -390,7 +387,7 @@ Timeout(n) ==
                    append_last, append_entry, append_commit, acknowledgement, told, requested, read_index,
                    read_ack, confirmed, answered, ghosts>>
 
-\* A candidate requests votes, with the index and term of its last entry. (section 5.2)
+\* A candidate requests votes, sending the index and term of its last entry. (section 5.2)
 RequestVote(n) ==
     \* it is a candidate
     /\ candidate[n]
@@ -400,8 +397,8 @@ RequestVote(n) ==
                    append_commit, acknowledgement, told, requested, read_index, read_ack, confirmed,
                    answered, ghosts>>
 
-\* A server that sees a newer term becomes a follower of that term, and has not voted in it yet. (section 5.1;
-\* Figure 2, All Servers)
+\* A server that sees a newer term adopts it, becomes a follower, and clears its vote. (section 5.1; Figure 2,
+\* All Servers)
 UpdateTerm(n, t) ==
     \* the term is newer
     /\ current_term[n] < t
@@ -414,8 +411,8 @@ UpdateTerm(n, t) ==
     /\ UNCHANGED <<voted_for, last_index, log, commit_index, applied, votes_granted, match_index, messages,
                    ghosts>>
 
-\* A server votes for a candidate of its term. It votes for one candidate a term, and only if the candidate's
-\* log is at least as up to date as its own. (section 5.2 and 5.4.1; Figure 2, RequestVote)
+\* A server votes for at most one candidate per term, and only if the candidate's log is at least as up to date
+\* as its own. (section 5.2 and 5.4.1; Figure 2, RequestVote)
 HandleRequestVote(n, c, i, u) ==
     \* the candidate asks in the server's term
     /\ <<c, current_term[n], i, u>> \in request_vote
@@ -431,7 +428,7 @@ HandleRequestVote(n, c, i, u) ==
                    append_last, append_entry, append_commit, acknowledgement, told, requested, read_index,
                    read_ack, confirmed, answered, ghosts>>
 
-\* A candidate counts a vote that was given in its term. (section 5.2)
+\* A candidate counts a vote cast in its current term. (section 5.2)
 HandleVote(n, v, t) ==
     \* the vote is for this server
     /\ <<v, t, n>> \in vote
@@ -468,7 +465,7 @@ BecomeLeader(n, q) ==
                    told_commit_point, elected_then, committed_then, commit_last, commit_counted,
                    earlier_commit_term, earlier_commit_point, change_settled>>
 
-\* A candidate that cannot win, or a leader that hears of no quorum, becomes a follower of its own term.
+\* A candidate that cannot win, or a leader that cannot reach a quorum, becomes a follower in the same term.
 \* (section 5.2; thesis, section 6.2)
 StepAside(n) ==
     \* it is a candidate or leads
@@ -488,8 +485,8 @@ RequestPreVote(n, t) ==
                    append_leader, append_prev, append_prev_term, append_last, append_entry, append_commit,
                    acknowledgement, told, requested, read_index, read_ack, confirmed, answered, ghosts>>
 
-\* A server says that it would vote, if the log is as up to date as its own. It may say so to several. (thesis,
-\* section 9.6)
+\* A server grants a pre-vote to any server whose log is at least as up to date as its own. (thesis, section
+\* 9.6)
 HandleRequestPreVote(n, c, t, i, u) ==
     \* the server asks
     /\ <<c, t, i, u>> \in pre_vote_request
@@ -503,8 +500,7 @@ HandleRequestPreVote(n, c, t, i, u) ==
                    append_commit, acknowledgement, told, requested, read_index, read_ack, confirmed,
                    answered, ghosts>>
 
-\* A leader appends an entry of its term to its log: a client's command, or a no-op of its own. (section 5.3;
-\* Figure 2, Leaders)
+\* A leader appends a client's command or a no-op to its log. (section 5.3; Figure 2, Leaders)
 ClientRequest(n, e) ==
     \* it leads
     /\ leader[n]
@@ -523,8 +519,7 @@ ClientRequest(n, e) ==
                    election_last, election_counted, election_commit_term, election_commit_point,
                    commit_last, commit_counted, earlier_commit_term, earlier_commit_point, change_settled>>
 
-\* A leader sends any part of its log, and a commit index. Without entries, the message is a heartbeat. (section
-\* 5.3)
+\* A leader sends any range of its log, and a commit index. An empty range is a heartbeat. (section 5.3)
 AppendEntries(n, m, prev, last, commit) ==
     \* it leads
     /\ leader[n]
@@ -567,9 +562,9 @@ StepDown(n, m) ==
     /\ candidate' = [candidate EXCEPT ![n] = FALSE]
     /\ UNCHANGED <<persistent, leader, commit_index, applied, votes_granted, match_index, messages, ghosts>>
 
-\* A follower that has the entry before the new ones deletes conflicting entries and appends missing ones. k is
-\* the index of the first conflicting or missing entry; if there is none, the index after the message's last
-\* entry. (section 5.3; Figure 2, AppendEntries)
+\* A follower that passes the consistency check deletes conflicting entries and appends missing ones. Index k is
+\* the first conflicting or missing entry, or else the index after the message's last entry. (section 5.3;
+\* Figure 2, AppendEntries)
 HandleAppendEntries(n, m, k) ==
     \* AppendEntries was sent
     /\ m \in append_sent
@@ -612,8 +607,8 @@ HandleAppendEntries(n, m, k) ==
                    election_counted, election_commit_term, election_commit_point, commit_last,
                    commit_counted, earlier_commit_term, earlier_commit_point, change_settled>>
 
-\* A follower that lacks the entry before the new ones refuses them. If it has another entry there, it may
-\* delete that one and all after it; i is the last index then. (section 5.3; Figure 2, AppendEntries)
+\* A follower that fails the consistency check rejects the message. It may delete a conflicting entry at
+\* prevLogIndex and all later entries; i is its new last index. (section 5.3; Figure 2, AppendEntries)
 RefuseAppendEntries(n, m, i) ==
     \* AppendEntries was sent
     /\ m \in append_sent
@@ -628,8 +623,8 @@ RefuseAppendEntries(n, m, i) ==
     /\ last_index' = [last_index EXCEPT ![n] = i]
     /\ UNCHANGED <<current_term, voted, voted_for, log, volatile, messages, ghosts>>
 
-\* A follower that gets old entries tells the leader up to where it knows its log as committed: the leader has
-\* that. (section 5.4)
+\* A follower may answer a stale message by acknowledging entries it knows are committed, because the leader
+\* must have them too. (section 5.4)
 AcknowledgeCommitted(n, m, i) ==
     \* AppendEntries was sent
     /\ m \in append_sent
@@ -664,8 +659,8 @@ HandleAcknowledgement(n, p, i, u) ==
     /\ match_index' = [match_index EXCEPT ![n][p] = i]
     /\ UNCHANGED <<persistent, candidate, leader, commit_index, applied, votes_granted, messages, ghosts>>
 
-\* A leader commits an entry of its own term that a quorum has, and all before it. (section 5.3 and 5.4.2;
-\* Figure 2, Leaders)
+\* A leader commits an entry from its own term that a quorum stores, and with it all earlier entries. (section
+\* 5.3 and 5.4.2; Figure 2, Leaders)
 AdvanceCommitIndex(n, i, q) ==
     \* it leads
     /\ leader[n]
@@ -704,8 +699,8 @@ Apply(n, i) ==
     /\ UNCHANGED <<persistent, candidate, leader, commit_index, votes_granted, match_index, messages,
                    ghosts>>
 
-\* A server tells another that an entry is committed, and the term of the entry. Heartbeats and votes may carry
-\* it. (etcd/raft, where heartbeats carry a commit index only; raft-rs, where votes do)
+\* A server announces the index and term of a committed entry, for example in a heartbeat or vote. (etcd/raft,
+\* where heartbeats carry a commit index only; raft-rs, where votes do)
 TellCommitted(n, i) ==
     \* it knows so
     /\ 1 <= i /\ i <= commit_index[n]
@@ -721,9 +716,9 @@ TellCommitted(n, i) ==
                    election_commit_point, commit_last, commit_counted, earlier_commit_term,
                    earlier_commit_point, change_settled>>
 
-\* A server that has an entry learns that it is committed. Of a server in a later term it must not: a leader in
-\* between could still make it delete the entry. (section 5.3, Log Matching: it has all that were committed with
-\* the entry)
+\* A server learns that one of its entries is committed. It must ignore announcements from later terms, because
+\* the leader of an intermediate term could still make it delete the entry. (section 5.3, Log Matching: it has
+\* all that were committed with the entry)
 LearnCommitted(n, i, u, t) ==
     \* a server has told so
     /\ <<i, u, t>> \in told
@@ -745,8 +740,8 @@ LearnCommitted(n, i, u, t) ==
                    election_commit_point, commit_last, commit_counted, earlier_commit_term,
                    earlier_commit_point, change_settled>>
 
-\* A client of a server starts a read. The server must never use its request id again, not even after a restart.
-\* (thesis, section 6.4)
+\* A client starts a read. The server must never reuse the request id, even after a restart. (thesis, section
+\* 6.4)
 StartRead(n, x) ==
     \* the read is a new one
     /\ x \notin requested
@@ -762,8 +757,8 @@ StartRead(n, x) ==
                    election_commit_term, election_commit_point, commit_last, commit_counted,
                    earlier_commit_term, earlier_commit_point, change_settled>>
 
-\* A leader chooses the index that must be applied before a read is answered. An entry of its own term comes
-\* after all entries that earlier leaders have committed. (thesis, section 6.4, steps 1 and 2)
+\* A leader chooses the index that must be applied before a read is answered. The entry there must be from its
+\* own term, so that it follows everything that earlier leaders committed. (thesis, section 6.4, steps 1 and 2)
 ChooseReadIndex(n, x, i) ==
     \* it leads
     /\ leader[n]
@@ -779,8 +774,8 @@ ChooseReadIndex(n, x, i) ==
                    append_entry, append_commit, acknowledgement, told, requested, read_ack, confirmed,
                    answered, ghosts>>
 
-\* A server answers a heartbeat. That shows its term to all reads that have started by now. (thesis, section
-\* 6.4, step 3)
+\* A server answers a heartbeat, which confirms its term for all reads started so far. (thesis, section 6.4,
+\* step 3)
 AcknowledgeReads(n) ==
     /\ read_ack' = read_ack \cup {<<n, current_term[n], x>> : x \in {x \in Read : x \in requested}}
     /\ UNCHANGED <<persistent, volatile, reached, pre_vote_request, pre_vote, request_vote, vote,
@@ -788,8 +783,8 @@ AcknowledgeReads(n) ==
                    append_entry, append_commit, acknowledgement, told, requested, read_index, confirmed,
                    answered, ghosts>>
 
-\* A leader confirms a read index: a quorum was still in its term after the read had started. (thesis, section
-\* 6.4, step 3)
+\* A leader confirms a read index, because a quorum was still in its term after the read started. (thesis,
+\* section 6.4, step 3)
 ConfirmRead(n, x, k, q) ==
     \* it leads
     /\ leader[n]
@@ -818,9 +813,9 @@ AnswerRead(n, x, k) ==
                    append_entry, append_commit, acknowledgement, told, requested, read_index, read_ack,
                    confirmed, ghosts>>
 
-\* A server crashes and restarts as a follower with its term, vote and log. Its commit index may be any up to
-\* the one before the crash: a snapshot contains committed entries only. It reapplies the entries after the
-\* snapshot. (Figure 2, State; section 7)
+\* A server crashes and restarts as a follower, keeping its term, vote and log. Its commit index may fall back
+\* to any earlier value, such as the end of its snapshot, and it reapplies the later entries. (Figure 2, State;
+\* section 7)
 Restart(n, commit, i) ==
     \* the new commit index is at most the old one
     /\ 0 <= commit /\ commit <= commit_index[n]
@@ -834,8 +829,8 @@ Restart(n, commit, i) ==
     /\ match_index' = [match_index EXCEPT ![n] = [p \in Server |-> 0]]
     /\ UNCHANGED <<persistent, messages, ghosts>>
 
-\* A leader may send its new entries while it writes them. If it crashes meanwhile, it loses those after some
-\* index. Restart follows. (thesis, section 10.2.1)
+\* A leader crashes while writing new entries that it may already have sent, and loses them. Restart follows.
+\* (thesis, section 10.2.1)
 LoseEntries(n, last) ==
     \* it leads
     /\ leader[n]
@@ -855,8 +850,8 @@ LoseEntries(n, last) ==
                    election_counted, election_commit_term, election_commit_point, commit_last,
                    commit_counted, earlier_commit_term, earlier_commit_point, change_settled>>
 
-\* A leader appends an entry that changes the configuration, once the change before it is settled. (thesis,
-\* sections 4.1 and 4.3; the last guard is the correction of 2015)
+\* A leader appends a membership change, once the previous change is settled. (thesis, sections 4.1 and 4.3; the
+\* last guard is the correction of 2015)
 ChangeConfiguration(n, e) ==
     \* it leads
     /\ leader[n]
@@ -914,12 +909,13 @@ Next ==
 
 Spec == Init /\ [][Next]_vars
 
-\* Safety. Guarantees to users, true in every reachable state.
+\* Safety. These guarantees hold in every reachable state.
 
 \* At most one leader is elected in a term. (Figure 3; section 5.2)
 ElectionSafety == \A n, p \in Server : leader[n] /\ leader[p] /\ current_term[n] = current_term[p] => n = p
 
-\* Logs that have an entry with the same index and term are the same up to that index. (Figure 3; section 5.3)
+\* If two logs have an entry with the same index and term, they are identical up to that index. (Figure 3;
+\* section 5.3)
 LogMatching ==
     \A n, p \in Server, i, j \in Index :
           1 <= j /\ j <= i /\ i <= last_index[n] /\ i <= last_index[p] /\ log[n][i].term = log[p][i].term
@@ -937,7 +933,7 @@ StateMachineSafety ==
           1 <= i /\ i <= commit_index[n] /\ i <= commit_index[p]
        => i <= last_index[n] /\ i <= last_index[p] /\ log[n][i] = log[p][i]
 
-\* A leader has every entry that a server of no later term knows as committed. (section 5.4)
+\* A leader has every entry that any server in the same or an earlier term knows to be committed. (section 5.4)
 LeaderHasCommittedEntries ==
     \A n, p \in Server, i \in Index :
           leader[n] /\ 1 <= i /\ i <= commit_index[p] /\ current_term[p] <= current_term[n]
@@ -949,7 +945,7 @@ CommitsAgree ==
     \A t, u \in Term, i, k, j \in Index :
        committed[t][i] /\ committed[u][k] /\ 1 <= j /\ j <= i /\ j <= k => leader_log[t][j] = leader_log[u][j]
 
-\* A leader never gets AppendEntries of its term from another server. (section 5.2)
+\* A leader never receives AppendEntries from another server in the same term. (section 5.2)
 LeadersHearNoOtherLeader ==
     \A n \in Server, m \in Message :
        leader[n] /\ m \in append_sent /\ append_term[m] = current_term[n] => append_leader[m] = n
@@ -959,7 +955,7 @@ LinearizableReads ==
     \A x \in Read, j \in Index, t \in Term, i \in Index :
        <<x, j>> \in answered /\ committed_then[x][t][i] => i <= j
 
-\* Steps. True of every step. A prime marks the value after it.
+\* Steps. These properties hold for every step.
 
 \* A leader never overwrites or deletes entries of its log. (Figure 3; section 5.3)
 LeaderAppendOnly ==
@@ -980,9 +976,9 @@ AppliedEntriesStay ==
     [][\A n \in Server, i \in Index :
           1 <= i /\ i <= commit_index[n] => i <= last_index'[n] /\ log'[n][i] = log[n][i]]_vars
 
-\* Invariants. True initially and preserved by every action. They imply the safety properties.
+\* Invariants. These formulas hold initially, are preserved by every action, and imply the safety properties.
 
-\* Terms and indexes are not negative, candidates have a term, and no server is candidate and leader at once.
+\* Terms and indexes are non-negative, a candidate's term is positive, and no candidate is also a leader.
 ServerNumbers ==
     \A n \in Server :
        /\ 0 <= current_term[n]
@@ -991,7 +987,7 @@ ServerNumbers ==
        /\ 0 <= commit_index[n]
        /\ ~(candidate[n] /\ leader[n])
 
-\* Elections are won in terms from 1 on; the leader's log of another term is empty.
+\* Leaders are elected only in positive terms. A term without a leader has an empty recorded log.
 TermNumbers ==
     \A t \in Term : 0 <= leader_last[t] /\ (elected[t] => 1 <= t) /\ (~elected[t] => leader_last[t] = 0)
 
@@ -1005,32 +1001,32 @@ VotesAreRemembered ==
 OneVotePerTerm ==
     \A v \in Server, t \in Term, c, d \in Server : <<v, t, c>> \in vote /\ <<v, t, d>> \in vote => c = d
 
-\* A candidate or leader counts only votes given to it in its term.
+\* A candidate or leader counts only votes cast for it in its current term.
 CountedVotesWereGiven ==
     \A n, v \in Server :
        (candidate[n] \/ leader[n]) /\ votes_granted[n][v] => <<v, current_term[n], n>> \in vote
 
-\* The quorum that elected a leader voted for it.
+\* Every member of a leader's election quorum voted for that leader.
 VotersVoted ==
     \A t \in Term, v \in Server : elected[t] /\ v \in voters[t] => <<v, t, leader_of[t]>> \in vote
 
-\* The winner of an election is no longer a candidate of that term. It may be in a later term.
+\* The winner of an election is never again a candidate in that term.
 WinnersMoveOn ==
     \A t \in Term :
           elected[t]
        => t <= current_term[leader_of[t]] /\ (t = current_term[leader_of[t]] => ~candidate[leader_of[t]])
 
-\* A leader is the one that won the election of its term.
+\* Every leader won the election of its current term.
 LeadersWereElected ==
     \A n \in Server : leader[n] => elected[current_term[n]] /\ leader_of[current_term[n]] = n
 
-\* The vote requests of a candidate in its current term have the index and term of its last entry.
+\* A candidate's current vote requests carry the index and term of its last entry.
 RequestsShowTheLog ==
     \A c \in Server, t \in Term, i \in Index, u \in Term :
           <<c, t, i, u>> \in request_vote
        => t <= current_term[c] /\ (t = current_term[c] /\ candidate[c] => i = last_index[c] /\ u = last_term(c))
 
-\* Every entry is also in the log of the leader of the entry's term.
+\* Every entry is in the recorded log of the leader that created it.
 EntriesComeFromLeaders ==
     \A n \in Server, i \in Index :
           1 <= i /\ i <= last_index[n]
@@ -1040,12 +1036,12 @@ EntriesComeFromLeaders ==
           /\ i <= leader_last[log[n][i].term]
           /\ log[n][i] = leader_log[log[n][i].term][i]
 
-\* Up to an entry of a term, a log equals the log of that term's leader.
+\* Up to any entry, a server's log equals the log of the leader that created that entry.
 LogsArePrefixesOfLeadersLogs ==
     \A n \in Server, i, j \in Index :
        1 <= j /\ j <= i /\ i <= last_index[n] => log[n][j] = leader_log[log[n][i].term][j]
 
-\* An entry of a leader's log comes from the leader of the entry's own term.
+\* Every entry in a leader's recorded log is also in the log of the leader that created it.
 LeadersEntriesComeFromLeaders ==
     \A t \in Term, i \in Index :
           1 <= i /\ i <= leader_last[t]
@@ -1055,20 +1051,20 @@ LeadersEntriesComeFromLeaders ==
           /\ i <= leader_last[leader_log[t][i].term]
           /\ leader_log[t][i] = leader_log[leader_log[t][i].term][i]
 
-\* Up to an entry of a term, a leader's log equals the log of that term's leader.
+\* Up to any entry, a leader's recorded log equals the log of the leader that created that entry.
 LeadersLogsArePrefixesOfLeadersLogs ==
     \A t \in Term, i, j \in Index :
        1 <= j /\ j <= i /\ i <= leader_last[t] => leader_log[t][j] = leader_log[leader_log[t][i].term][j]
 
-\* The recorded log of a leader is as long as its log.
+\* A current leader's recorded log is as long as its actual log.
 LeadersLogEndsThere == \A n \in Server : leader[n] => leader_last[current_term[n]] = last_index[n]
 
-\* The recorded log of a leader has the entries of its log.
+\* A current leader's recorded log has the same entries as its actual log.
 LeadersLogIsThat ==
     \A n \in Server, i \in Index :
        leader[n] /\ 1 <= i /\ i <= last_index[n] => leader_log[current_term[n]][i] = log[n][i]
 
-\* AppendEntries was sent by the leader of its term, about a part of its log.
+\* Every AppendEntries comes from its term's leader and describes a range of that leader's log.
 MessagesComeFromLeaders ==
     \A m \in Message :
           m \in append_sent
@@ -1079,13 +1075,13 @@ MessagesComeFromLeaders ==
           /\ append_last[m] <= leader_last[append_term[m]]
           /\ (1 <= append_prev[m] => append_prev_term[m] = leader_log[append_term[m]][append_prev[m]].term)
 
-\* The entries of AppendEntries are those of the leader's log.
+\* The entries in an AppendEntries match its sender's recorded log.
 MessagesCarryTheLeadersEntries ==
     \A m \in Message, i \in Index :
           m \in append_sent /\ append_prev[m] < i /\ i <= append_last[m]
        => append_entry[m][i] = leader_log[append_term[m]][i]
 
-\* Entries acknowledged in a term are in the log of its leader; the term is no later than the server's.
+\* A server acknowledges only entries that the leader has, and only in terms that the server has reached.
 AcknowledgedIsThere ==
     \A n \in Server, t \in Term :
        1 <= acknowledged[n][t] => t <= current_term[n] /\ elected[t] /\ acknowledged[n][t] <= leader_last[t]
@@ -1093,28 +1089,28 @@ AcknowledgedIsThere ==
 \* A leader counts as having acknowledged its whole log.
 LeaderAcknowledgesItself == \A n \in Server : leader[n] => last_index[n] <= acknowledged[n][current_term[n]]
 
-\* No acknowledgement claims more than the server has acknowledged.
+\* The ghost variable acknowledged covers every acknowledgement message.
 AcknowledgementsAreKept ==
     \A n \in Server, t \in Term, i \in Index : <<n, t, i>> \in acknowledgement => i <= acknowledged[n][t]
 
-\* An acknowledgement is of a term that has a leader, and does not come from a server that still leads it.
+\* Acknowledgements exist only in terms with a leader, and never come from a server still leading that term.
 LeadersSendNoAcknowledgement ==
     \A n \in Server, t \in Term, i \in Index :
        <<n, t, i>> \in acknowledgement => elected[t] /\ ~(leader[n] /\ t = current_term[n])
 
-\* The follower has acknowledged all entries up to the match index.
+\* A follower has acknowledged all entries up to the leader's match index for it.
 MatchIndexWasAcknowledged ==
     \A n, p \in Server :
        leader[n] /\ 1 <= match_index[n][p] => match_index[n][p] <= acknowledged[p][current_term[n]]
 
-\* A server that has acknowledged an entry of a term still has it, unless a later leader lacks it.
+\* A server that acknowledged an entry in the entry's own term still has it, unless a later leader lacks it.
 ServersKeepAcknowledgedEntries ==
     \A n \in Server, t \in Term, i \in Index :
           1 <= i /\ i <= acknowledged[n][t] /\ leader_log[t][i].term = t /\ kept_until(t, i, current_term[n])
        => server_has(n, t, i)
 
-\* If a server that has acknowledged an entry votes for a candidate, the candidate has the entry, unless a later
-\* leader lacks it.
+\* If a server acknowledged an entry in the entry's own term and later voted for a candidate, the candidate has
+\* the entry, unless a later leader lacks it.
 CandidatesHaveTheEntriesOfTheirVoters ==
     \A n, c \in Server, t \in Term, i \in Index :
           /\ <<n, current_term[c], c>> \in vote
@@ -1126,8 +1122,8 @@ CandidatesHaveTheEntriesOfTheirVoters ==
           /\ kept_until(t, i, current_term[c])
        => server_has(c, t, i)
 
-\* If a server that has acknowledged an entry elected a leader, the leader has the entry, unless a leader in
-\* between lacks it.
+\* If a server acknowledged an entry in the entry's own term and later helped elect a leader, that leader has
+\* the entry, unless an intermediate leader lacks it.
 LeadersHaveTheEntriesOfTheirVoters ==
     \A n \in Server, u, t \in Term, i \in Index :
           /\ elected[u]
@@ -1139,17 +1135,18 @@ LeadersHaveTheEntriesOfTheirVoters ==
           /\ kept_before(t, i, u)
        => leader_has(u, t, i)
 
-\* A leader commits entries of its log and of its term.
+\* A leader directly commits only entries from its own term.
 CommittedEntriesAreOfTheirTerm ==
     \A t \in Term, i \in Index :
        committed[t][i] => elected[t] /\ 1 <= i /\ i <= leader_last[t] /\ leader_log[t][i].term = t
 
-\* The quorum by which an entry was committed has acknowledged it.
+\* Every member of the quorum that committed an entry has acknowledged it.
 CommittersAcknowledged ==
     \A t \in Term, i \in Index, n \in Server :
        committed[t][i] /\ n \in committers[t][i] => i <= acknowledged[n][t]
 
-\* The entries up to commit_index were committed by a leader of no later term, and are in the server's log.
+\* A server has all entries up to its commit index, and a leader of its current or an earlier term committed
+\* them.
 CommitIndexRestsOnACommit ==
     \A n \in Server :
           1 <= commit_index[n]
@@ -1162,7 +1159,7 @@ CommitIndexRestsOnACommit ==
 CommittedEntriesAreTheLeaders ==
     \A n \in Server, j \in Index : 1 <= j /\ j <= commit_index[n] => log[n][j] = leader_log[commit_term[n]][j]
 
-\* The entries up to leaderCommit were committed by a leader of no later term.
+\* The entries up to a message's leaderCommit were committed in the message's term or earlier.
 MessagesCommitIndexRestsOnACommit ==
     \A m \in Message :
           m \in append_sent /\ 1 <= append_commit[m]
@@ -1170,19 +1167,19 @@ MessagesCommitIndexRestsOnACommit ==
           /\ append_commit[m] <= append_commit_point[m]
           /\ append_commit_term[m] <= append_term[m]
 
-\* A candidate has no entries of its term.
+\* All of a candidate's entries are from earlier terms.
 CandidatesEntriesAreOlder ==
     \A n \in Server, i \in Index :
        candidate[n] /\ 1 <= i /\ i <= last_index[n] => log[n][i].term < current_term[n]
 
-\* A leader has older entries up to where its log ended at the election, and then entries of its term.
+\* A leader's log consists of the older entries it had when elected, followed by entries from its own term.
 LeadersStartWhereTheyWereElected ==
     \A t \in Term, i \in Index :
           elected[t] /\ 1 <= i /\ i <= leader_last[t]
        => \/ (i <= election_last[t] /\ leader_log[t][i].term < t)
           \/ (election_last[t] < i /\ leader_log[t][i].term = t)
 
-\* The last change up to an entry is not after it; without one, the first configuration remains.
+\* An entry's changed_at is at most its index. If changed_at is 0, the entry has the initial configuration.
 EntriesKnowTheLastChange ==
     \A t \in Term, i \in Index :
           1 <= i /\ i <= leader_last[t]
@@ -1190,7 +1187,7 @@ EntriesKnowTheLastChange ==
           /\ leader_log[t][i].changed_at <= i
           /\ (leader_log[t][i].changed_at = 0 => leader_log[t][i].configuration = FirstConfiguration)
 
-\* From a change on, the configuration stays until the next one.
+\* The configuration stays the same between membership changes.
 ConfigurationsLast ==
     \A t \in Term, i, j \in Index :
           1 <= j /\ j <= i /\ i <= leader_last[t] /\ leader_log[t][i].changed_at <= j
@@ -1200,19 +1197,19 @@ ConfigurationsLast ==
 \* A server has applied only entries that it knows to be committed.
 AppliedIsCommitted == \A n \in Server : 0 <= applied[n] /\ applied[n] <= commit_index[n]
 
-\* Of the changes in the log of a candidate or leader, at most one does not count yet.
+\* In a candidate's or leader's log, at most one membership change does not count yet.
 OneChangeAhead ==
     \A n \in Server, j \in Index :
        (candidate[n] \/ leader[n]) /\ 1 <= j /\ j < last_change(n) => log[n][j].changed_at <= counted(n)
 
-\* If a leader has advanced its commit index itself, it has committed everything up to there.
+\* If a leader advanced its commit index itself, its commit_point equals that index.
 OwnCommits ==
     \A n \in Server :
           leader[n] /\ 1 <= commit_index[n] /\ commit_term[n] = current_term[n]
        => commit_point[n] = commit_index[n]
 
-\* A change is one step from the configuration that was settled for its leader. Where changes count at once,
-\* that leader had committed an entry of its term.
+\* A new configuration is one step from its leader's settled configuration. If changes count once appended, that
+\* leader had already committed an entry from its term.
 OneStep ==
     \A t \in Term, i \in Index :
           is_own_change(t, i)
@@ -1221,23 +1218,23 @@ OneStep ==
           /\ MayFollow(configuration_after(t, change_settled[t][i]), leader_log[t][i].configuration)
           /\ (WhenAppended => committed[t][change_settled[t][i]])
 
-\* The configuration that was settled then was the last one in the leader's log.
+\* When a leader appended a membership change, all earlier changes in its log were settled.
 NoChangeBetween ==
     \A t \in Term, i, j \in Index :
        is_own_change(t, i) /\ 1 <= j /\ j < i => leader_log[t][j].changed_at <= change_settled[t][i]
 
-\* A leader's settled index when it appends a change is below all indexes that it commits afterwards.
+\* After appending a membership change, a leader commits only indexes above its settled index at that time.
 ChangesComeBeforeLaterCommits ==
     \A t \in Term, i, j \in Index :
        committed[t][i] /\ is_own_change(t, j) /\ j <= commit_last[t][i] => change_settled[t][j] < i
 
-\* A leader's commit index does not go below its settled index when it appended a change.
+\* A leader's commit index is at least the settled index at which it appended any membership change.
 SettledIsCommitted ==
     \A n \in Server, i \in Index :
        leader[n] /\ is_own_change(current_term[n], i) => change_settled[current_term[n]][i] <= commit_index[n]
 
-\* A leader was elected by a quorum of the configuration that counted for it. If that was applied, an earlier
-\* leader had committed it.
+\* A leader was elected by a quorum of the configuration in effect on it. If changes count once applied, an
+\* earlier leader had committed that configuration.
 VotersAreAQuorum ==
     \A t \in Term :
           elected[t]
@@ -1253,14 +1250,14 @@ VotersAreAQuorum ==
                 /\ election_counted[t] <= election_commit_point[t]
                 /\ leader_log[election_commit_term[t]][election_counted[t]] = leader_log[t][election_counted[t]]
 
-\* Of the changes in the log of a leader at its election, at most one did not count.
+\* When a leader was elected, at most one membership change in its log did not count yet.
 OneChangeAheadAtTheElection ==
     \A t \in Term, j \in Index :
           elected[t] /\ 1 <= j /\ j < change_before(t, election_last[t])
        => leader_log[t][j].changed_at <= election_counted[t]
 
-\* An entry was committed by a quorum of the configuration that counted for the leader. If that was applied, it
-\* was committed before.
+\* An entry was committed by a quorum of the leader's configuration. If changes count once applied, that
+\* configuration was committed earlier.
 CommittersAreAQuorum ==
     \A t \in Term, i \in Index :
           committed[t][i]
@@ -1278,13 +1275,13 @@ CommittersAreAQuorum ==
                 /\ (earlier_commit_term[t][i] = t => earlier_commit_point[t][i] < i)
                 /\ leader_log[earlier_commit_term[t][i]][commit_counted[t][i]] = leader_log[t][commit_counted[t][i]]
 
-\* Of the changes in the log of a leader that commits an entry, at most one does not count.
+\* When a leader committed an entry, at most one membership change in its log did not count yet.
 OneChangeAheadAtTheCommit ==
     \A t \in Term, i, j \in Index :
           committed[t][i] /\ 1 <= j /\ j < change_before(t, commit_last[t][i])
        => leader_log[t][j].changed_at <= commit_counted[t][i]
 
-\* If a server reports that an entry is committed, a leader of no later term has committed it.
+\* An entry announced as committed was committed in the announcer's term or earlier.
 ReportedCommitsAreCommitted ==
     \A i \in Index, u, t \in Term :
           <<i, u, t>> \in told
@@ -1294,8 +1291,8 @@ ReportedCommitsAreCommitted ==
           /\ told_commit_term[i][u][t] <= t
           /\ leader_log[told_commit_term[i][u][t]][i].term = u
 
-\* If a leader was elected before a read started, so were the leaders that its last and its applied entries come
-\* from.
+\* If a leader was elected before a read started, so were the leaders that created its last entry and committed
+\* its applied entries.
 ElectedThen ==
     \A x \in Read, u \in Term :
           elected_then[x][u]
@@ -1303,7 +1300,7 @@ ElectedThen ==
           /\ (1 <= election_last[u] => elected_then[x][leader_log[u][election_last[u]].term])
           /\ (~WhenAppended /\ 1 <= election_counted[u] => elected_then[x][election_commit_term[u]])
 
-\* An entry that was committed before a read started is committed, by a leader that was elected by then.
+\* An entry committed before a read started is still committed, by a leader that was elected before the read.
 CommittedThen ==
     \A x \in Read, t \in Term, i \in Index : committed_then[x][t][i] => committed[t][i] /\ elected_then[x][t]
 
@@ -1315,11 +1312,11 @@ IndexedReadsHaveStarted ==
 ConfirmedReadsHaveStarted ==
     \A x \in Read, i \in Index : <<x, i>> \in confirmed \/ <<x, i>> \in answered => x \in requested
 
-\* A heartbeat counts only for reads that have started.
+\* A heartbeat response counts only for reads that have started.
 AcknowledgedReadsHaveStarted ==
     \A v \in Server, t \in Term, x \in Read : <<v, t, x>> \in read_ack => x \in requested
 
-\* A server that has elected a leader before a read started answers for that read in no earlier term.
+\* A server that helped elect a leader before a read started cannot acknowledge that read in an earlier term.
 VotersReportTheirTerm ==
     \A x \in Read, u \in Term, v \in Server, t \in Term :
        elected_then[x][u] /\ v \in voters[u] /\ <<v, t, x>> \in read_ack => u <= t
@@ -1329,23 +1326,23 @@ LeadersKnowTheirCommits ==
     \A n \in Server, t \in Term, i \in Index :
        leader[n] /\ committed[t][i] /\ t = current_term[n] => i <= commit_index[n]
 
-\* A read index is at least every index that was committed before the read, up to the term of its leader.
+\* A read index covers every index committed before the read, in the choosing leader's term or earlier.
 ReadIndexCoversEarlierTerms ==
     \A x \in Read, u \in Term, j \in Index, t \in Term, i \in Index :
        <<x, u, j>> \in read_index /\ committed_then[x][t][i] /\ t <= u => i <= j
 
-\* A confirmed index, and the index of an answer, is at least every index that was committed before the read.
+\* A read is confirmed and answered at an index that covers everything committed before the read.
 ConfirmedIndexCoversAllTerms ==
     \A x \in Read, j \in Index, t \in Term, i \in Index :
        (<<x, j>> \in confirmed \/ <<x, j>> \in answered) /\ committed_then[x][t][i] => i <= j
 
-\* Derived properties. They follow from the invariants in every state, by induction on terms and indexes.
+\* Derived properties. These properties follow from the invariants, by induction on terms and indexes.
 
-\* The leaders of all later terms have an entry that was committed in a term.
+\* An entry that a leader committed is in the logs of all later leaders.
 LaterLeadersHaveCommittedEntries ==
     \A t \in Term, i \in Index, u \in Term : committed[t][i] /\ elected[u] /\ t < u => leader_has(u, t, i)
 
-\* Leaders from the term on in which an entry was committed have it at the same index.
+\* The leader that committed an entry and all later leaders have that same entry at its index.
 LeadersHaveTheSameEntry ==
     \A t \in Term, i \in Index, u \in Term :
        committed[t][i] /\ elected[u] /\ t <= u => i <= leader_last[u] /\ leader_log[u][i] = leader_log[t][i]
