@@ -64,13 +64,12 @@ def written(above: str, differences: Iterable[Difference]) -> str:
 
 
 def tables(differences: Iterable[Difference], answers: dict[str, Entry]) -> str:
-    """Return a table for each reason, for the document: commands with both answers, shortened."""
+    """Return a table for each reason, for the document: its first command with both answers, shortened."""
     lines = []
-    for reason, group in grouped(differences).items():
+    for reason, (example, *_) in grouped(differences).items():
         lines += ["", f"**{reason[0].upper()}{reason[1:]}.**", "", "| command | etcd | raftproof |", "|---|---|---|"]
-        for difference in group:
-            said = shortened(answers[difference.command].answer), shortened(difference.answer)
-            lines.append(f"| {' | '.join(map(code, (difference.command, *said)))} |")
+        said = shortened(answers[example.command].answer), shortened(example.answer)
+        lines.append(f"| {' | '.join(map(code, (example.command, *said)))} |")
     return "\n".join(lines) + "\n"
 
 
