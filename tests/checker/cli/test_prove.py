@@ -201,7 +201,7 @@ def test_a_refuted_law(capsys: pytest.CaptureFixture[str]) -> None:
     assert "This step was replayed on CPython" in out
     assert "sufficient for liveness, not necessary" in out
     assert f"  raftproof check --rules {rules}\n" in out
-    assert out.splitlines()[-1] == "REFUTED: Laws of Restart."
+    assert out.splitlines()[-1] == "REFUTED: Step lemmas for Restart."
 
 
 @pytest.mark.parametrize("subject", ["code", "liveness"])

@@ -44,19 +44,20 @@ from raftproof.prove.interpreter.values import Items, RecordValue, Union, as_ran
 from raftspec.logic import Expression
 
 ASSUMPTIONS = {
-    "outputs": "the driver executes outputs in order, and a Persist is atomic. It writes after the other outputs only "
-    "if may_write_last is true, and then before the next input",
-    "messages": "they come unchanged from servers that run these rules, and their numbers are from 0 to 2^63 - 1",
-    "options": "the constructor gets all five, with the same 1 to 9 first voters on all servers; there are at most "
-    "10,000 ids. An option of your own has its type",
-    "disks": "no server loses its disk, and a commit index that it saves for restarts is one that it has had",
+    "outputs": "the driver executes outputs in order, and a Persist is atomic. The driver postpones the write until "
+    "after the other outputs only if may_write_last is true, and finishes it before the next input",
+    "messages": "messages arrive unchanged from servers that run these rules, and contain only numbers from 0 to "
+    "2^63 - 1",
+    "options": "the constructor is given all five options, with the same 1 to 9 initial voters on every server. There "
+    "are at most 10,000 server ids. A custom option has its declared type",
+    "disks": "no server loses its disk, and a server saves only a commit index that it has really reached",
     "reads": "a server never uses a request id twice, not even after a restart",
-    "snapshots and transfers": "the driver compacts only applied entries, into a snapshot of their result, restores "
-    "that after a restart, and transfers leadership only to a voter",
+    "snapshots and transfers": "the driver compacts only applied entries, into a snapshot of their result. It restores "
+    "that snapshot after a restart, and transfers leadership only to a voter",
     "imports": "importing the rules patches neither Python nor the prover",
     "constants": "nothing changes the rules, their options, or the constants in their modules",
-    "checks at run time": "require_invariants and persist_first are correct. The other checks are interpreted; "
-    "of this one, only the condition is proved",
+    "checks at run time": "the run-time checks require_invariants and persist_first are correct. The prover "
+    "interprets the other checks, but restates the condition of persist_first instead of reading its code",
 }
 """The promises of the server around the core, by subject. They are tested, not proved."""
 

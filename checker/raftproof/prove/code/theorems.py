@@ -2,7 +2,7 @@
 
 import sys
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing, contextmanager
 from contextvars import copy_context
 from dataclasses import dataclass, field, replace
@@ -45,8 +45,8 @@ def about_input(cls: type) -> CodeTheorem:
     def parts(seen: SymbolicStep) -> Iterator[ProofPart]:
         return (partial(conditions.step, seen, leads, cls) for leads in (False, True))
 
-    how = "that it receives" if issubclass(cls, core.Message) else "from its driver"
-    return CodeTheorem(cls.__name__, f"A server handles any {cls.__name__} {how}.", parts)
+    kind = "message" if issubclass(cls, core.Message) else "input"
+    return CodeTheorem(cls.__name__, f"A server handles every {cls.__name__} {kind} as specified.", parts)
 
 
 def start_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
@@ -82,29 +82,37 @@ def in_order_of_cost(inputs: Iterable[type]) -> list[type]:
 THEOREMS = {
     theorem.name: theorem
     for theorem in (
-        CodeTheorem("Start", "A server starts for the first time, or from its disk after a crash.", start_parts),
-        CodeTheorem("Writing last", "A driver sends before it writes only if a crash is LoseEntries.", writing_parts),
-        CodeTheorem("Questions", "A driver asks for the members, or whether some are a quorum.", question_parts),
+        CodeTheorem("Start", "A server's first start, and a restart from its disk, are as specified.", start_parts),
+        CodeTheorem(
+            "Writing last",
+            "If a server may send before it writes, a crash in between is the specified action LoseEntries.",
+            writing_parts,
+        ),
+        CodeTheorem(
+            "Questions", "The driver's queries about members and quorums raise and change nothing.", question_parts
+        ),
         *map(about_input, in_order_of_cost(INPUTS)),
         CodeTheorem(
             "Lemmas", "The facts that the steps rely on follow from the invariant.", lambda _: argument.lemma_parts()
         ),
         CodeTheorem(
             "Quorums",
-            "The code's quorums share a server, as the specification assumes.",
+            "The quorums that the code counts overlap, as the specification assumes.",
             lambda _: argument.quorum_parts(),
         ),
         CodeTheorem(
-            "Other servers", "No action affects other servers or old messages.", lambda _: argument.frame_parts()
+            "Other servers",
+            "After a step, all other servers and all earlier messages still match the specification.",
+            lambda _: argument.frame_parts(),
         ),
         CodeTheorem(
             "Induction",
-            "So every execution of the code is one of the specification.",
+            "Every execution of the code corresponds to an execution of the specification.",
             lambda _: [argument.the_start_refines, argument.sequences_keep, argument.every_step_refines],
         ),
         CodeTheorem(
             "Safety",
-            "So a term has one leader, and servers commit the same entries.",
+            "In the code, a term has at most one leader, and all servers commit the same entries.",
             lambda _: argument.safety_parts(),
         ),
     )
@@ -214,19 +222,30 @@ def prove_in_turn(
 ) -> CodeProof:
     """Prove some theorems, up to the first with a counterexample."""
     results: list[CodeOutcome] = []
+    with closing(results_in_turn(prove, names, tasks)) as running:
+        for result in running:
+            results.append(result)
+            if progress:
+                progress(len(results), len(names), result.outcome.name)
+    return CodeProof(tuple(results), len(names))
+
+
+def results_in_turn(
+    prove: Callable[[str], CodeOutcome], names: Iterable[str], tasks: Tasks | None
+) -> Generator[CodeOutcome, None, None]:
+    """Yield the result of each theorem, up to the first with a counterexample. Closing this cancels the workers."""
+    proposals = []
     # Z3's search depends on the terms that its process has made before, and so would depend on which worker is free.
     running: Any = map_proofs(tasks or Tasks(), prove, names, in_new_process=True)
     with closing(running):
         for result in running:
-            results.append(result)
-            if result.outcome.verdict == "proved" and result.proposal != results[0].proposal:
+            proposals.append(result.proposal)
+            if result.outcome.verdict == "proved" and result.proposal != proposals[0]:
                 detail = "the rules have other quorums or classes than in the first theorem"
                 result.outcome = replace(result.outcome, verdict="inconclusive", detail=detail)
-            if progress:
-                progress(len(results), len(names), result.outcome.name)
+            yield result
             if result.refutation:
                 break
-    return CodeProof(tuple(results), len(names))
 
 
 def prove_theorem(rules: type[Raft] | Callable[[], type[Raft]], options: CodeOptions, name: str) -> CodeOutcome:

@@ -53,25 +53,27 @@ LIVE_QUORUM = Assumption(
 )
 PARTIAL_SYNCHRONY = Assumption(
     "partial synchrony",
-    "from then on, the live servers are fully connected: each message between any two of them, also a snapshot, is "
-    "handled within a delay D, in any order and any number of times. No other server reaches them. That the size and "
-    "the number of the messages allow this is not proved",
+    "from some time on, the live servers are fully connected: every message between two of them, even a snapshot, is "
+    "handled within a delay D, in any order and any number of times. No other server reaches them. The proof does not "
+    "show that the messages are small and few enough for this",
 )
 TIMERS = Assumption(
     "timers",
-    "a leader has a heartbeat timeout in each interval H. An election timeout is at least 2H+6D. For that long, a "
-    "follower hears its leader, and a leader waits for a quorum; without one, it then gets CheckQuorum",
+    "a leader's heartbeat timer fires in every interval of length H, and the election timeout is at least 2H+6D. For "
+    "that long, a follower counts its leader as heard, and a leader waits to hear from a quorum before it gets the "
+    "input CheckQuorum",
 )
 RANDOMIZED_TIMEOUTS = Assumption(
     "randomized timeouts",
-    "unless a leader lasts, the server with a suitable log gets an undisturbed election again and again: no server "
-    "leads or hears a leader, only clients' requests are in flight, and its timer expires twice before any other. "
-    f"Random timers need a margin for this: an election timeout of about {TIMING_MARGIN}. That they then deliver it is "
-    "estimated and tested, not proved",
+    "until a leader lasts, the server with a suitable log repeatedly gets an undisturbed election: no server leads or "
+    "hears a leader, only client requests are in flight, and its timer expires twice before any other timer. Random "
+    f"timers need an election timeout of about {TIMING_MARGIN} for this. That margin is estimated and tested, not "
+    "proved",
 )
 FINITELY_MANY_CHANGES = Assumption(
     "finitely many changes",
-    "only finitely many transfers are requested, and only finitely many membership changes are requested or committed",
+    "only finitely many leadership transfers are requested, and only finitely many membership changes are requested "
+    "or committed",
 )
 LEARNERS = Assumption(
     "no unfinished change of a learner",
@@ -81,8 +83,8 @@ LEARNERS = Assumption(
 DRIVER_LIMITS = Assumption(
     "the driver's limits",
     "terms, indexes, read rounds and logical clocks stay below 2^50 - 1000. No log is full, and a leader has fewer "
-    "than 100 pending reads of each server. A forwarded write is well-formed, and is dropped only if it is a "
-    "repetition. The transport can carry each message; ours knows no subclasses of messages",
+    "than 100 pending reads from each server. A forwarded write is well-formed, and is dropped only if it is a "
+    "duplicate. The transport can carry every message; raftproof's transport does not support message subclasses",
 )
 ASSUMPTIONS = (
     LIVE_QUORUM,
@@ -97,7 +99,7 @@ ASSUMPTIONS = (
 SCOPE = (
     "Liveness is proved only if the live servers are fully connected, the election timeout is at least about "
     f"{TIMING_MARGIN} (heartbeat interval H, message delay D), and no promotion or removal of a learner is left "
-    "unfinished. Such a change, broken links and the code of the timers are only checked in small clusters, by the "
+    "unfinished. Such changes, broken links and the timer code are only model-checked in small clusters, by the "
     "property Recovery of raftproof check."
 )
 """The limits that a verdict names first."""

@@ -47,42 +47,50 @@ def about_input(cls: type) -> CodeTheorem:
             if cls is Restart:
                 yield partial(steps.states, leads)
 
-    subject = "Each state, and a restart, satisfy" if cls is Restart else f"A step with any {cls.__name__} satisfies"
-    meaning = f"{subject} the laws of liveness."
-    return CodeTheorem(f"Laws of {cls.__name__}", meaning, parts)
+    subject = "Every state and every restart" if cls is Restart else f"Every step that handles {cls.__name__}"
+    meaning = f"{subject} satisfies the step lemmas."
+    return CodeTheorem(f"Step lemmas for {cls.__name__}", meaning, parts)
 
 
 CONCLUSIONS: dict[str, tuple[str, tuple[Lemma, ...]]] = {
-    "Restrictions": ("The core keeps the restrictions that these invariants need.", (invariants.core_is_restricted,)),
-    "Numbers": ("No message has a number that the filter refuses.", (numbers.messages_are_plausible,)),
+    "Restrictions": (
+        "The core obeys the extra restrictions on its actions that the liveness invariants need.",
+        (invariants.core_is_restricted,),
+    ),
+    "Numbers": ("No message contains a number that the driver's filter refuses.", (numbers.messages_are_plausible,)),
     "Learners": (
-        "A learner that was never promoted or removed has no newer term than all voters.",
+        "A learner that was never promoted or removed is not in a later term than every voter.",
         (learners.learners_are_not_newer,),
     ),
     "Election": (
-        "An undisturbed candidate learns the terms of its voters, and then leads within four delays.",
+        "An undisturbed candidate learns the terms of its voters, and then wins within four message delays.",
         (election.candidate_learns_terms, election.informed_candidates_win),
     ),
     "Stable leader": ("From some time on, one live server leads forever.", (stability.a_leader_lasts,)),
-    "Replication": ("It commits each entry of its log, and so does each live member.", (commits.members_commit,)),
+    "Replication": (
+        "The stable leader commits every entry of its log, and so does every live member.",
+        (commits.members_commit,),
+    ),
     "Membership changes": (
-        "It ends joint consensus, and commits the last change. Such a leader appends any possible change.",
+        "The stable leader ends joint consensus and commits the last change. It then accepts any valid change.",
         (commits.joint_consensus_ends, commits.leader_may_change, requests.changes_are_appended),
     ),
     "Writes": (
-        "Each live member knows the leader. A write at one of them is applied by all.",
+        "Every live member learns who leads, and a write sent to any live member is applied by all of them.",
         (requests.all_know_the_leader, requests.writes_are_applied),
     ),
     "Reads": (
-        "Each read at a live member is answered.",
+        "Every linearizable read at a live member is answered.",
         (requests.reads_are_answered, requests.no_other_reads_are_pending),
     ),
     "Transfers": (
-        "While writes pause, a voter gets the whole log. An undisturbed transfer to it then takes three delays.",
+        "While writes pause, a voter receives the whole log. An undisturbed leadership transfer to that voter then "
+        "takes three message delays.",
         (commits.members_get_the_whole_log, votes.transfers_succeed, votes.only_targets_take_over),
     ),
     "Fault tolerance": (
-        "With fixed members, any k of 2k+1 servers may fail, and any k-1 of 2k. With one more, no write commits.",
+        "With fixed members, 2k+1 servers stay available after any k failures, and 2k servers after any k-1. After "
+        "one more failure, no new write commits.",
         (tolerance.failures_are_tolerated, tolerance.one_more_failure_stops_commits),
     ),
 }
@@ -131,10 +139,13 @@ THEOREMS = {
     theorem.name: theorem
     for theorem in (
         *map(about_input, (Restart, *in_order_of_cost(INPUTS))),
-        CodeTheorem("Message filter", "The driver admits each message of rules that satisfy the laws.", filter_parts),
+        CodeTheorem(
+            "Message filter", "The driver admits every message from rules that satisfy the step lemmas.", filter_parts
+        ),
         CodeTheorem(
             "Invariants",
-            "A server keeps the entries that it has acknowledged in its term, and no stranger is ahead.",
+            "A server keeps the entries that it has acknowledged in its term. A server that its own log does not list "
+            "as a member has no entry from a later term than the last commit.",
             lambda _: derivations.proof_parts(None),
         ),
         CodeTheorem(
@@ -143,7 +154,9 @@ THEOREMS = {
             lambda _: derivations.proof_parts(statements.candidate_exists),
         ),
         CodeTheorem(
-            "Reachable states", "A leader that a quorum follows is the latest, and other facts.", statement_parts
+            "Reachable states",
+            "Further facts about single states hold: for example, a leader that a quorum follows is the latest one.",
+            statement_parts,
         ),
         *(CodeTheorem(name, meaning, partial(argument_parts, name)) for name, (meaning, _) in CONCLUSIONS.items()),
     )

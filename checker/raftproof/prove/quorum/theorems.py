@@ -130,7 +130,7 @@ def sizes_overlap(first: Callable[[Any], Any], second: Callable[[Any], Any]) -> 
 
 @theorem(
     "No smaller quorum is safe",
-    "For every n >= 1 and every q < majority(n), n servers have two disjoint sets of q (for n = 1, q = 0: empty).",
+    "For every n >= 1 and every q < majority(n), n servers contain two disjoint sets of q servers.",
     "Raft paper, section 5.2",
 )
 def smaller_quorums_miss() -> Iterator[Query]:
@@ -141,7 +141,7 @@ def smaller_quorums_miss() -> Iterator[Query]:
 
 @theorem(
     "Exactly fault_tolerance(n) failures are survived",
-    "For every n >= 1, the other servers are a quorum if and only if at most fault_tolerance(n) servers fail.",
+    "For every n >= 1, the surviving servers are a quorum if and only if at most fault_tolerance(n) servers fail.",
     "Raft paper, section 2",
 )
 def survivors_are_a_quorum() -> Iterator[Query]:
@@ -196,7 +196,7 @@ def even_adds_nothing() -> Iterator[Query]:
 
 @theorem(
     "Adding or removing one server is safe",
-    "For every n >= 1, any quorum of n servers and any quorum of these and one more server share a server.",
+    "For every n >= 1, any quorum of n servers shares a server with any quorum after one server is added.",
     "thesis, section 4.1, Figure 4.3",
 )
 def one_server_changes() -> Iterator[Query]:
@@ -226,7 +226,7 @@ def changed_by(servers: int, title: str, *cases: z3.BoolRef) -> Iterator[Query]:
 
 @theorem(
     "Adding or removing two servers at once is unsafe",
-    "For every odd n, n servers and the same with two more have disjoint quorums. For even n, they have none.",
+    "For every odd n, the quorums before and after two servers are added can be disjoint. For even n, they cannot.",
     "Raft paper, section 6, Figure 10; thesis, section 4.1",
 )
 def two_servers_change() -> QueryResult:
@@ -335,7 +335,8 @@ def survives_a_zone() -> Iterator[Query]:
 
 @theorem(
     "Writes survive a zone exactly if that has at most half",
-    "For every n >= 1: every majority has a server outside a zone exactly if the zone has at most half of the voters.",
+    "For every n >= 1, every majority includes a server outside a zone exactly if the zone has at most half of the "
+    "voters.",
     "Raft paper, section 5.4.3",
 )
 def keeps_writes_without_a_zone() -> Iterator[Query]:

@@ -4,7 +4,7 @@ The safety properties follow from the invariant, so they count as proved only if
 """
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
@@ -34,6 +34,9 @@ from raftspec.proof import RAFT
 ProgressCallback = Callable[[int, int, str], None]
 """Called with the number of finished obligations, their total, and the next one's key."""
 
+NOT_VACUOUS = "Every action happens"
+"""The name of the last theorem, which is an execution rather than a set of obligations."""
+
 
 @dataclass(frozen=True)
 class SafetyTheorem:
@@ -58,8 +61,8 @@ def theorems(specification: Specification) -> tuple[SafetyTheorem, ...]:
         steps = tuple(each for each in every if each.part_of == part and each.rule not in ("follows", "step"))
         return SafetyTheorem(name, meaning, source, steps, is_induction=True)
 
-    at_first = "Every conjunct of the invariant is true of servers that start for the first time."
-    found = [inductive("The invariant is true at first", at_first, "section 5")]
+    at_first = "Every conjunct of the invariant holds when the servers start for the first time."
+    found = [inductive("The invariant holds initially", at_first, "section 5")]
     for derivation in specification.derived:
         derived = derivation.proposition
         found.append(inductive(derived.name, derived.meaning, derived.source, part=derived.name))
@@ -92,6 +95,7 @@ def prove_raft(
     specification: Specification = RAFT,
     progress: ProgressCallback | None = None,
     tasks: Tasks | None = None,
+    on_result: Callable[[TheoremResult], None] | None = None,
 ) -> SafetyProof:
     """Prove a specification safe, for every number of servers, terms and entries.
 
@@ -103,6 +107,8 @@ def prove_raft(
         specification: The specification to prove. Defaults to the Raft specification.
         progress: Called with the number of finished obligations, the total, and the name of the next obligation.
         tasks: Workers that prove the theorems in parallel. They are only used for the built-in specification.
+        on_result: Called with the outcome of each theorem when it is known, so that a caller who is interrupted keeps
+            the finished theorems.
 
     Returns:
         One outcome for each theorem, and the proofs for a new certificate.
@@ -123,8 +129,12 @@ def prove_raft(
     prover = Prover(specification, certificate, progress)
     if tasks and tasks.width > 1 and specification is RAFT:
         prover.collect(map_proofs(tasks, partial(prove_theorem, certificate), range(len(theorems(RAFT)))))
-    outcomes = [prover.outcome(theorem) for theorem in theorems(specification)]
-    return SafetyProof(specification, (*outcomes, every_action_happens(specification)), prover.found)
+    outcomes = []
+    for outcome in prover.outcomes():
+        outcomes.append(outcome)
+        if on_result:
+            on_result(outcome)
+    return SafetyProof(specification, tuple(outcomes), prover.found)
 
 
 def prove_theorem(certificate: Certificate, number: int) -> tuple[Certificate, TheoremResult]:
@@ -140,8 +150,8 @@ def every_action_happens(specification: Specification) -> TheoremResult:
     hypotheses would imply everything.
     """
     started = time.perf_counter()
-    meaning = "The theorems are not empty: no guard excludes everything, and the hypotheses can all be true."
-    outcome = TheoremResult("Every action happens", meaning, "", "proved", 0.0)
+    meaning = "The theorems are not vacuous: an example execution contains every action and satisfies all hypotheses."
+    outcome = TheoremResult(NOT_VACUOUS, meaning, "", "proved", 0.0)
     hypotheses = (*specification.axioms, *state_propositions(specification))
     happened = set()
     broken = set()
@@ -197,6 +207,10 @@ class Prover:
             self._seconds_of_workers[outcome.name] = outcome.seconds
             if self._progress:
                 self._progress(len(self._proved_by_workers), self._count, outcome.name)
+
+    def outcomes(self) -> Iterator[TheoremResult]:
+        yield from map(self.outcome, theorems(self._specification))
+        yield every_action_happens(self._specification)
 
     def outcome(self, theorem: SafetyTheorem) -> TheoremResult:
         with recording(theorem.name):

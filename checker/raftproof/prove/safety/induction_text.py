@@ -58,11 +58,11 @@ def counterexample_text(found: InductionCounterexample) -> str:
     lines += [f"  {f.name}: {values_text(f, before)}" for f in specification.state if before[f.name]]
     if action:
         given = ", ".join(f"{p.name} = {value_text(p.sort, found.arguments[p.name])}" for p in action.parameters)
-        lines += [f"In it {action.name}({given}) may happen. It changes"]
+        lines += [f"In this state, {action.name}({given}) is enabled. It changes"]
         for f in specification.state:
             default = found.universe.domain(f.result)[0]
             lines += [f"  {change}" for change in changes(f, before[f.name], after[f.name], default)]
-    lines += ["That breaks" if action else "In it these are not true:"]
+    lines += ["That breaks" if action else "In this state, the following are false:"]
     propositions = (*specification.safety, *specification.steps, *specification.invariants)
     lines += [
         f"  {proposition.name}: {proposition.meaning}"

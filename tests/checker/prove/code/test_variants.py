@@ -93,9 +93,9 @@ def test_an_unreachable_value_of_a_field_refutes_nothing() -> None:
     ("variant", "theorem", "verdict", "words"),
     [
         (safe.FlexibleQuorums, "Fault tolerance", "inconclusive", "flexible quorums"),
-        thorough(safe.HasAnUnusedField, "Laws of ElectionTimeout", "proved", ""),
-        thorough(safe.VotesByPriority, "Laws of ElectionTimeout", "proved", ""),
-        thorough(safe.WaitsItsTurn, "Laws of ElectionTimeout", "inconclusive", "PatientState.has_waited"),
+        thorough(safe.HasAnUnusedField, "Step lemmas for ElectionTimeout", "proved", ""),
+        thorough(safe.VotesByPriority, "Step lemmas for ElectionTimeout", "proved", ""),
+        thorough(safe.WaitsItsTurn, "Step lemmas for ElectionTimeout", "inconclusive", "PatientState.has_waited"),
     ],
 )
 def test_liveness(variant: type[Raft], theorem: str, verdict: str, words: str) -> None:

@@ -33,7 +33,7 @@ LIVE = {
 
 
 def laws_of(input: str, rules: type[Raft] = Raft) -> CodeOutcome:
-    return prove_theorem(rules, CodeOptions(), f"Laws of {input}")
+    return prove_theorem(rules, CodeOptions(), f"Step lemmas for {input}")
 
 
 @pytest.mark.parametrize("input", ["Restart", "CheckQuorum"])

@@ -66,7 +66,7 @@ def test_a_harmful_mutant_has_a_counterexample_to_induction(mutant: Mutant) -> N
     assert found.action is not None
     assert found.action.name == mutant.action
     assert set(found.broken) & set(mutant.breaks)
-    assert f"In it {mutant.action}(" in counterexample_text(found)
+    assert f"In this state, {mutant.action}(" in counterexample_text(found)
     evaluator = FormulaEvaluator(mutant.specification, found.universe)
     assert evaluator.broken(mutant.specification.invariants, found.before) == []
     assert evaluator.false_guard(found.action, found.before, found.arguments) is None

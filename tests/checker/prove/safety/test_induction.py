@@ -238,7 +238,7 @@ def test_a_wrong_guard_written_into_the_specification(
     )
     assert done.returncode == 1, done.stderr
     assert f'→ {action} breaks "' in done.stdout
-    assert f"In it {action}(" in done.stdout
+    assert f"In this state, {action}(" in done.stdout
     assert f"  {broken}: " in done.stdout
     found = json.loads((tmp_path / "proof.json").read_text(encoding="utf-8"))
     assert found["verdict"] == "refuted"
