@@ -5,7 +5,8 @@ The `__init__` of such a directory imports nothing, because help for the server 
 extra is not installed.
 
 To add a command, write a function, and add a row to `catalogue.USES`. The parameters of the function are the options,
-its docstring is the help, and it returns the exit code.
+its docstring is the help, and it returns the exit code. `-h` shows only the docstring's first paragraph, its first
+examples, and the options in `catalogue.EVERYDAY_OPTIONS`.
 """
 
 from raftproof.cli.main import main

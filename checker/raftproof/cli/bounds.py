@@ -30,38 +30,44 @@ CommandFunction = Callable[..., int]
 
 BOUND_OPTIONS = {
     "servers": CLUSTER.option("N", "Number of servers."),
-    "spares": CLUSTER.option("N", "Additional servers that can join."),
-    "terms": CLUSTER.option("N", "Terms for which elections may start."),
-    "writes": EVENTS.option("N", "Writes of clients, appended by all leaders together."),
-    "crashes": EVENTS.option("N", "Crashes, each followed by a restart."),
-    "reads": EVENTS.option("N", "Linearizable reads."),
-    "heartbeats": EVENTS.option("N", "Heartbeat timeouts of leaders."),
-    "compactions": EVENTS.option("N", "Log compactions: a snapshot replaces entries."),
-    "transfers": EVENTS.option("N", "Leadership transfers."),
-    "quorum_timeouts": EVENTS.option("N", "Leaders that step down because they hear from no quorum."),
-    "changes": EVENTS.option("N", "Membership changes: a server joins or is removed."),
-    "pre_vote": FEATURES.flag(
-        "Servers start an election only if they would win it, and ignore candidates while they hear a leader."
+    "spares": CLUSTER.option("N", "Number of extra servers that may join the cluster."),
+    "terms": CLUSTER.option("N", "Highest term in which an election may start."),
+    "writes": EVENTS.option("N", "Maximum number of client writes."),
+    "crashes": EVENTS.option("N", "Maximum number of crashes and restarts."),
+    "reads": EVENTS.option("N", "Maximum number of linearizable reads."),
+    "heartbeats": EVENTS.option("N", "Maximum number of times that a leader's heartbeat timer fires."),
+    "compactions": EVENTS.option("N", "Maximum number of times that a server replaces log entries with a snapshot."),
+    "transfers": EVENTS.option("N", "Maximum number of leadership transfers."),
+    "quorum_timeouts": EVENTS.option(
+        "N", "Maximum number of times that a leader steps down because it has not heard from a quorum."
     ),
-    "forwarding": FEATURES.flag("Clients ask any server, not only the leader."),
-    "learners": FEATURES.flag("Servers also join as learners, which do not vote."),
-    "promotions_only": FEATURES.flag("The only changes make a spare a learner, and then a voter."),
-    "joint": FEATURES.flag("Changes also replace several voters at once, by joint consensus."),
-    "replacements_only": FEATURES.flag("The only changes replace one voter by a spare, with --joint."),
-    "redundant_changes": FEATURES.flag("Leaders also replicate changes that were already made."),
-    "crash_points": CRASHES.flag("Crashes also happen between two outputs of a step."),
-    "saved_commits": CRASHES.flag("Servers may also restart with a commit index that they had before."),
-    "lost_entries": CRASHES.flag("A leader may also crash after it has sent entries, and before it has written them."),
+    "changes": EVENTS.option("N", "Maximum number of membership changes, in which a server joins or is removed."),
+    "pre_vote": FEATURES.flag(
+        "Turn on PreVote: a server starts an election only if it would win, and ignores candidates while it hears "
+        "from a leader."
+    ),
+    "forwarding": FEATURES.flag("Let clients send requests to followers, which forward them to the leader."),
+    "learners": FEATURES.flag("Let servers join as learners, which receive the log but do not vote."),
+    "promotions_only": FEATURES.flag("Limit membership changes to adding a spare as a learner, and then promoting it."),
+    "joint": FEATURES.flag("Let a membership change replace several voters at once, by joint consensus."),
+    "replacements_only": FEATURES.flag("Limit membership changes to replacing one voter with a spare. Needs --joint."),
+    "redundant_changes": FEATURES.flag("Let leaders replicate a membership change that has already been made."),
+    "crash_points": CRASHES.flag("Let a server crash in the middle of a step, after only some writes and messages."),
+    "saved_commits": CRASHES.flag("Let a server restart with any commit index that it had before the crash."),
+    "lost_entries": CRASHES.flag("Let a leader crash after sending entries, but before writing them to its own disk."),
     "batch": SETTINGS.option("N", "Maximum number of entries in one AppendEntries."),
-    "batch_bytes": SETTINGS.option("N", "Maximum size of the commands in one AppendEntries. A command has 2 bytes."),
-    "election_rule": SETTINGS.option("RULE", "Other quorums for elections, as in `raftproof prove quorum`."),
+    "batch_bytes": SETTINGS.option("N", "Maximum bytes of commands in one AppendEntries. Each command takes 2 bytes."),
+    "election_rule": SETTINGS.option(
+        "RULE", "Elect leaders with these quorums instead of majorities, written as for `raftproof prove quorum`."
+    ),
     "commit_rule": SETTINGS.option(
-        "RULE", "Other quorums for commits. Both leave out the properties about majorities."
+        "RULE", "Commit entries with these quorums. With either rule, properties that count majorities are skipped."
     ),
     "network": NETWORK.option(
-        "NAME", "duplicating (may repeat, reorder and lose messages), unordered (may reorder them), or fifo."
+        "NAME",
+        "Kind of network: duplicating (may repeat, reorder and lose messages), unordered (may reorder them), or fifo.",
     ),
-    "lossy": NETWORK.flag("An unordered or fifo network may lose messages."),
+    "lossy": NETWORK.flag("Let an unordered or fifo network lose messages."),
 }
 
 

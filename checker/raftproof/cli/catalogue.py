@@ -26,72 +26,99 @@ class Command(NamedTuple):
 
 USES = {
     "Start here": (
-        Command("demo", "demo.demo", "Check, prove and judge, in under a minute"),
+        Command("demo", "demo.demo", "See check, prove and judge at work, in under a minute"),
         Command("docs", "docs.docs", "Print the documentation"),
     ),
-    "Check Raft, or your changes to its rules": (
+    "Check Raft, your changes to its rules, or your own model": (
         Command("check", "check.command.check", "Explore every behaviour of small clusters"),
         Command("simulate", "simulate.simulate", "Check random behaviours of a large cluster"),
-        Command("explorer", "explorer.command.explorer", "Step through a cluster, or a saved file, in the browser"),
-        Command("replay", "replay.command.replay", "Execute a saved counterexample again"),
-        Command("mutants", "mutants.command.mutants", "Check that the checker finds known bugs"),
+        Command("explorer", "explorer.command.explorer", "Step through a cluster or a saved file in the browser"),
+        Command("replay", "replay.command.replay", "Run a saved counterexample again"),
+        Command("mutants", "mutants.command.mutants", "Confirm that the model checker finds known Raft bugs"),
         Command(
-            "fault-tolerance", "fault_tolerance.command.fault_tolerance", "Ask if writes survive cut links or failures"
+            "fault-tolerance",
+            "fault_tolerance.command.fault_tolerance",
+            "See whether writes survive broken links and failed servers",
         ),
     ),
     "Prove Raft for clusters of every size": (
-        Command("prove", "prove.command.prove", "Prove the specification and the code safe"),
+        Command("prove", "prove.command.prove", "Prove with Z3 that our Raft is safe and live"),
         Command(
-            "prove quorum",
-            "prove_quorum.command.prove_quorum",
-            "Prove your quorums, or which failures your zones survive",
+            "prove quorum", "prove_quorum.command.prove_quorum", "Find out which failures your deployment survives"
         ),
         Command("spec", "spec.spec", "Print the specification as text or TLA+"),
     ),
     "Judge another implementation": (
-        Command(
-            "judge history", "judge.history.history", "Check that clients saw a linearizable or serializable store"
-        ),
-        Command("judge trace", "judge.trace.trace", "Check the recorded steps of a cluster against the specification"),
-        Command("judge adapter", "judge.adapter.adapter", "Drive an implementation through faults, and list its bugs"),
-        Command("new adapter", "new.adapter", "Write an adapter project for your library"),
-        Command("judge lab", "judge.threads.lab", "Find the bugs in a solution of the MIT 6.824 / 6.5840 lab"),
-        Command("judge threads", "judge.threads.threads", "Find the races in any Go Raft with goroutines and locks"),
+        Command("judge history", "judge.history.history", "Check a client history, such as Jepsen's, for anomalies"),
+        Command("judge trace", "judge.trace.trace", "Check a log of servers' steps against the specification"),
+        Command("judge adapter", "judge.adapter.adapter", "Drive a Raft library through faults, and list its bugs"),
+        Command("new adapter", "new.adapter", "Create an adapter project for your Raft library"),
+        Command("judge lab", "judge.threads.lab", "Find bugs in a solution to the MIT 6.824 / 6.5840 lab"),
+        Command("judge threads", "judge.threads.threads", "Find races in a Go Raft that uses goroutines and locks"),
     ),
     "Run a key-value store with etcd's API": (
-        Command("cluster", "cluster.command.cluster", "Run a cluster on this machine"),
+        Command("cluster", "cluster.command.cluster", "Run an etcd-compatible cluster on this machine"),
         Command("serve", "serve.serve", "Run one server of a cluster"),
         Command("snapshot status", "snapshot.command.status", "Verify a backup"),
-        Command("snapshot restore", "snapshot.command.restore", "Create a server of a new cluster from a backup"),
-        Command(
-            "data inspect", "data.command.inspect", "Find the damage in data directories, and tell what would be lost"
-        ),
-        Command(
-            "data salvage", "data.command.salvage", "Copy the usable data of a damaged directory, for a new cluster"
-        ),
-        Command("torture", "torture.command.torture", "Run clusters under faults, and judge their behaviour"),
+        Command("snapshot restore", "snapshot.command.restore", "Create a new cluster's data directory from a backup"),
+        Command("data inspect", "data.command.inspect", "Find damage in data directories, and show what is lost"),
+        Command("data salvage", "data.command.salvage", "Copy the usable data out of a damaged data directory"),
+        Command("torture", "torture.command.torture", "Run our servers under faults, and check their behaviour"),
     ),
 }
 """The commands, under the headings of the help."""
 
 COMMANDS = {command.name: command for commands in USES.values() for command in commands}
 
-GROUPS = {
-    "judge": """Judge another implementation: does its behaviour follow Raft?
+EVERYDAY_COMMANDS = (
+    "demo",
+    "check",
+    "explorer",
+    "prove",
+    "prove quorum",
+    "judge history",
+    "judge adapter",
+    "judge lab",
+    "cluster",
+    "docs",
+)
+"""The commands that `raftproof -h` describes. It only names the others."""
 
-    Choose the command by what you have. For the requests and responses of clients, as Jepsen records them, use history.
-    For a log of the servers' steps, use trace. For the code itself, write a small adapter and use adapter. For Go
-    code with goroutines and sleeps, use threads; for a solution of the MIT Raft lab, use lab, which needs no adapter.
+EVERYDAY_OPTIONS = {
+    "check": "--servers --terms --writes --crashes --mutant --property --save --verbose",
+    "simulate": "--servers --steps --seed --rules --max-seconds --save --verbose",
+    "explorer": "--servers --rules --mutant --html --port",
+    "mutants": "--list --rules --save",
+    "fault-tolerance": "--servers --cut --down --pre-vote --picture",
+    "prove": "--rules --mutant --workers --json",
+    "prove quorum": "--servers --zones --survive --down --replace",
+    "judge history": "--model --picture --max-seconds",
+    "judge trace": "--format --allow --strict",
+    "judge adapter": "--fail-fast --effort --servers --seed --save",
+    "judge lab": "--part --fail-fast --effort --seed --save",
+    "judge threads": "--fail-fast --effort --servers --seed --save",
+    "serve": "--name --data-dir --listen-client-urls --listen-peer-urls --initial-cluster",
+    "snapshot restore": "--name --data-dir --initial-cluster",
+    "torture": "--servers --simulated --seconds --seed --runs",
+}
+"""The options that `raftproof COMMAND -h` shows. A command that is missing here has so few that it shows them all."""
+
+GROUPS = {
+    "judge": """Find out whether another implementation behaves like Raft.
+
+    Choose the command by what you have. Use `history` for the requests and responses of clients, as Jepsen records
+    them, and `trace` for a log of the servers' steps. To test the code itself, write a small adapter and use `adapter`.
+    Use `threads` for Go code with goroutines and sleeps, and `lab` for a solution to the MIT Raft lab.
 
     Exit codes:
       0  accept: everything that was read is allowed
-      1  reject: the report has the first impossible event, and the rule that it breaks
+      1  reject: the report shows the first impossible event, and the rule that it breaks
       2  invalid options, or an unreadable file
-      3  inconclusive: a limit was reached, or the recording has too little data
-      5  deviates: some steps are not in the specification, but no property is violated
+      3  inconclusive: a limit was reached, or the recording contains too little data
+      5  deviates: the specification forbids some steps, but no property is violated
     """,
-    "new": "Write a new project.",
-    "snapshot": """Verify a backup, or begin a new cluster with it.
+    "new": "Create a new project from a template.",
+    "snapshot": """Verify a backup, or start a new cluster from it.
 
     To take a backup of a running cluster, use `etcdctl snapshot save FILE`.
     """,

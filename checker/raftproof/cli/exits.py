@@ -28,11 +28,11 @@ EXIT_CODES = {
 """The exit code for each verdict."""
 
 MEANINGS = {
-    SUCCESS: "holds, proved or accept; for random runs: not violated, which proves nothing",
+    SUCCESS: "holds, proved or accept; after random runs, no violation was found",
     VIOLATED: "violated, refuted or reject",
     USAGE_ERROR: "invalid options, configuration or file",
-    INCONCLUSIVE: "inconclusive: a limit was reached, or Ctrl-C",
-    VACUOUS: "vacuous: a situation that should occur never did",
-    DEVIATES: "deviates: an implementation leaves the specification, but violates no property",
+    INCONCLUSIVE: "inconclusive: a limit was reached, or you pressed Ctrl-C",
+    VACUOUS: "vacuous: no property is violated, but an expected situation never occurred",
+    DEVIATES: "deviates: the specification forbids a step, but no violation was found",
     INTERNAL_ERROR: "internal error",
 }

@@ -1,30 +1,35 @@
 """Format the help for the program, for a command group, and for a single command.
 
-Typer's plain help cannot group options, and its rich help draws boxes that cannot be pasted or searched well. We
-therefore use our own layout, which is the same on a terminal, in a pipe and on the site.
+`-h` prints a short help that fits on one screen, and `--help` prints everything. Typer's plain help cannot group
+options, and its rich help draws boxes that cannot be pasted or searched well, so we use our own layout.
 """
 
 import re
-import textwrap
 from collections.abc import Iterable, Sequence
 from inspect import cleandoc
 from typing import Any, NamedTuple
 
 from typer.core import TyperArgument, TyperOption
 
-from raftproof.cli.catalogue import GROUPS, USES, Command, commands_in
+from raftproof.cli.catalogue import COMMANDS, EVERYDAY_COMMANDS, EVERYDAY_OPTIONS, GROUPS, USES, Command, commands_in
 from raftproof.cli.exits import MEANINGS
+from raftproof.wrapping import SCREEN_LINES, text_columns, wrapped, wrapped_list
 
-WIDTH = 100
-
-MAX_TERM_WIDTH = 30
-"""A longer option gets a line of its own, so that it does not narrow the descriptions of all others."""
+MAX_TERM_SHARE = 0.3
+"""An option that takes more of the width gets a line of its own, so that it does not narrow all descriptions."""
 
 MAX_UNGROUPED_OPTIONS = 8
 
-PROGRAM_DESCRIPTION = """\
-A Raft that is model-checked and proved, runs as a key-value store, and judges other Rafts.
-`raftproof COMMAND -h` has the options and examples of a command."""
+MAX_SHORT_EXAMPLES = 3
+
+EXAMPLES = "Examples"
+
+BREAKING_SPACE = r""" (?=--\w|".{40})(?=(?:[^"']|"[^"]*"|'[^']*')*$)"""
+"""A space before an option or a long quoted argument. All quotes after it are paired, so it is not inside quotes."""
+
+PROGRAM_USAGE = "Usage: raftproof COMMAND [OPTIONS]"
+
+PROGRAM_DESCRIPTION = "A model-checked and proved Raft, with tools that find the bugs in yours."
 
 
 class HelpRow(NamedTuple):
@@ -35,47 +40,91 @@ class HelpRow(NamedTuple):
 
 
 class Docstring(NamedTuple):
-    """The parts of a command's docstring, each ready to print."""
+    """The parts of a command's docstring."""
 
     prose: list[str]
-    """The paragraphs of the description, wrapped anew."""
-    sections: list[str]
-    """Paragraphs such as "Examples:", whose first line is a title. They keep their lines."""
+    """The paragraphs of the description, wrapped to the terminal."""
+    sections: dict[str, list[str]]
+    """The entries of each titled paragraph, such as "Examples:", by its title."""
 
 
 def program_help() -> str:
     tables = {use: command_rows(commands) for use, commands in USES.items()}
-    tables["Options"] = [HelpRow("-h, --help", "Print this help"), HelpRow("--version", "Print the version")]
+    tables["Options"] = [
+        HelpRow("-h", "Print a short help, also after a command"),
+        HelpRow("--help", "Print the full help, also after a command"),
+        HelpRow("--version", "Print the version"),
+    ]
     exit_codes = {"Exit codes": [HelpRow(str(code), meaning) for code, meaning in MEANINGS.items()]}
-    return paragraphs("Usage: raftproof COMMAND [OPTIONS]", PROGRAM_DESCRIPTION, *layout(tables), *layout(exit_codes))
+    return paragraphs(PROGRAM_USAGE, wrap(PROGRAM_DESCRIPTION), *layout(tables), *layout(exit_codes))
 
 
-def group_help(group: str) -> str:
+def short_program_help() -> str:
+    everyday = layout({"Everyday commands": command_rows(COMMANDS[name] for name in EVERYDAY_COMMANDS)})
+    others = wrapped_list((name for name in COMMANDS if name not in EVERYDAY_COMMANDS), ",", "Other commands: ")
+    more = "`raftproof --help` describes all commands, and `raftproof COMMAND -h` shows how to use one."
+    return paragraphs(PROGRAM_USAGE, wrap(PROGRAM_DESCRIPTION), *everyday, "\n".join(others), wrap(more))
+
+
+def group_help(group: str, is_short: bool) -> str:
     docstring = parse_docstring(GROUPS[group])
     commands = layout({"Commands": command_rows(commands_in(group))})
-    more = f"`raftproof {group} COMMAND -h` has the options and examples of a command."
-    return paragraphs(
-        f"Usage: raftproof {group} COMMAND [OPTIONS]", *docstring.prose, *commands, *docstring.sections, more
-    )
+    sections = [] if is_short else section_texts(docstring.sections)
+    more = wrap(f"`raftproof {group} COMMAND -h` shows how to use a command.")
+    return paragraphs(f"Usage: raftproof {group} COMMAND [OPTIONS]", *docstring.prose, *commands, *sections, more)
 
 
 def command_help(name: str, text: str, parameters: Sequence[Any]) -> str:
-    """Return the help of a command, from its docstring and from the parameters that typer has made of its signature."""
+    """Return the full help of a command, from its docstring and the parameters that typer found in its signature."""
     docstring = parse_docstring(text)
-    arguments = [each for each in parameters if isinstance(each, TyperArgument)]
-    options = [each for each in parameters if isinstance(each, TyperOption) and not each.hidden]
-    tables: dict[str, list[HelpRow]] = {}
-    if arguments:
-        tables["Arguments"] = [HelpRow(str(each.metavar), each.help or "") for each in arguments]
+    options = visible_options(parameters)
+    tables = {"Arguments": rows} if (rows := argument_rows(parameters)) else {}
     for option in options:
         title = str(option.rich_help_panel) if len(options) > MAX_UNGROUPED_OPTIONS else "Options"
-        tables.setdefault(title, []).append(HelpRow(option_term(option), option_description(option)))
-    usage = " ".join(["Usage: raftproof", name, "[OPTIONS]", *(str(each.metavar) for each in arguments)])
-    return paragraphs(usage, *docstring.prose, *layout(tables), *docstring.sections)
+        tables.setdefault(title, []).append(option_row(option))
+    return paragraphs(usage(name, parameters), *docstring.prose, *layout(tables), *section_texts(docstring.sections))
+
+
+def short_command_help(name: str, text: str, parameters: Sequence[Any]) -> str:
+    """Return a command's summary, its everyday options and as many of its first examples as fit on the screen."""
+    docstring = parse_docstring(text)
+    options = visible_options(parameters)
+    everyday = options
+    if name in EVERYDAY_OPTIONS:
+        by_name = {spelling: option for option in options for spelling in option.opts}
+        everyday = [by_name[spelling] for spelling in EVERYDAY_OPTIONS[name].split()]
+    rows = [*argument_rows(parameters), *map(option_row, everyday)]
+    title = "Options" if everyday == options else "Everyday options"
+    tables = layout({title if everyday else "Arguments": rows}) if rows else []
+    more = "--help says more." if everyday == options else f"--help says more, and lists all {len(options)} options."
+    for count in range(MAX_SHORT_EXAMPLES, 0, -1):
+        examples = section_texts({EXAMPLES: docstring.sections[EXAMPLES][:count]})
+        short = paragraphs(usage(name, parameters), docstring.prose[0], *tables, *examples, more)
+        if len(short.splitlines()) < SCREEN_LINES:
+            break
+    return short
+
+
+def usage(name: str, parameters: Sequence[Any]) -> str:
+    arguments = [row.term for row in argument_rows(parameters)]
+    return wrap(" ".join(["Usage: raftproof", name, "[OPTIONS]", *arguments]), indent="  ")
+
+
+def visible_options(parameters: Sequence[Any]) -> list[TyperOption]:
+    return [option for option in parameters if isinstance(option, TyperOption) and not option.hidden]
+
+
+def argument_rows(parameters: Sequence[Any]) -> list[HelpRow]:
+    arguments = [argument for argument in parameters if isinstance(argument, TyperArgument)]
+    return [HelpRow(str(argument.metavar), argument.help or "") for argument in arguments]
 
 
 def command_rows(commands: Iterable[Command]) -> list[HelpRow]:
     return [HelpRow(command.name, command.summary) for command in commands]
+
+
+def option_row(option: TyperOption) -> HelpRow:
+    return HelpRow(option_term(option), option_description(option))
 
 
 def option_term(option: TyperOption) -> str:
@@ -96,37 +145,63 @@ def option_description(option: TyperOption) -> str:
 
 
 def parse_docstring(text: str) -> Docstring:
-    docstring = Docstring(prose=[], sections=[])
+    docstring = Docstring(prose=[], sections={})
     for paragraph in cleandoc(text).strip().split("\n\n"):
-        if re.match(r"[A-Z][a-z ]+:\n", paragraph):
-            docstring.sections.append(paragraph)
+        if section := re.fullmatch(r"([A-Z][a-z ]+):\n(.*)", paragraph, re.DOTALL):
+            # A line that is indented further continues the entry above it.
+            entries = re.sub(r" *\\?\n {3,}", " ", section[2])
+            docstring.sections[section[1]] = [entry.strip() for entry in entries.splitlines()]
         else:
-            docstring.prose.append(wrap(paragraph))
+            docstring.prose.append(wrap(paragraph.replace("\n", " ")))
     return docstring
+
+
+def section_texts(sections: dict[str, list[str]]) -> list[str]:
+    """Return a paragraph for each section. Its entries are commands, or rows with two spaces between the columns."""
+    texts = []
+    for title, entries in sections.items():
+        if title == EXAMPLES:
+            texts.append("\n".join([f"{title}:", *map(example_text, entries)]))
+        else:
+            cells = (entry.partition("  ") for entry in entries)
+            texts += layout({title: [HelpRow(term, description.strip()) for term, _, description in cells]})
+    return texts
+
+
+def example_text(command: str) -> str:
+    """Indent a shell command. If it is too long, break it before options, so that it can still be pasted."""
+    first, *options = re.split(BREAKING_SPACE, command)
+    lines = [f"  {first}"]
+    for position, option in enumerate(options, 1):
+        backslash = "" if position == len(options) else " \\"
+        if len(f"{lines[-1]} {option}{backslash}") <= text_columns():
+            lines[-1] += f" {option}"
+        else:
+            lines.append(f"    {option}")
+    return " \\\n".join(lines)
 
 
 def layout(tables: dict[str, list[HelpRow]]) -> list[str]:
     """Return a paragraph for each table, under its title. The descriptions of all tables start in the same column."""
     widths = [len(row.term) for rows in tables.values() for row in rows]
-    term_width = max((width for width in widths if width <= MAX_TERM_WIDTH), default=0)
+    term_width = max((width for width in widths if width <= MAX_TERM_SHARE * text_columns()), default=0)
     indent = " " * (term_width + 4)
     texts = []
     for title, rows in tables.items():
-        lines = [f"{title}:"]
+        lines = [wrap(f"{title}:")]
         for row in rows:
-            if len(row.term) > term_width:
-                lines += [f"  {row.term}", wrap(row.description, indent, indent)]
+            if len(row.term) > term_width or not row.description:
+                lines += [wrap(row.term, "  ", "    "), wrap(row.description, indent, indent)]
             else:
                 lines.append(wrap(row.description, f"  {row.term}".ljust(len(indent)), indent))
-        texts.append("\n".join(lines))
+        texts.append("\n".join(filter(None, lines)))
     return texts
 
 
 def wrap(text: str, first_indent: str = "", indent: str = "") -> str:
     """Wrap text at spaces, but not within the name of an option, nor after "[default:"."""
     joined = text.replace("[default: ", "[default:\N{NO-BREAK SPACE}")
-    lines = textwrap.fill(joined, WIDTH, initial_indent=first_indent, subsequent_indent=indent, break_on_hyphens=False)
-    return lines.replace("\N{NO-BREAK SPACE}", " ")
+    return "\n".join(wrapped(joined, first_indent, indent)).replace("\N{NO-BREAK SPACE}", " ")
 
 
 def paragraphs(*texts: str) -> str:

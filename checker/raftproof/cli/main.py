@@ -16,7 +16,7 @@ from typer.core import TyperCommand
 
 from raftproof.cli.catalogue import COMMANDS, GROUPS, OTHER_WORDS, Command, commands_in
 from raftproof.cli.exits import INCONCLUSIVE, INTERNAL_ERROR, SUCCESS, USAGE_ERROR
-from raftproof.cli.help import command_help, group_help, program_help
+from raftproof.cli.help import command_help, group_help, program_help, short_command_help, short_program_help
 from raftproof.errors import RaftproofError, UsageError, unexpected_exit, unknown_name
 from raftproof.version import __version__
 
@@ -36,7 +36,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Run the program.
 
     Args:
-        arguments: The command line without the name of the program. By default, it is that of the process.
+        arguments: The command line without the name of the program. Defaults to `sys.argv[1:]`.
 
     Returns:
         The exit code. Errors are printed on stderr, not raised.
@@ -85,7 +85,11 @@ def dispatch(arguments: list[str]) -> int:
         arguments = [*arguments[1:], "--help"]
     group = arguments.pop(0) if arguments and arguments[0] in GROUPS else None
     if not arguments or arguments[0] in HELP_OPTIONS:
-        typer.echo(group_help(group) if group else program_help())
+        is_short = arguments[:1] != ["--help"]
+        if group:
+            typer.echo(group_help(group, is_short))
+        else:
+            typer.echo(short_program_help() if is_short else program_help())
         # A script with an empty variable in place of the command must not read "holds".
         return SUCCESS if arguments else USAGE_ERROR
     if group is None and (subcommand := COMMANDS.get(" ".join(arguments[:2]))) and len(arguments) > 1:
@@ -136,8 +140,14 @@ class CommandParser(TyperCommand):
     def help_text(self) -> str:
         return command_help(str(self.name), self.callback.__doc__ or "", self.params)
 
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        ctx.meta["wants_full_help"] = "--help" in args  # typer treats -h as another name for the same option
+        return super().parse_args(ctx, args)
+
     def get_help(self, ctx: Any) -> str:
-        return self.help_text()
+        if ctx.meta["wants_full_help"]:
+            return self.help_text()
+        return short_command_help(str(self.name), self.callback.__doc__ or "", self.params)
 
 
 def parser_of(command: Command) -> CommandParser:
@@ -163,7 +173,7 @@ def usage_error_of(error: Any, parser: CommandParser) -> UsageError:
     if type(error).__name__ == "NoSuchOption":
         known = [name for parameter in parser.params for name in (*parameter.opts, *parameter.secondary_opts)]
         options = [name for name in known if name.startswith("-")]
-        advice = f"raftproof {parser.name} -h lists all options"
+        advice = f"raftproof {parser.name} --help lists all options"
         if (meant := OTHER_OPTIONS.get(error.option_name)) in options:
             return UsageError(f"unknown option {error.option_name!r}: did you mean {meant!r}?")
         if error.option_name == "--adapter":

@@ -40,40 +40,35 @@ PARALLEL = OptionGroup("Parallel work")
 OUTPUT = OptionGroup("Output")
 
 CandidatesOption = Annotated[
-    str | None, CLUSTER.option("TERM:SERVER,...", "Only this server may start an election for this term.")
+    str | None, CLUSTER.option("TERM:SERVER,...", "Let only the given server start an election in each listed term.")
 ]
-MutantOption = Annotated[
-    str | None, SUBJECT.option("NAME", "Use a variant with a known bug; `raftproof mutants --list` lists them.")
-]
-MODEL_HELP = "FILE.py with SYSTEM and PROPERTIES; FILE.py:NAME for another. See `raftproof docs guides/protocols`."
+MutantOption = Annotated[str | None, SUBJECT.option("NAME", "Use a Raft with a known bug from `mutants --list`.")]
+MODEL_HELP = "Use your own model instead of Raft: a file such as lock.py, or lock.py:NAME for another system in it."
 SetOption = Annotated[
-    list[str] | None, SUBJECT.option("NAME=VALUE", "Change a constant of MODEL, such as N=4. Repeatable.", "--set")
+    list[str] | None,
+    SUBJECT.option("NAME=VALUE", "Change a constant in the model file, such as N=4. May be repeated.", "--set"),
 ]
 ModelArgument = Annotated[str | None, typer.Argument(metavar="[MODEL]", help=MODEL_HELP)]
 RulesOption = Annotated[
     str | None, SUBJECT.option("MODULE:CLASS", "Use your subclass of Raft, such as my_rules:MyRaft.")
 ]
 PropertyOption = Annotated[
-    list[str] | None,
-    SUBJECT.option("NAME", "Check only this property, such as leader-completeness (repeatable).", "--property"),
+    list[str] | None, SUBJECT.option("NAME", "Check only this property. May be repeated.", "--property")
 ]
-MaxSecondsOption = Annotated[float | None, LIMITS.option("SECONDS", "Stop after this time.")]
+MaxSecondsOption = Annotated[float | None, LIMITS.option("SECONDS", "Stop after this many seconds.")]
 WorkersOption = Annotated[int | None, PARALLEL.option("N", "Use N cores of this machine. [default: all]")]
 RayOption = Annotated[
     str | None,
-    PARALLEL.option("ADDRESS", "Use a Ray cluster: HOST:PORT, auto, or local[:WORKERS] for a new one on this machine."),
+    PARALLEL.option("ADDRESS", "Run on the Ray cluster at HOST:PORT or auto, or start one here with local[:WORKERS]."),
 ]
 JsonOption = Annotated[
-    str | None, OUTPUT.option("FILE", 'Write the result as JSON; "-" prints it instead of the text.')
+    str | None,
+    OUTPUT.option("FILE", 'Write the result to FILE as JSON. With "-", print the JSON instead of the report.'),
 ]
-VerboseOption = Annotated[
-    bool, OUTPUT.flag("Print the full report instead of the summary that fits on one screen.", "-v", "--verbose")
-]
-SaveOption = Annotated[
-    Path | None, OUTPUT.option("DIR", "Save counterexamples here: JSON for replay, HTML, SVG, ITF, Mermaid.")
-]
+VerboseOption = Annotated[bool, OUTPUT.flag("Print the full report instead of a summary.", "-v", "--verbose")]
+SaveOption = Annotated[Path | None, OUTPUT.option("DIR", "Save counterexamples, to view and to replay.")]
 
-SEED_HELP = "Seed of the random choices. [default: a new one]"
+SEED_HELP = "Seed for the random choices. [default: random]"
 
 BYTES_BY_UNIT = {"": 1, "K": 2**10, "M": 2**20, "G": 2**30}
 

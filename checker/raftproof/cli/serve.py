@@ -139,9 +139,8 @@ def serve(etcd_only: Annotated[list[str] | None, typer.Option(hidden=True)] = No
 
     Examples:
       raftproof serve
-      raftproof serve --name s0 --data-dir s0 --listen-client-urls http://localhost:2379 \\
-        --listen-peer-urls http://localhost:2380 \\
-        --initial-cluster s0=http://localhost:2380,s1=http://localhost:22380,s2=http://localhost:32380
+      raftproof serve --name s0 --listen-client-urls http://a:2379 --listen-peer-urls http://a:2380 \\
+        --initial-cluster s0=http://a:2380,s1=http://b:2380,s2=http://c:2380
     """
     with importing_server():
         from raftimpl.node.errors import ConfigurationError

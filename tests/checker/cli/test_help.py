@@ -5,9 +5,10 @@ import shlex
 
 import pytest
 
-from raftproof.cli.catalogue import COMMANDS, GROUPS
+from raftproof.cli.catalogue import COMMANDS, EVERYDAY_OPTIONS, GROUPS
 from raftproof.cli.main import main, parser_of
 from tests.checker.cli.test_cli import BROKEN, run
+from tests.support.screens import COLUMNS, assert_fits_the_screen, run_on_screen
 
 Capture = pytest.CaptureFixture[str]
 
@@ -17,27 +18,51 @@ def headings(text: str) -> list[str]:
 
 
 @pytest.mark.parametrize("name", ["", *GROUPS, *COMMANDS])
-def test_every_help_has_at_most_100_columns(name: str, capsys: Capture) -> None:
-    code, out, err = run([*name.split(), "-h"], capsys)
-    assert (code, err) == (0, "")
-    assert out.startswith(f"Usage: raftproof {name}")
-    assert [line for line in out.splitlines() if len(line) > 100] == []
-    assert "None" not in out
-    assert run([*name.split(), "--help"], capsys) == (0, out, "")
-    assert run(["help", *name.split()], capsys) == (0, out, "")
+@pytest.mark.parametrize("columns", [60, 80, 100])
+def test_every_help_follows_the_width_of_the_terminal(name: str, columns: int, capsys: Capture) -> None:
+    for option in ("-h", "--help"):
+        code, out = run_on_screen(f"{name} {option}", capsys, columns)
+        assert code == 0
+        assert out.startswith(f"Usage: raftproof {name}")
+        examples = out.partition("\nExamples:\n")[2].splitlines() if columns < COLUMNS else []
+        assert [line for line in out.splitlines() if len(line) > columns and line not in examples] == []
+        assert "None" not in out
+    assert run_on_screen(f"help {name}", capsys, columns) == (0, out)
+
+
+@pytest.mark.parametrize("name", ["", *GROUPS, *COMMANDS])
+def test_every_short_help_fits_the_screen(name: str, capsys: Capture) -> None:
+    assert_fits_the_screen(run_on_screen(f"{name} -h", capsys)[1])
+
+
+def test_the_short_help_has_only_the_everyday_options(capsys: Capture) -> None:
+    _, out, _ = run(["check", "-h"], capsys)
+    assert re.findall(r"^  (?:-v, )?(--[a-z-]+)", out, re.MULTILINE) == EVERYDAY_OPTIONS["check"].split()
+    assert "--help" in out
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_a_wrapped_example_is_the_same_command(name: str, capsys: Capture) -> None:
+    def examples(columns: int) -> list[list[str]]:
+        text = run_on_screen(f"{name} --help", capsys, columns)[1].partition("\nExamples:\n")[2]
+        return [shlex.split(line) for line in text.replace("\\\n", "").splitlines()]
+
+    assert examples(40) == examples(100)
 
 
 @pytest.mark.parametrize("group", ["", *GROUPS])
 def test_a_missing_command_prints_the_help_and_fails(group: str, capsys: Capture) -> None:
     _, help_text, _ = run([*group.split(), "-h"], capsys)
     assert run(group.split(), capsys) == (2, help_text, "")
+    _, full_help, _ = run([*group.split(), "--help"], capsys)
     for name in COMMANDS:
-        assert (f"\n  {name}  " in help_text) == name.startswith(group)
+        assert (f"\n  {name}  " in full_help) == name.startswith(group)
+        assert name in help_text or not name.startswith(group)
 
 
 @pytest.mark.parametrize("name", [*GROUPS, *COMMANDS])
 def test_the_help_refers_only_to_what_is_installed(name: str, capsys: Capture) -> None:
-    _, out, _ = run([*name.split(), "-h"], capsys)
+    _, out, _ = run([*name.split(), "--help"], capsys)
     assert re.findall(r"\b(?:docs|adapters|examples|tests)/\S+", out) == []
     for page in re.findall(r"`raftproof\s+docs\s+(\S+)`", out):
         assert run(["docs", page], capsys)[1].startswith("# ")
@@ -45,7 +70,7 @@ def test_the_help_refers_only_to_what_is_installed(name: str, capsys: Capture) -
 
 
 def test_commands_are_grouped_by_use(capsys: Capture) -> None:
-    _, out, _ = run(["-h"], capsys)
+    _, out, _ = run(["--help"], capsys)
     uses = [heading.split()[0] for heading in headings(out)]
     assert uses == ["Start", "Check", "Prove", "Judge", "Run", "Options:", "Exit"]
     assert "\n  70  internal error" in out
@@ -53,7 +78,7 @@ def test_commands_are_grouped_by_use(capsys: Capture) -> None:
 
 @pytest.mark.parametrize("name", COMMANDS)
 def test_the_help_has_every_option_in_small_groups(name: str, capsys: Capture) -> None:
-    _, out, _ = run([*name.split(), "-h"], capsys)
+    _, out, _ = run([*name.split(), "--help"], capsys)
     for parameter in parser_of(COMMANDS[name]).params:
         if parameter.param_type_name == "option" and not parameter.hidden:
             assert f"\n  {parameter.opts[0]}" in out.replace("[no-]", "")
@@ -62,11 +87,11 @@ def test_the_help_has_every_option_in_small_groups(name: str, capsys: Capture) -
 
 @pytest.mark.parametrize("name", COMMANDS)
 def test_the_examples_use_options_that_exist(name: str, capsys: Capture) -> None:
-    _, out, _ = run([*name.split(), "-h"], capsys)
+    _, out, _ = run([*name.split(), "--help"], capsys)
     examples = out.partition("\nExamples:\n")[2]
     assert f"raftproof {name}" in examples
     known = {option for parameter in parser_of(COMMANDS[name]).params for option in parameter.opts}
-    assert {word for word in shlex.split(examples) if word.startswith("--")} <= known
+    assert {word for word in shlex.split(examples.replace("\\\n", "")) if word.startswith("--")} <= known
 
 
 @pytest.mark.parametrize(
@@ -80,7 +105,7 @@ def test_the_examples_use_options_that_exist(name: str, capsys: Capture) -> None
         ("judge traces", "unknown judge command 'traces': did you mean 'trace'?"),
         ("--verison", "unknown option '--verison': did you mean '--version'?"),
         ("check --server 3", "unknown option '--server': did you mean '--servers'?"),
-        ("check --zzz", "unknown option '--zzz': raftproof check -h lists all options"),
+        ("check --zzz", "unknown option '--zzz': raftproof check --help lists all options"),
         ("check --mutant commit-old-term", "unknown mutant 'commit-old-term': did you mean 'commit-old-terms'?"),
         ("check --mutant zzz", "unknown mutant 'zzz': raftproof mutants --list prints all names"),
         ("torture --mutant send-before-sync", "unknown mutant 'send-before-sync': did you mean 'sends-before-sync'?"),
@@ -108,5 +133,5 @@ def test_a_typo_gets_a_suggestion(command: str, error: str, capsys: Capture) -> 
 @pytest.mark.parametrize("name", ["election safety", "election-safety", "ELECTION_SAFETY"])
 def test_a_property_may_have_any_case_and_hyphens(name: str, capsys: Capture) -> None:
     assert main([*BROKEN, "--mode", "reference", "--property", name]) == 1
-    assert "✗ Election Safety" in capsys.readouterr().out
+    assert "VIOLATED: Election Safety" in capsys.readouterr().out
     assert run(["check", "--list", "--property", name], capsys) == run(["check", "--list"], capsys)

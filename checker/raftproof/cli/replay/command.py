@@ -9,20 +9,21 @@ from raftproof.cli import options as o
 from raftproof.cli.exits import EXIT_CODES
 from raftproof.cli.replay.report import replay_report
 
-FILE = typer.Argument(metavar="FILE", help="A counterexample that check, simulate or mutants has written with --save.")
+FILE = typer.Argument(metavar="FILE", help="A JSON file that `check`, `simulate` or `mutants` wrote with --save.")
 
 
 def replay(file: Annotated[Path, FILE], rules: o.RulesOption = None) -> int:
-    """Execute a saved counterexample again, for example to see whether a change has fixed it.
+    """Run a saved counterexample again, for example to see whether a change has fixed the bug.
 
-    A schedule that a judge has saved needs the program under test: pass the file to that judge's --replay instead.
+    To replay a schedule that one of the `judge` commands saved, pass the file to that command's --replay option,
+    because it needs the program under test.
 
     Exit codes:
-      0  this behaviour no longer violates the property
-      1  it still does
+      0  the saved behaviour no longer violates the property
+      1  the saved behaviour still violates the property
       2  invalid file
-      3  inconclusive: the behaviour is no longer possible
-      5  the file has only a deviation, and the specification still forbids its step
+      3  inconclusive: the saved behaviour is no longer possible
+      5  deviates: the file records a step that the specification still forbids
 
     Examples:
       raftproof replay found/count-old-votes-election-safety.json

@@ -72,7 +72,7 @@ def restore(
 
     Examples:
       raftproof snapshot restore backup.db --name s0 --data-dir s0 --initial-cluster-token restored \\
-        --initial-cluster s0=http://localhost:2380,s1=http://localhost:22380,s2=http://localhost:32380
+        --initial-cluster s0=http://a:2380,s1=http://b:2380,s2=http://c:2380
     """
     o.require_range("--bump-revision", bump_revision, 0)
     if mark_compacted != (bump_revision > 0):
