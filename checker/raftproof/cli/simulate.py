@@ -13,7 +13,7 @@ from raftproof.budget import SearchProgress
 from raftproof.cli import options as o
 from raftproof.cli.bounds import parse_bounds, refuse_for_model, with_bounds
 from raftproof.cli.check.models import model_report
-from raftproof.cli.check.report import result_report
+from raftproof.cli.check.report import ReportOptions, result_report
 from raftproof.cli.exits import EXIT_CODES
 from raftproof.cli.output import print_report
 from raftproof.cli.progress import progress_on_stderr, rate
@@ -31,6 +31,8 @@ from raftproof.wording import counted
 
 DEFAULT_TOTAL_STEPS = 50_000
 """Steps of all walks together, unless --walks is given."""
+
+FOR_MODELS = {"model", "settings", "only", "seed", "steps", "walks", "max_seconds", "verbose", "json", "save"}
 
 WALKS = o.OptionGroup("Walks")
 
@@ -52,6 +54,7 @@ def simulate(
     max_seconds: o.MaxSecondsOption = None,
     workers: o.WorkersOption = None,
     ray: o.RayOption = None,
+    verbose: o.VerboseOption = False,
     json: o.JsonOption = None,
     save: o.SaveOption = None,
     trace: Annotated[Path | None, TRACE] = None,
@@ -59,25 +62,25 @@ def simulate(
 ) -> int:
     """Check Raft's properties in random walks of a large cluster.
 
-    Walks have many servers, terms and crashes, with partitions and with lost, repeated and reordered messages. A
-    violation is shrunk to a few steps, which `raftproof replay` executes. The same seed gives the same walks.
+    A walk can have many servers, terms and crashes, with partitions and with lost, repeated and reordered messages.
+    A violation is shrunk to a few steps, which `raftproof replay` can run again. The same seed gives the same walks.
 
-    The bounds limit one walk. Those without a default below are in proportion to --steps.
+    The bounds apply to each walk separately. Where no default is shown below, the bound grows with --steps.
 
-    With MODEL, the walks go through a model of your own. They cannot decide liveness or deadlock.
+    With MODEL, the walks go through your own model. Random walks cannot decide liveness or deadlock.
 
     Exit codes:
-      0  not violated, which proves nothing
-      1  violated: the report has a counterexample
+      0  no violation was found, which proves nothing
+      1  violated: the report shows a counterexample
       2  invalid options
-      3  inconclusive: Ctrl-C, or no time for a single step
-      5  deviates: the specification forbids a step, but no violated property was found
+      3  inconclusive: you pressed Ctrl-C, or the time ran out before the first step
+      5  deviates: the specification forbids a step, but no violation was found
 
     Examples:
       raftproof simulate --servers 7 --seed 1 --steps 20000
       raftproof simulate --crash-points --forwarding --max-seconds 60
-      raftproof simulate --servers 3 --changes 10 --spares 3 --learners --pre-vote
       raftproof simulate --mutant truncate-always --seed 1 --save found
+      raftproof simulate --servers 3 --changes 10 --spares 3 --learners --pre-vote
       raftproof simulate my_model.py:WRONG
     """
     seed = o.seed_or_random(seed)
@@ -86,11 +89,11 @@ def simulate(
     require_writable(json, trace)
     require_directory(save, "--save")
     if model is not None:
-        refuse_for_model(
-            context, {"model", "settings", "only", "seed", "steps", "walks", "max_seconds", "json", "save"}
-        )
+        refuse_for_model(context, FOR_MODELS)
         loaded = load_model(model, settings or ())
-        return simulate_model(loaded, only, json, save, seed=seed, steps=steps, walks=walks, max_seconds=max_seconds)
+        walked = simulate_model(loaded, only, seed=seed, steps=steps, walks=walks, max_seconds=max_seconds)
+        print_report(model_report(loaded, walked, save, verbose), json)
+        return EXIT_CODES[walked.verdict]
     if settings:
         raise UsageError("--set is for a model of your own: give its file")
     variant = variant_name(mutant, rules)
@@ -109,21 +112,19 @@ def simulate(
         result = simulation.run(seed, walks, tasks, progress, recorder)
     if recorder and trace:
         write_file(trace, json_lines(recorder.lines))
-    print_report(result_report(result, bounds, variant, save), json)
+    print_report(result_report(result, bounds, ReportOptions(variant, save, verbose)), json)
     return EXIT_CODES[result.verdict]
 
 
-def simulate_model(model: ModelFile, only: list[str] | None, json: str | None, save: Path | None, **walks: Any) -> int:
-    """Walk through a model of the user, and print the result; return the exit code."""
+def simulate_model(model: ModelFile, only: list[str] | None, **walks: Any) -> engine.Simulation:
+    """Take random walks through a user-defined model."""
     properties = select_properties(model.properties, only)
     undecidable = [each.name for each in properties if each.kind.needs_all_states]
     if undecidable and not only:  # `simulate` refuses one that the user asks for
-        typer.echo(f"simulate: only `raftproof check` can decide {', '.join(undecidable)}: left out", err=True)
+        typer.echo(f"simulate: skipping {', '.join(undecidable)}, which only `raftproof check` can decide", err=True)
         properties = [each for each in properties if each.name not in undecidable]
     with blaming(model), redirect_stdout(sys.stderr), progress_on_stderr("simulate", walk_progress) as progress:
-        result = engine.simulate(model.system, properties, progress=progress, **walks)
-    print_report(model_report(model, result, save), json)
-    return EXIT_CODES[result.verdict]
+        return engine.simulate(model.system, properties, progress=progress, **walks)
 
 
 def walk_progress(progress: SearchProgress) -> str:

@@ -1,15 +1,39 @@
-"""The coverage of Raft's rules by an exploration, as text and as JSON."""
+"""Report which of Raft's rules and features an exploration has covered, as text and as JSON."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any
 
 from raftproof.engine import Result
+from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage.situations import REASONS, SituationCount
 from raftproof.raft.coverage.source import DIFFERS, Coverage
 from raftproof.report.text import row
 from raftproof.report.wrapping import wrapped, wrapped_list
+from raftproof.wording import counted
 
 MAX_HOLES = 4
+
+FEATURE_NAMES = {
+    "writes": "writes",
+    "crashes": "crashes",
+    "changes": "membership changes",
+    "reads": "reads",
+    "compactions": "snapshots",
+    "pre_vote": "PreVote",
+    "heartbeats": "heartbeats",
+    "transfers": "leadership transfers",
+    "quorum_timeouts": "CheckQuorum",
+    "forwarding": "forwarded requests",
+    "learners": "learners",
+    "joint": "joint consensus",
+    "crash_points": "crashes within a step",
+}
+"""The feature that each bound turns on. The most important come first, because a short report names only a few."""
+
+
+def features_outside(bounds: Bounds) -> list[str]:
+    """Return the features of Raft that no behaviour within the bounds uses."""
+    return [feature for name, feature in FEATURE_NAMES.items() if not getattr(bounds, name)]
 
 
 def unchecked_rules(result: Result, coverage: Coverage | None) -> str | None:
@@ -21,11 +45,21 @@ def unchecked_rules(result: Result, coverage: Coverage | None) -> str | None:
     return f"some changed code never ran, and was not checked, in {', '.join(own)}" if own else None
 
 
+def coverage_summary(coverage: Coverage, situations: Sequence[SituationCount]) -> list[str]:
+    """Return a row that says how much of the core ran."""
+    branches = sum(not gap.is_whole_rule for gap in coverage.gaps)
+    text = f"{coverage.rules_run} of {coverage.rules} rules ran"
+    text += f"; {counted(branches, 'branch', 'branches')} in them did not" if branches else ", with all their branches"
+    if holes := sum(len(count.holes) for count in situations):
+        text += f"; {counted(holes, 'expected situation')} never occurred"
+    return row("coverage", text)
+
+
 def coverage_lines(coverage: Coverage, other_advice: str) -> Iterator[str]:
-    """Yield the parts that never ran, grouped by the options that lead there."""
+    """Yield the rules and branches that never ran, grouped by the options that would reach them."""
     rules = f"{coverage.rules_run} of {coverage.rules} rules ran"
     statements = f"{coverage.statements_run} of {coverage.statements} statements"
-    rest = ";\nthese rules and branches (rule:line) never did:" if coverage.gaps else ", and every branch"
+    rest = ".\nThese rules and branches (rule:line) never ran:" if coverage.gaps else ", and every branch"
     yield from row("coverage", f"{rules}, {statements}{rest}")
     for options in sorted({gap.options for gap in coverage.gaps}, key=lambda options: (not options, options)):
         gaps = [gap for gap in coverage.gaps if gap.options == options]
@@ -35,7 +69,7 @@ def coverage_lines(coverage: Coverage, other_advice: str) -> Iterator[str]:
 
 
 def situation_lines(counts: Sequence[SituationCount]) -> Iterator[str]:
-    """Yield how many situations of each kind have occurred, and the first holes."""
+    """Yield how many situations of each kind occurred, and the first few that did not."""
     for position, (kind, expected, holes) in enumerate(counts):
         text = f"{expected - len(holes)} of {expected} {kind}{'; never:' if holes else ''}"
         yield from row("" if position else "reached", text)

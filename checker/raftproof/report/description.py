@@ -6,14 +6,15 @@ from raftproof.report.labels import ActionLabels, Labels
 from raftproof.report.narration.narrator import Narrator
 from raftproof.report.narration.records import Narration
 from raftproof.report.steps_text import counterexample_text
-from raftproof.report.text import result_text
+from raftproof.report.text import result_text, verdict_text
+from raftproof.wrapping import SCREEN_LINES
 
 RAFT_STATE_MODULE = "raftproof.raft.process"
-"""The module of the Raft model's states. Comparing its name saves own models from importing it."""
+"""The module of the Raft model's states. Comparing its name saves user-defined models from importing it."""
 
 
 def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost: bool = False) -> str:
-    """Return a result and its counterexample as text, in lines of at most 100 columns.
+    """Return a result and its counterexample as text, wrapped to the width of the terminal.
 
     For the Raft model, the counterexample is explained as in `raftproof check`, including the step that caused it.
 
@@ -24,7 +25,8 @@ def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost
         ghost: Whether to also show changes to the constraint's ghost.
 
     Returns:
-        The verdict, the statistics, the properties, and the steps of the counterexample if there is one.
+        The verdict, the statistics, the properties, and the steps of the counterexample if there is one. A report that
+        is longer than a screen repeats the verdict at its end.
 
     Examples:
         >>> from raftproof import Process, Step, System, always, check
@@ -39,16 +41,17 @@ def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost
         ...         return Step("on")
         >>> result = check(System([Switch()]), [always("Dark", lambda state: state == "off")], mode="reference")
         >>> print(describe(result))  # doctest: +ELLIPSIS
-        VIOLATED: a property is violated.
+        VIOLATED: Dark, after 1 step.
         ...
         Dark is violated after 1 step:
           1. p0 is pressed | state: 'off' → 'on'
     """
     text = result_text(result, ", ".join(f"{name}={value}" for name, value in result.bounds.items()))
-    found = result.counterexample
-    if found is None:
-        return text
-    return f"{text}\n\n{counterexample_text(found, narration_of(result, found, labels, ghost))}"
+    if found := result.counterexample:
+        text += f"\n\n{counterexample_text(found, narration_of(result, found, labels, ghost))}"
+    if len(text.splitlines()) >= SCREEN_LINES:
+        text += f"\n\n{verdict_text(result)}"
+    return text
 
 
 def assert_holds(result: Result, labels: Labels | None = None) -> None:

@@ -82,7 +82,7 @@ def dot(graph: "nx.MultiDiGraph[int]", labels: Labels) -> str:
 
 
 def _statements(graph: "nx.MultiDiGraph[int]", labels: Labels) -> Iterator[str]:
-    once = " (symmetric ones once)" if graph.graph["symmetry"] else ""
+    once = " (up to symmetry)" if graph.graph["symmetry"] else ""
     size = f"{counted(len(graph), 'state')}{once}, {counted(graph.number_of_edges(), 'transition')}"
     yield f"graph [label={quoted([size])}]"
     yield "node [shape=box]"

@@ -1,26 +1,30 @@
-"""Results as text: the verdict with its statistics and properties. `steps_text` formats the counterexample."""
+"""Format a result as text: its verdict, statistics and properties. `steps_text` formats the counterexample."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
 from raftproof.budget import INTERRUPTED
-from raftproof.engine import PropertyResult, Result, SimulatedProperty, Simulation, Unused
+from raftproof.engine import Counterexample, PropertyResult, Result, SimulatedProperty, Simulation, Unused
 from raftproof.model import PropertyKind
 from raftproof.model.actions import SharedVariables
-from raftproof.report.wrapping import wrapped, wrapped_list
+from raftproof.report.wrapping import abridged, wrapped, wrapped_list
 from raftproof.wording import counted
 
 Checked = TypeVar("Checked", PropertyResult, SimulatedProperty)
 
 EXPLANATIONS = {
-    "holds": "every behaviour within the bounds was explored, and all properties are true of all of them",
-    "violated": "a property is violated",
+    "holds": "all properties are true in every behaviour within the bounds",
     "inconclusive": "a limit was reached before everything was explored",
-    "vacuous": "no property is violated, but a situation that should occur never did",
-    "deviates": "the specification forbids a step, but no violated property was found",
+    "vacuous": "no property is violated, but an expected situation never occurred",
+    "deviates": "the specification forbids a step, but no violation was found",
 }
 
-HOLDS_WITH_TOURS = "all properties are true in all explorations; a tour has only one run, and the steps off it"
+HOLDS_WITH_TOURS = "all properties are true in every exploration and tour"
+
+TITLE_WIDTH = 10
+
+MAX_LISTED_PROPERTIES = 6
+"""A short report gives each property a line only up to this number."""
 
 MAX_UNUSED_LINES = 10
 
@@ -43,19 +47,55 @@ MARKS = {
 
 
 def result_text(result: Result | Simulation, bounds: str, rows: Sequence[str] = (), condition: str = "") -> str:
-    """Return a result as text, without its counterexample.
+    """Return the verdict of a result, followed by its statistics and properties, but without its counterexample.
 
-    `bounds` is a description of the model's bounds. For an exploration, `rows` are extra lines to show after the
-    bounds, and `condition` qualifies a "holds" verdict, as in "provided that the cut links heal".
+    `bounds` describes the model's bounds. For an exploration, `rows` are extra lines to show after the bounds, and
+    `condition` qualifies a "holds" verdict, as in "provided that the cut links heal".
     """
+    return "\n".join([verdict_text(result, condition), *result_rows(result, bounds, rows, verbose=True)])
+
+
+def verdict_text(result: Result | Simulation, condition: str = "") -> str:
+    """Return the sentence that answers the user's question. `condition` qualifies a "holds" verdict."""
+    if result.counterexample:
+        explanation = violation_words(result.counterexample)
+    elif isinstance(result, Simulation) and result.verdict != "deviates":
+        explanation = f"no violation found in {counted(result.walks, 'walk')}; a simulation proves nothing"
+        if result.verdict == "inconclusive":
+            explanation = f"the simulation was cut short; {explanation}"
+    elif result.verdict == "inconclusive" and result.limit == INTERRUPTED:
+        explanation = "the exploration was interrupted"
+    elif result.verdict == "holds" and condition:
+        explanation = f"all properties are true within the bounds, {condition}"
+    elif result.verdict == "holds" and result.state_constraint:
+        explanation = f"all properties are true within the state constraint {result.state_constraint}"
+    elif result.verdict == "holds" and isinstance(result, Result) and result.has_tour:
+        explanation = HOLDS_WITH_TOURS
+    else:
+        explanation = EXPLANATIONS[result.verdict]
+    return "\n".join(wrapped(f"{explanation}.", f"{result.verdict.upper()}: ", "  "))
+
+
+def violation_words(found: Counterexample) -> str:
+    if found.loop_start is not None and found.loop_start < found.length:
+        return f"{found.violated}, by a cycle of {counted(found.length - found.loop_start, 'step')}"
+    return f"{found.violated}, after {counted(found.length, 'step')}"
+
+
+def result_rows(result: Result | Simulation, bounds: str, rows: Sequence[str], verbose: bool) -> list[str]:
+    """Return the bounds, statistics and properties of a result. Unless `verbose`, long lists are abridged."""
     if isinstance(result, Simulation):
-        return "\n".join(_simulation_lines(result, bounds))
-    return "\n".join(_exploration_lines(result, bounds, rows, condition))
+        return list(_simulation_lines(result, bounds, verbose))
+    return list(_exploration_lines(result, bounds, rows, verbose))
 
 
 def row(title: str, text: str | None) -> list[str]:
-    """Return the lines of a row below the verdict; none without a text."""
-    return wrapped(text or "", f"  {title:10}")
+    """Return the lines of a titled row, or no lines if there is no text."""
+    return wrapped(text or "", row_prefix(title))
+
+
+def row_prefix(title: str) -> str:
+    return f"  {title:{TITLE_WIDTH}}"
 
 
 def limit_text(result: Result | Simulation) -> str | None:
@@ -63,38 +103,24 @@ def limit_text(result: Result | Simulation) -> str | None:
 
 
 def _bounds_row(bounds: str) -> list[str]:
-    return wrapped_list(bounds.split(", "), ",", f"  {'bounds':10}")
+    return wrapped_list(bounds.split(", "), ",", row_prefix("bounds"))
 
 
-def _exploration_lines(result: Result, bounds: str, rows: Sequence[str], condition: str) -> Iterator[str]:
-    is_interrupted = result.limit == INTERRUPTED
-    explanation = "the exploration was interrupted" if is_interrupted else EXPLANATIONS[result.verdict]
-    if result.verdict == "holds" and result.has_tour:
-        explanation = HOLDS_WITH_TOURS
-    if result.verdict == "holds" and (condition or result.state_constraint):
-        scope = f"bounds, {condition}" if condition else f"state constraint {result.state_constraint}"
-        explanation = f"all properties are true within the {scope}"
-    yield f"{result.verdict.upper()}: {explanation}."
+def _exploration_lines(result: Result, bounds: str, rows: Sequence[str], verbose: bool) -> Iterator[str]:
     yield from row("limit", limit_text(result))
     yield from row("warning", result.warning)
     if result.clock_failure:
-        yield from row("fallback", f"the search round by round gave up, because {result.clock_failure}")
+        yield from row("fallback", f"the round-by-round search gave up, because {result.clock_failure}")
     yield from _bounds_row(bounds)
     yield from row("cut off", _constraint_text(result))
     yield from rows
     if not result.mode:  # it was stopped before any search had reported its statistics
         return
-    if result.cases > 1:
-        yield from row("split", f"into {result.cases:,} cases; states and steps are sums, memory is the maximum")
-    yield from row("explored", _explored_text(result))
+    yield from _statistics_lines(result) if verbose else row("explored", _summary_text(result))
     if result.stuck:
         nothing = "no action changes the state" if result.mode == "variables" else "no process can do anything"
         yield from row("ends", f"{nothing} in {counted(result.stuck, 'state')}")
-    yield from row("unused", _unused_text(result.unused or ()))
-    steps = counted(result.local_transitions, "different step")
-    if result.mode != "variables":
-        yield from row("executed", f"{steps} of {counted(result.local_states, 'process state')}")
-    yield from row("took", f"{result.seconds:.1f} s, {_memory_text(result)}")
+    yield from row("unused", _unused_text(result.unused or (), MAX_UNUSED_LINES if verbose else 2))
     recoverable = "recoverable, even if all messages are lost" if result.loses_messages else "recoverable"
     titles = {kind: kind.value for kind in PropertyKind} | {
         PropertyKind.RECOVERABLE: recoverable,
@@ -102,11 +128,27 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str], conditi
     }
     undecided = sum(each.verdict == "inconclusive" for each in result.properties)
     if result.counterexample and (not result.complete or undecided > 1):
-        yield from _violated_lines(result.properties, titles)
+        yield from _violated_lines(result.properties, titles, verbose)
     elif undecided > MAX_UNDECIDED_LINES:
-        yield from row("undecided", f"{undecided} properties, none of which was found to be violated")
+        yield from row("undecided", f"{undecided} properties; no violation had been found yet")
     else:
-        yield from _property_lines(result.properties, titles, _status_text)
+        yield from _property_lines(result.properties, titles, _status_text, verbose)
+
+
+def _summary_text(result: Result) -> str:
+    symmetry = " (up to symmetry)" if result.symmetry else ""
+    cases = f", summed over {result.cases:,} cases" if result.cases > 1 else ""
+    return f"{counted(result.states, 'state')}{symmetry}{cases}, depth {result.depth}, in {result.seconds:.1f} s"
+
+
+def _statistics_lines(result: Result) -> Iterator[str]:
+    if result.cases > 1:
+        yield from row("split", f"into {result.cases:,} cases; states and steps are sums, memory is the maximum")
+    yield from row("explored", _explored_text(result))
+    if result.mode != "variables":
+        steps = counted(result.local_transitions, "distinct step")
+        yield from row("executed", f"{steps}, from {counted(result.local_states, 'distinct process state')}")
+    yield from row("took", f"{result.seconds:.1f} s, {_memory_text(result)}")
 
 
 def _constraint_text(result: Result | Simulation) -> str | None:
@@ -125,14 +167,14 @@ def _constraint_text(result: Result | Simulation) -> str | None:
 
 
 def _explored_text(result: Result) -> str:
-    mode = f"{result.mode} mode, symmetric ones once" if result.symmetry else f"{result.mode} mode"
+    mode = f"{result.mode} mode, up to symmetry" if result.symmetry else f"{result.mode} mode"
     statistics = [f"depth {result.depth}"]
     if result.by_rounds:
         statistics.append("one round (term) at a time")
     if result.symmetry and result.all_states:
-        statistics.append(f"{counted(result.all_states, 'state')} with their permutations")
+        statistics.append(f"{counted(result.all_states, 'state')} without symmetry")
     if result.local_vectors is not None and result.mode != "variables":
-        statistics.append(f"{counted(result.local_vectors, 'vector')} of local states")
+        statistics.append(f"{counted(result.local_vectors, 'combination')} of process states")
     size = f"{counted(result.states, 'state')} ({mode}), {counted(result.transitions, 'transition')}"
     return f"{size},\n{'; '.join(statistics)}"
 
@@ -146,70 +188,101 @@ def _status_text(checked: PropertyResult) -> str:
     return scope if checked.verdict == "holds" else f"{scope}: {checked.verdict}"
 
 
-def _unused_text(unused: Sequence[Unused]) -> str:
-    shown = unused[:MAX_UNUSED_LINES]
+def _unused_text(unused: Sequence[Unused], max_lines: int) -> str:
     lines = [
-        f"the action {each.name} never changed the state"
-        if each.process == SharedVariables.__name__
-        else f"the {each.role} {each.name} never had an effect on {each.process}"
-        for each in shown
+        f"the action {item.name} never changed the state"
+        if item.process == SharedVariables.__name__
+        else f"the {item.role} {item.name} never had an effect on {item.process}"
+        for item in unused[:max_lines]
     ]
-    if len(unused) > len(shown):
-        lines.append(f"and {len(unused) - len(shown):,} more")
+    if len(unused) > max_lines:
+        lines.append(f"and {len(unused) - max_lines:,} more")
     return "\n".join(lines)
 
 
 def _property_lines(
-    properties: Sequence[Checked], titles: Mapping[PropertyKind, str], status_text: Callable[[Checked], str]
+    properties: Sequence[Checked],
+    titles: Mapping[PropertyKind, str],
+    status_text: Callable[[Checked], str],
+    verbose: bool,
 ) -> Iterator[str]:
+    is_abridged = not verbose and len(properties) > MAX_LISTED_PROPERTIES
     for kind, title in titles.items():
         of_kind = [checked for checked in properties if checked.kind is kind]
-        if of_kind:
+        if of_kind and is_abridged:
+            yield from _abridged_properties(of_kind, title, status_text)
+        elif of_kind:
             yield from wrapped(title, "  ")
-        for checked in of_kind:
-            yield from wrapped(checked.name + status_text(checked), f"    {MARKS[checked.verdict]} ")
+            for checked in of_kind:
+                yield from wrapped(checked.name + status_text(checked), f"    {MARKS[checked.verdict]} ")
 
 
-def _violated_lines(properties: Sequence[Checked], titles: Mapping[PropertyKind, str]) -> Iterator[str]:
-    """Yield only the violated property. The others say nothing, and would push the counterexample off the screen."""
+def _abridged_properties(
+    properties: Sequence[Checked], title: str, status_text: Callable[[Checked], str]
+) -> Iterator[str]:
+    """Yield one line for each verdict. A property that is to blame for a failed check still gets its own line."""
+    lines = []
+    for verdict in dict.fromkeys(checked.verdict for checked in properties):
+        prefix = f"{row_prefix('')}{MARKS[verdict]} "
+        group = [checked for checked in properties if checked.verdict == verdict]
+        names = [checked.name for checked in group]
+        if verdict in ("holds", "met", "not violated"):
+            lines += abridged(names, prefix)
+        elif verdict == "never met":
+            lines += abridged(names, f"{prefix}never met: ")
+        else:
+            lines += [line for checked in group for line in wrapped(checked.name + status_text(checked), prefix)]
+    if len(title) < TITLE_WIDTH:
+        lines[0] = row_prefix(title) + lines[0].lstrip()
+    else:
+        yield from wrapped(title, "  ")
+    yield from lines
+
+
+def _violated_lines(properties: Sequence[Checked], titles: Mapping[PropertyKind, str], verbose: bool) -> Iterator[str]:
+    """Yield only the violated property, because the search has not decided the others."""
     violated = [checked for checked in properties if checked.verdict == "violated"]
-    yield from _property_lines(violated, titles, lambda _: ": violated")
+    # The verdict names the property anyway, but only this title gives the assumptions of a liveness property.
+    if verbose or any(checked.kind is not PropertyKind.ALWAYS for checked in violated):
+        yield from _property_lines(violated, titles, lambda _: ": violated", verbose)
     if len(properties) > len(violated):
-        yield "  the search ended at this violation, before it had checked the other properties"
+        yield from row("undecided", "the other properties, because the search ended at this violation")
 
 
-def _simulation_lines(found: Simulation, bounds: str) -> Iterator[str]:
+def _simulation_lines(found: Simulation, bounds: str, verbose: bool) -> Iterator[str]:
     walks = counted(found.walks, "walk")
-    explanation = f"no violation found in {walks}; a simulation proves nothing"
-    if found.verdict in ("violated", "deviates"):
-        explanation = EXPLANATIONS[found.verdict]
-    elif found.verdict == "inconclusive":
-        explanation = f"the simulation was cut short; {explanation}"
-    yield from wrapped(f"{found.verdict.upper()}: {explanation}.")
     yield from row("limit", limit_text(found))
     yield from _bounds_row(bounds)
     yield from row("cut off", _constraint_text(found))
-    early = f"; in {found.ended_early:,}, nothing new could happen at the end" if found.ended_early else ""
+    early = f"; {found.ended_early:,} ran out of possible steps" if found.ended_early else ""
     yield from row("walked", f"{walks} of at most {counted(found.steps_per_walk, 'step')}{early}")
-    yield from row("", f"{counted(found.steps, 'step')} in all, of which {found.changes:,} changed something")
+    yield from row("", f"{counted(found.steps, 'step')} in all, of which {found.changes:,} changed the state")
     yield from row("seed", str(found.seed))
     rate = f"{found.steps_per_second:,.0f} steps per second"
     yield from row("took", f"{found.seconds:.1f} s, {rate}, {_memory_text(found)}")
     if found.walk is not None:
-        needed = f"; {found.counterexample.length} are enough" if found.counterexample else ""
-        yield from row("found", f"in walk {found.walk}, after {counted(found.found_after or 0, 'step')}{needed}")
-        yield from row("", f"(--seed {found.walk_seed} --walks 1 is this walk alone)")
+        shrunk = f", then shrunk to {found.counterexample.length}" if found.counterexample else ""
+        yield from row("found", f"in walk {found.walk}, after {counted(found.found_after or 0, 'step')}{shrunk}")
+        yield from row("", f"(to repeat only this walk: --seed {found.walk_seed} --walks 1)")
     titles = {PropertyKind.ALWAYS: "always", PropertyKind.SOMETIMES: "sometimes"}
     if found.verdict == "violated":
-        yield from _violated_lines(found.properties, titles)
+        yield from _violated_lines(found.properties, titles, verbose)
         return
-    if found.statistics:
-        yield "  happened"
-    for name, statistic in found.statistics.items():
-        yield from wrapped(f"{name}, at most {statistic.greatest:,} in one walk", f"    {statistic.total:7,} ")
+    yield from _event_lines(found, verbose)
     statuses = {"not violated": "", "never met": ": never met"}
     yield from _property_lines(
         found.properties,
         titles,
         lambda checked: statuses.get(checked.verdict, f": in {checked.walks:,} of {walks}"),
+        verbose,
     )
+
+
+def _event_lines(found: Simulation, verbose: bool) -> Iterator[str]:
+    if not verbose:
+        totals = [f"{name}: {statistic.total:,}" for name, statistic in found.statistics.items()]
+        yield from wrapped_list(totals, ",", row_prefix("happened"))
+    elif found.statistics:
+        yield "  happened"
+        for name, statistic in found.statistics.items():
+            yield from wrapped(f"{name}, at most {statistic.greatest:,} in one walk", f"    {statistic.total:7,} ")

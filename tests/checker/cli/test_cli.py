@@ -85,9 +85,9 @@ def test_spec_reports_an_unwritable_output(tmp_path: Path, capsys: pytest.Captur
 def test_holds(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(SMALL, capsys)
     assert code == 0
-    assert "\n\nHOLDS: every behaviour within the bounds was explored" in out
+    assert out.endswith("\n\nHOLDS: all properties are true in every behaviour within the bounds.\n")
     assert "2 servers, 1 term, 1 write, 0 crashes, 0 reads, 0 heartbeats" in out
-    assert "✓ Leader Completeness" in out
+    assert "✓ Election Safety, Log Matching, Leader Completeness" in out
 
 
 def test_violated(capsys: pytest.CaptureFixture[str]) -> None:
@@ -149,7 +149,7 @@ def test_a_saved_counterexample_replays_and_is_readable_by_others(
     assert f"raftproof replay {file}" in out
     code, out, _ = run(["replay", str(file)], capsys)
     assert code == 1
-    assert "VIOLATED: it still fails." in out
+    assert out.endswith("\nVIOLATED: Election Safety, after 2 steps.\n")
     trace = itf_py.trace_from_json(json.loads(file.with_suffix(".itf.json").read_text()))
     assert trace.vars == ["processes", "network", "ghost", "event"]
     assert len(trace.states) == 3
@@ -168,7 +168,7 @@ def test_replay_of_a_mended_bug_says_so(tmp_path: Path, capsys: pytest.CaptureFi
     file.write_text(json.dumps({**document, "mutant": None}))
     code, out, _ = run(["replay", str(file)], capsys)
     assert code == 0
-    assert "NO LONGER VIOLATED: Election Safety, by this one behaviour of 2 events" in out
+    assert "NO LONGER VIOLATED: Election Safety, in this behaviour of 2 events" in out
 
 
 def test_replay_of_an_impossible_behaviour_says_so(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -310,7 +310,7 @@ def test_a_state_graph_in_a_file(ending: str, tmp_path: Path, capsys: pytest.Cap
     file = tmp_path / "deep" / f"states.{ending}"
     code, out, _ = run([*SMALL, "--mode", "bfs", "--graph", str(file)], capsys)
     assert code == 0
-    assert "19 states (bfs mode, symmetric ones once), 22 transitions" in out
+    assert "explored  19 states (up to symmetry)" in out
     assert out.endswith(f"\nThe state graph is in {file}: 19 states, 22 transitions.\n")
     written = file.read_text()
     if ending == "graphml":
@@ -342,7 +342,7 @@ def test_the_state_graph_continues_where_a_violation_ends_the_exploration(
     assert code == 1
     explored = int(re.search(r"explored  (\d+) states", out)[1])  # type: ignore[index]
     states = dict(nx.parse_graphml(file.read_text()).nodes(data=True))
-    assert f"{len(states)} states" in out.splitlines()[-1]
+    assert f"The state graph is in {file}: {len(states)} states" in out
     assert len(states) > explored
     violating = [known["violates"] for known in states.values() if known["violating"]]
     assert set(violating) == {"Election Safety", "Election Safety; No Exception"}  # servers meet what cannot be
@@ -516,18 +516,17 @@ def test_progress_of_a_simulation(monkeypatch: pytest.MonkeyPatch, capsys: pytes
 def test_a_simulation_without_time_is_inconclusive(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(["simulate", "--max-seconds", "0"], capsys)
     assert code == 3
-    assert out.startswith("INCONCLUSIVE: the simulation was cut short; no violation found in 1 walk;")
+    assert "\nINCONCLUSIVE: the simulation was cut short; no violation found in 1 walk;" in out
 
 
 def test_a_simulated_violation_says_how_to_see_it_again(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     arguments = ["simulate", "--mutant", "half-rounded-down", "--property", "Election Safety", "--seed", "1"]
     code, out, _ = run([*arguments, "--save", str(tmp_path)], capsys)
     assert code == 1
-    assert out.startswith("VIOLATED: a property is violated.")
+    assert out.splitlines()[-1].startswith("VIOLATED: Election Safety, after ")
     assert "found     in walk 1, after " in out
-    assert "✗ Election Safety: violated" in out
     assert f"raftproof replay {tmp_path}/half-rounded-down-election-safety.json" in out
-    assert "give --save DIR" in run(arguments, capsys)[1]
+    assert "Add --save DIR" in run(arguments, capsys)[1]
 
 
 @pytest.mark.thorough

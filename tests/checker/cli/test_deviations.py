@@ -75,7 +75,7 @@ def test_a_message_with_own_fields_is_no_violation_and_replays(capsys: Capture) 
     wrong = f"check {SMALL} --servers 3 --terms 2 --candidates 1:0,2:1 --rules different:OwnMessageAndNoLogCheck"
     _, out, _ = run([*wrong.split(), "--save", "found"], capsys)
     assert "Leader Completeness is violated" in out
-    assert run(shlex.split(out.split("To repeat it: raftproof ")[1]), capsys)[0] == 1
+    assert run(shlex.split(out.split("To repeat it: raftproof ")[1].splitlines()[0]), capsys)[0] == 1
 
 
 @pytest.mark.thorough
@@ -106,7 +106,7 @@ def test_the_report_of_a_deviation_says_that_the_proof_does_not_apply(tmp_path: 
     _, out, _ = run(f"check {SMALL} {DIFFERENT} --save {tmp_path}".split(), capsys)
     assert "\n\nDEVIATES" in out
     assert "The proof does not cover these rules" in out
-    assert run(shlex.split(out.split("To repeat it: raftproof ")[1]), capsys)[0] == 5
+    assert run(shlex.split(out.split("To repeat it: raftproof ")[1].splitlines()[0]), capsys)[0] == 5
 
 
 @pytest.mark.usefixtures("few_continuations")

@@ -67,7 +67,7 @@ def test_a_rule_that_exits_is_not_a_pass(command: str, capsys: Capture) -> None:
 @pytest.mark.parametrize("variant", ["--rules mine:Alone", "--rules mine:Same --mutant half-rounded-down"])
 def test_a_saved_counterexample_runs_own_code_only_on_request(variant: str, capsys: Capture) -> None:
     _, out, _ = run(f"check {SMALL} {variant} --save found".split(), capsys)
-    replay = shlex.split(out.split("To repeat it: raftproof ")[1])
+    replay = shlex.split(out.split("To repeat it: raftproof ")[1].splitlines()[0])
     del sys.modules["mine"]
     code, _, err = run(replay[:2], capsys)
     assert (code, "give --rules mine:" in err, "mine" in sys.modules) == (2, True, False)

@@ -140,13 +140,13 @@ def test_the_suite_holds_for_each_harmless_mutant(name: str, capsys: Capture) ->
 
 @pytest.mark.usefixtures("short_suite")
 def test_each_exploration_gets_a_line_before_the_verdict(capsys: Capture) -> None:
-    code, out, _ = run(["check"], capsys)
-    lines, verdict = out.split("\n\n")
+    code, out, _ = run(["check", "--verbose"], capsys)
+    lines, rows, verdict = out.split("\n\n")
     assert code == 0
     assert all(f"✓ {part.name} " in lines for part in SUITE[:2])
     assert verdict.startswith("HOLDS")
-    assert "handle_install_snapshot" in verdict, "these explorations never run it"
-    assert "0 of 4 large clusters with a write; never:" in verdict
+    assert "handle_install_snapshot" in rows, "these explorations never run it"
+    assert "0 of 4 large clusters with a write; never:" in rows
 
 
 TWO_SERVERS = Exploration("two", Bounds(servers=2, writes=0, crashes=1, candidates={1: 0})).unrestricted()
@@ -155,8 +155,8 @@ TWO_SERVERS = Exploration("two", Bounds(servers=2, writes=0, crashes=1, candidat
 @pytest.mark.parametrize(
     ("options", "ending"),
     [
-        thorough("", "2 terms, unlimited crashes HOLDS"),
-        thorough("--mode reference", "2 terms, 1 crash * HOLDS"),
+        thorough("", "2 terms, unlimited crashes bounds"),
+        thorough("--mode reference", "2 terms, 1 crash * bounds"),
         ("--rules theirs:ActsInTheOldTerm", "2 terms, 1 crash * The term-by-term search could not decide"),
     ],
 )
@@ -213,7 +213,7 @@ def test_an_invalid_exploration_gets_one_line(options: str, error: str, capsys: 
 def test_a_counterexample_of_the_suite_replays(capsys: Capture) -> None:
     code, out, _ = run(["check", "--rules", "theirs:OnlyServerZeroVotesTwice", "--save", "found"], capsys)
     assert (code, "✗ elections" in out) == (1, True)
-    assert run(shlex.split(out.split("To repeat it: raftproof ")[1]), capsys)[0] == 1
+    assert run(shlex.split(out.split("To repeat it: raftproof ")[1].splitlines()[0]), capsys)[0] == 1
 
 
 @pytest.mark.usefixtures("short_suite")

@@ -379,7 +379,7 @@ def test_dot_colours_violating_states_and_marks_the_start() -> None:
 def test_the_drawing_says_how_much_it_shows(symmetry: bool) -> None:
     graph = state_graph(raft_system(Bounds(servers=2, terms=1)), symmetry=symmetry)
     (title,) = as_shown(drawn(graph, RaftLabels()).get_graph_defaults()[0]["label"])
-    assert title == ("19 states (symmetric ones once), 22 transitions" if symmetry else "36 states, 42 transitions")
+    assert title == ("19 states (up to symmetry), 22 transitions" if symmetry else "36 states, 42 transitions")
 
 
 @pytest.mark.parametrize("labels", [NastyLabels(), RaftLabels()], ids=["nasty", "raft"])

@@ -143,9 +143,9 @@ def test_budgets_grow_with_the_steps_and_make_bounds() -> None:
 
 
 def test_the_reports_name_unreached_situations(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["simulate", "--seed", "1", "--steps", "3", "--walks", "2"]) == 0
+    assert main(["simulate", "--seed", "1", "--steps", "3", "--walks", "2", "--verbose"]) == 0
     out = capsys.readouterr().out
-    assert out.startswith("NOT VIOLATED: no violation found in 2 walks; a simulation proves nothing.\n")
+    assert out.endswith("NOT VIOLATED: no violation found in 2 walks; a simulation proves nothing.\n")
     assert "✗ A linearizable read is answered: never met" in out
     assert "    - Election Safety\n" in out
     assert "6 steps in all" in out
@@ -159,5 +159,5 @@ def test_a_generic_report_needs_no_raft() -> None:
     document: dict[str, Any] = result_document(found, PlainLabels())
     assert document["counterexample"]["length"] == found.counterexample.length  # type: ignore[union-attr]
     assert document["bounds"]["network"] == Network.DUPLICATING.value
-    assert "VIOLATED: a property is violated." in result_text(found, "")
-    assert f"(--seed {found.walk_seed} --walks 1 is this walk alone)" in result_text(found, "")
+    assert result_text(found, "").startswith(f"VIOLATED: {document['counterexample']['property']}, after ")
+    assert f"(to repeat only this walk: --seed {found.walk_seed} --walks 1)" in result_text(found, "")

@@ -17,9 +17,9 @@ from raftproof.cli.check.levels import LevelResult, plan_levels, run_levels
 from raftproof.cli.check.levels_report import level_line, levels_report, levels_title
 from raftproof.cli.check.models import arcs_in, model_report
 from raftproof.cli.check.options import CheckOptions
-from raftproof.cli.check.report import result_report
+from raftproof.cli.check.report import ReportOptions, result_report
 from raftproof.cli.check.search import CheckWithProgress, search_level
-from raftproof.cli.check.suite import exploration_documents, exploration_line, suite_as_commands, suite_title
+from raftproof.cli.check.suite import SuitePrinter, exploration_documents, suite_as_commands, suite_rows
 from raftproof.cli.exits import EXIT_CODES, SUCCESS
 from raftproof.cli.output import STDOUT, print_report, print_text, write_json
 from raftproof.cli.progress import progress_on_stderr
@@ -50,28 +50,30 @@ MAX_CASES = 1_000
 
 GRAPH_WRITERS = {".graphml": graphml, ".dot": dot, ".gv": dot}
 
-FOR_MODELS = {"model", "settings", "only", "mode", "symmetry", "workers", "json", "save", *asdict(SearchLimits())}
+FOR_MODELS = {"model", "settings", "only", "mode", "symmetry", "workers", "json", "save", "verbose"}
+FOR_MODELS |= asdict(SearchLimits()).keys()
 
 SEARCH = o.OptionGroup("Search")
 
-CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other, such as s0-s1.")
+CUT = o.NETWORK.option("SERVER-SERVER,...", "Drop all messages between these pairs of servers, such as s0-s1.")
 MODE = SEARCH.option(
     "MODE",
-    "abstraction: explore similar states as one, and use subsumption if a property may be violated. "
-    "subsumption: skip states that allow no more than another state. Both need a duplicating network. "
-    "bfs: visit every state and find shortest counterexamples. reference: the same in plain Python. "
-    "variables: the same, only for a model of shared_variables. "
+    "Choose the search algorithm. `bfs` visits every state and finds shortest counterexamples; `reference` does the "
+    "same in plain Python, and `variables` does it for models with shared variables. On a duplicating network, "
+    "`subsumption` skips states that another state covers, and `abstraction` merges similar states. "
     "[default: the fastest that applies]",
 )
-SYMMETRY = SEARCH.flag("Explore states that differ only in the servers' names once.")
-MAX_STATES = o.LIMITS.option("N", "Stop after this number of states. Each case or part of the suite counts separately.")
-MAX_MEMORY = o.LIMITS.option(
-    "SIZE", "Divide the exploration into cases to stay near this size, such as 8G. [default: 3/4 of the memory]"
+SYMMETRY = SEARCH.flag("Treat states that differ only in the servers' names as one state.")
+MAX_STATES = o.LIMITS.option(
+    "N", "Stop after this many states. The limit applies separately to each case and each exploration of the suite."
 )
-CASES = o.PARALLEL.option("N", "Divide the exploration into at least N cases, if the bounds allow.")
-CHECKPOINT = o.PARALLEL.option("DIR", "Save finished cases here, and skip those that are saved.")
-EXPLORATION = SEARCH.option("NAME", "Run only this part of the suite; --list has the names. May be repeated.")
-LIST = o.OUTPUT.flag("Only print the explorations of the suite, each as a command.", "--list")
+MAX_MEMORY = o.LIMITS.option(
+    "SIZE", "Split the search into cases that fit in this much memory, such as 8G. [default: 3/4 of the memory]"
+)
+CASES = o.PARALLEL.option("N", "Split the search into at least N independent cases, if the bounds allow it.")
+CHECKPOINT = o.PARALLEL.option("DIR", "Record finished cases in DIR, so that a later run can skip them.")
+EXPLORATION = SEARCH.option("NAME", "Run only this exploration of the suite (see --list). May be repeated.")
+LIST = o.OUTPUT.flag("Print the suite's explorations as commands, without running them.", "--list")
 GRAPH = o.OUTPUT.option(
     "FILE",
     "Write all states and transitions as a graph: FILE.graphml, or FILE.dot (FILE.gv) for Graphviz. For Raft, this "
@@ -100,7 +102,7 @@ def check(
     mode: Annotated[str | None, MODE] = None,
     symmetry: Annotated[bool, SYMMETRY] = True,
     max_states: Annotated[int | None, MAX_STATES] = None,
-    max_depth: Annotated[int | None, o.LIMITS.option("N", "Stop after this number of steps.")] = None,
+    max_depth: Annotated[int | None, o.LIMITS.option("N", "Explore behaviours of at most this many steps.")] = None,
     max_seconds: o.MaxSecondsOption = None,
     max_memory: Annotated[str | None, MAX_MEMORY] = None,
     workers: o.WorkersOption = None,
@@ -108,6 +110,7 @@ def check(
     checkpoint: Annotated[Path | None, CHECKPOINT] = None,
     ray: o.RayOption = None,
     list_only: Annotated[bool, LIST] = False,
+    verbose: o.VerboseOption = False,
     json: o.JsonOption = None,
     save: o.SaveOption = None,
     graph: Annotated[Path | None, GRAPH] = None,
@@ -116,37 +119,39 @@ def check(
 ) -> int:
     """Check Raft's properties in every behaviour of small clusters.
 
-    Without bounds, a suite of explorations runs on all cores. Together they execute every rule of the implementation,
-    let each pair of features meet, and give every input to every role.
+    Without bounds, a suite of explorations runs on all cores, which takes a few minutes. Together, the explorations run
+    every rule of the implementation, cover every pair of features, and give every kind of input to every role.
 
-    Any bound, such as --servers, selects one exploration. Unless you name them, --terms, --writes and --crashes grow
-    to their defaults in a few levels. After a limit or Ctrl-C, the report names the largest bounds that hold and a
-    command to try next. Large levels use all cores. --max-seconds and --max-states count for all levels together, but
-    if a level is divided into cases, each case may use all the states that are left.
+    With any bound, such as --servers, a single cluster is explored, in every order of timeouts, requests, deliveries,
+    losses, duplications and crashes. Liveness and availability are then checked only if --property names them.
 
-    Within the bounds, every order of timeouts, requests, deliveries, losses, duplications and crashes is explored. The
-    report names the rules that never ran. Liveness and availability are then checked only with --property.
-    After a step that the specification forbids, the search continues, also beyond the bounds, for a violated property.
+    Unless you set them, --terms, --writes and --crashes grow to their defaults in a few levels. So after a limit or
+    Ctrl-C, the report can still name the largest bounds that hold. All levels share --max-seconds and --max-states.
 
     Without --reads, --forwarding, --candidates and --cut, the search explores one term at a time. A bound above 0 for
-    crashes, heartbeats, compactions, transfers or quorum timeouts then covers any number of them.
+    crashes, heartbeats, compactions, transfers or quorum timeouts then covers any number of these events.
 
-    With MODEL, a model of your own is explored instead of Raft. For another library, use `raftproof judge adapter`.
+    If the code takes a step that the specification forbids, the search goes on, even beyond the bounds, to find a
+    property that this step violates.
+
+    A model file defines SYSTEM and PROPERTIES; see `raftproof docs guides/protocols`. To check another Raft library,
+    use `raftproof judge adapter`.
 
     Exit codes:
       0  holds
-      1  violated: the report has a counterexample
+      1  violated: the report shows a counterexample
       2  invalid options
-      3  inconclusive: a limit was reached, or Ctrl-C
-      4  vacuous: a situation that should occur never did, or no step of changed rules differs
-      5  deviates: the specification forbids a step, but no violated property was found
+      3  inconclusive: a limit was reached, or you pressed Ctrl-C
+      4  vacuous: an expected situation never occurred, or the changed rules never made a difference
+      5  deviates: the specification forbids a step, but no violation was found
 
     Examples:
+      raftproof check --servers 3 --writes 1
+      raftproof check --mutant half-rounded-down --servers 3 --save found
       raftproof check
       raftproof check --rules my_rules:MyRaft
-      raftproof check my_model.py
       raftproof check my_model.py --set N=4
-      raftproof check --mutant vote-for-whoever-asks-first --property leader-completeness --save found
+      raftproof check --mutant vote-for-whoever-asks-first --property leader-completeness
       raftproof check --servers 5 --max-seconds 60
       raftproof check --servers 2 --network fifo
       raftproof check --writes 0 --crashes 0 --changes 1 --spares 1
@@ -169,6 +174,7 @@ def check(
         ray=ray,
         json=json,
         save=save,
+        verbose=verbose,
     )
     graph_options = GraphOptions(graph, graph_max_states) if graph else None
     if model is not None:
@@ -208,9 +214,9 @@ def check_model(
             measure_coverage=partial(arcs_in, model),
             **asdict(limits),
         )
-    report = model_report(model, result, options.save)
+    report = model_report(model, result, options.save, options.verbose)
     if graph_line:
-        print_text(f"{graph_line}\n", options.json)
+        report.lines.extend(["", graph_line])
     print_report(report, options.json)
     return EXIT_CODES[result.verdict]
 
@@ -233,7 +239,8 @@ def check_suite(options: CheckOptions, names: Sequence[str], list_only: bool) ->
         return run_suite(suite, tasks, options.variant, only, options.mode, options.symmetry, options.limits)
 
     results = watch_suite(suite, run, options)
-    report = result_report(results.overall, None, options.variant, options.save)
+    shown = ReportOptions(options.variant, options.save, options.verbose)
+    report = result_report(results.overall, None, shown, suite_rows(suite, results, options.variant))
     write_json({**report.document, "explorations": exploration_documents(results)}, options.json)
     print_text(report.text, options.json)
     return EXIT_CODES[results.overall.verdict]
@@ -245,13 +252,16 @@ def watch_suite(
     options: CheckOptions,
 ) -> SuiteResults:
     """Run a suite, and print its explorations as they end."""
-    echo = partial(typer.echo, err=options.json == STDOUT)  # with --json -, stdout has only the document
+    # With --json -, stdout has only the document. The stream is chosen now, because Ray redirects stdout.
+    write = partial(print, end="", file=sys.stderr if options.json == STDOUT else sys.stdout, flush=True)
+    printer = SuitePrinter(suite, options.verbose, write)
     with tasks_on(options.workers, options.ray) as tasks:
-        echo(suite_title(suite))
-        results = collect_results(
-            suite, run(tasks), lambda exploration, result: echo(exploration_line(exploration, result))
-        )
-    echo()
+        printer.start()
+        try:
+            results = collect_results(suite, run(tasks), printer.add)
+        finally:
+            printer.end_line()
+    write("\n")
     return results
 
 
@@ -281,9 +291,10 @@ def check_bounds(bounds: Bounds, named: Collection[str], options: CheckOptions, 
     # The report of a graph must be about the same bounds as the graph, which are known to be small.
     plan = [problem] if graph else plan_levels(problem, named, options.only)
     levels = watch_levels(plan, options)
-    print_report(levels_report(problem, levels, options), options.json)
+    report = levels_report(problem, levels, options)
     if graph_line:
-        print_text(f"\n{graph_line}", options.json)
+        report.lines.extend(["", graph_line])
+    print_report(report, options.json)
     return EXIT_CODES[levels[-1].result.verdict]
 
 

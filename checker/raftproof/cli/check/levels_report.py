@@ -8,7 +8,7 @@ from dataclasses import replace
 from raftproof.budget import LimitKind
 from raftproof.cli.check.levels import LevelResult, plan_levels
 from raftproof.cli.check.options import CheckOptions
-from raftproof.cli.check.report import ResultReport, result_report
+from raftproof.cli.check.report import ReportOptions, ResultReport, result_report
 from raftproof.errors import UsageError
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.case_split import RaftCheck
@@ -21,21 +21,27 @@ from raftproof.wording import counted
 LEVEL_MARKS = MARKS | {"vacuous": "-"}
 
 
+def requested_words(problem: RaftCheck) -> str:
+    return problem.bounds.in_words(problem.goes_by_terms) + variant_text(problem.variant)
+
+
 def levels_title(plan: Sequence[RaftCheck]) -> str:
-    words = plan[-1].bounds.in_words(plan[-1].goes_by_terms) + variant_text(plan[-1].variant)
-    lines = wrapped_list(f"{words}.".split(", "), ",", "Checking ")
+    lines = wrapped_list(f"{requested_words(plan[-1])}.".split(", "), ",", "Checking ")
     if len(plan) > 1:
-        lines.append(f"The bounds that you did not name grow in {len(plan)} levels:")
+        lines += wrapped(f"The bounds that you did not set grow in {len(plan)} levels:")
     return "\n".join(lines)
 
 
 def level_words(level: LevelResult) -> str:
     """Return the size of the cluster, and the bounds that may differ between levels."""
+    return f"{counted(level.bounds.servers, 'server')}, {growing_bounds(level)}"
+
+
+def growing_bounds(level: LevelResult) -> str:
     bounds = level.bounds
     is_unlimited = level.result.by_rounds and bounds.crashes > 0
     crashes = "any number of crashes" if is_unlimited else counted(bounds.crashes, "crash", "crashes")
-    numbers = [counted(bounds.servers, "server"), counted(bounds.terms, "term"), counted(bounds.writes, "write")]
-    return ", ".join([*numbers, crashes])
+    return f"{counted(bounds.terms, 'term')}, {counted(bounds.writes, 'write')}, {crashes}"
 
 
 def level_line(level: LevelResult) -> str:
@@ -47,13 +53,15 @@ def level_line(level: LevelResult) -> str:
     if result.verdict == "holds" and level.bounds.cut and lifted_restrictions(level.bounds, checked):
         outcome = "holds if the cut links heal"
     states = f"{counted(result.states, 'state')}, " if result.states else ""
-    return f"  {LEVEL_MARKS[result.verdict]} {level_words(level)}: {outcome} ({states}{result.seconds:.0f} s)"
+    text = f"{growing_bounds(level)}: {outcome} ({states}{result.seconds:.0f} s)"
+    return "\n".join(wrapped(text, f"  {LEVEL_MARKS[result.verdict]} "))
 
 
 def levels_report(problem: RaftCheck, levels: Sequence[LevelResult], options: CheckOptions) -> ResultReport:
     """Return the report of the last level. If it is inconclusive, add what is known and what to try next."""
     last = levels[-1]
-    report = result_report(last.result, last.bounds, options.variant, options.save)
+    shown = ReportOptions(options.variant, options.save, options.verbose, requested_words(problem))
+    report = result_report(last.result, last.bounds, shown)
     largest = next((level for level in reversed(levels) if level.result.verdict == "holds"), None)
     document = report.document | {
         "requested_bounds": problem.bounds.to_dict(),
@@ -68,11 +76,11 @@ def levels_report(problem: RaftCheck, levels: Sequence[LevelResult], options: Ch
             for bounds, result in levels
         ],
     }
-    lines = [report.text]
+    lines = list(report.lines)
     if last.result.verdict == "inconclusive":
         known = f"The largest bounds that hold: {level_words(largest)}." if largest else "No bounds were shown to hold."
         lines += ["", *wrapped(known), *advice_lines(problem, levels, options)]
-    return ResultReport(document, "\n".join(lines))
+    return ResultReport(document, lines, report.verdict)
 
 
 def advice_lines(problem: RaftCheck, levels: Sequence[LevelResult], options: CheckOptions) -> list[str]:
@@ -84,7 +92,7 @@ def advice_lines(problem: RaftCheck, levels: Sequence[LevelResult], options: Che
         lines += ["To check smaller bounds:", f"  {check_command(smaller, options)}"]
     if result.has_reached(LimitKind.MEMORY):
         if options.limits.max_memory is None and result.cases == 1 and stopped.parts(()):
-            lines += ["To divide the search until it fits in memory:", f"  {check_command(bounds, options)} --cases 2"]
+            lines += ["To split the search until it fits in memory:", f"  {check_command(bounds, options)} --cases 2"]
     elif options.checkpoint:
         lines.append(f"To continue from {options.checkpoint}, repeat the command with a higher limit or none.")
     else:

@@ -14,12 +14,12 @@ from raftproof.model import System, Value
 from raftproof.model.actions import variables_of
 from raftproof.model.files import MODULE, ModelFile
 from raftproof.raft.coverage.source import new_measurement, reports_of_functions
-from raftproof.report import result_document, result_text
+from raftproof.report import result_document
 from raftproof.report.document import counterexample_document
 from raftproof.report.labels import labels_for
 from raftproof.report.narration.narrator import Narrator
 from raftproof.report.steps_text import counterexample_text
-from raftproof.report.text import row
+from raftproof.report.text import result_rows, row, verdict_text
 from raftproof.report.web.system_explorer import Explorer, first_steps_of
 
 NO_STEP = r"^\s*return( None| DEFER)?\s*(#.*)?$"
@@ -85,11 +85,11 @@ def explorer_command(model: ModelFile, found: Counterexample) -> str:
     return shlex.join(["raftproof", "explorer", model.argument, *settings, "--at", address or "start"])
 
 
-def model_report(model: ModelFile, result: Result | Simulation, directory: Path | None) -> ResultReport:
+def model_report(model: ModelFile, result: Result | Simulation, directory: Path | None, verbose: bool) -> ResultReport:
     """Return the report of a result, and save the pictures of its counterexample in the directory."""
     narrator = Narrator(model.properties, labels_for(model.system))
     document: dict[str, Any] = result_document(result, narrator.labels) | {"model": str(model.path)}
-    lines = [result_text(result, ", ".join((f"those of {model.path}", *model.settings)))]
+    lines = result_rows(result, ", ".join((f"as defined in {model.path}", *model.settings)), (), verbose)
     covered = coverage_in(model, result.arcs) if isinstance(result, Result) and result.arcs else None
     if covered and covered.statements:
         document["coverage"] = covered._asdict()
@@ -106,6 +106,6 @@ def model_report(model: ModelFile, result: Result | Simulation, directory: Path 
             save_pictures(found, narration, path)
             lines.append(f"To see it: open {path}.html")
         else:
-            lines.append("For a picture, give --save DIR.")
+            lines.append("Add --save DIR to get a picture.")
         lines.append(f"To explore it: {explorer_command(model, found)}")
-    return ResultReport(document, "\n".join(lines))
+    return ResultReport(document, lines, verdict_text(result))

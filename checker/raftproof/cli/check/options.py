@@ -25,6 +25,7 @@ class CheckOptions:
     ray: str | None
     json: str | None
     save: Path | None
+    verbose: bool
 
     def __post_init__(self) -> None:
         require_writable(self.json)

@@ -2,18 +2,21 @@
 
 import re
 import shlex
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from raftproof.engine import Counterexample, Result, Simulation
 from raftproof.files import write_file
+from raftproof.model import PropertyKind
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.coverage.situations import count_situations
-from raftproof.raft.coverage.source import coverage_of
+from raftproof.raft.coverage.situations import SituationCount, count_situations
+from raftproof.raft.coverage.source import Coverage, coverage_of
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import has_fixed_members
-from raftproof.raft.properties.continuations import lifted_restrictions, lifting_text
+from raftproof.raft.properties import raft_properties
+from raftproof.raft.properties.continuations import CONTINUING_PROPERTIES, lifted_restrictions, lifting_text
 from raftproof.raft.recovery.chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
 from raftproof.raft.recovery.survey import (
     CHAIN_TICKS_PER_TIMEOUT,
@@ -22,27 +25,39 @@ from raftproof.raft.recovery.survey import (
     SurveyCounts,
 )
 from raftproof.raft.rules import split_name, variant_named, variant_options, variant_text
-from raftproof.report import itf_document, result_document, result_text
+from raftproof.report import itf_document, result_document
 from raftproof.report.counterexample_file import narrated, recorded
-from raftproof.report.coverage import coverage_document, coverage_lines, situation_lines, unchecked_rules
+from raftproof.report.coverage import (
+    coverage_document,
+    coverage_lines,
+    coverage_summary,
+    features_outside,
+    situation_lines,
+    unchecked_rules,
+)
 from raftproof.report.json_text import json_text
 from raftproof.report.narration.records import Narration
 from raftproof.report.steps_text import counterexample_text, mermaid
 from raftproof.report.svg import svg
-from raftproof.report.text import row
+from raftproof.report.text import result_rows, row, verdict_text
 from raftproof.report.web.page import Page, html
-from raftproof.report.wrapping import wrapped
+from raftproof.report.wrapping import abridged, wrapped, wrapped_list
 from raftproof.version import __version__
 from raftproof.wording import counted
 
-SUITE_BOUNDS = "those of each exploration above (--list has them in full)"
-
-FIXED_MEMBERS = "fixed: these rules refuse to change the voters, so no change was explored"
+FIXED_MEMBERS = "fixed: these rules refuse membership changes, so none was explored"
 
 NOT_PROVED = (
-    "The proof does not cover these rules: it is about the specification, which they leave. They may be safe, or "
-    "violate a property in a behaviour that was not tried."
+    "The proof does not cover these rules, because they deviate from the specification. They may be safe, or they may "
+    "violate a property in a behaviour that was not explored."
 )
+
+NOT_COVERED = "Not covered: "
+
+BEYOND_SUITE = ("larger bounds", "many features at once")
+
+BEYOND_RECOVERY = ("lossy links or clock drift in Recovery",)
+"""Recovery's faults cut a link completely or not at all, and all its clocks tick at the same rate."""
 
 
 class SavedCounterexample(NamedTuple):
@@ -56,13 +71,31 @@ class ResultReport(NamedTuple):
     """The report of a result, as JSON values and as text."""
 
     document: dict[str, Any]
-    text: str
+    lines: list[str]
+    """Everything that is printed before the verdict."""
+    verdict: str
+
+    @property
+    def text(self) -> str:
+        """The whole text. The verdict comes last, so that it is on the screen however long the report is."""
+        return "\n".join([*self.lines, "", self.verdict]).lstrip("\n")
+
+
+class ReportOptions(NamedTuple):
+    """What a report needs to know about the command line."""
+
+    variant: str | None
+    save: Path | None
+    verbose: bool
+    title_bounds: str = ""
+    """The bounds that the command printed when it started. A short report does not repeat them."""
 
 
 def result_report(
-    result: Result | Simulation, bounds: Bounds | None, variant: str | None, directory: Path | None
+    result: Result | Simulation, bounds: Bounds | None, options: ReportOptions, suite_rows: Sequence[str] = ()
 ) -> ResultReport:
-    """Return the report of a result, and save its counterexample in `directory`. Without bounds, it is the suite's."""
+    """Return the report of a result, and save its counterexample. For the suite, `suite_rows` replace the bounds."""
+    variant = options.variant
     coverage = None
     if isinstance(result, Result):
         if result.complete and result.arcs:  # after an early end, a rule that never ran would mean nothing
@@ -71,45 +104,109 @@ def result_report(
         result = replace(result, unused=None, warning=unchecked_rules(result, coverage) or result.warning)
     if result.counterexample:  # the search may have left the bounds after a deviation
         bounds = Bounds.from_dict(result.bounds)
-    rows = row("members", FIXED_MEMBERS) if has_fixed_members(variant_named(variant)) else []
-    # A counterexample stays within the exact bounds, which replay needs.
-    by_terms = isinstance(result, Result) and result.by_rounds and not result.counterexample
-    words = bounds.in_words(by_terms) if bounds else SUITE_BOUNDS
-    checked = [result.counterexample.violated] if result.counterexample else [each.name for each in result.properties]
-    lifted = lifted_restrictions(bounds, checked) if bounds else None
-    rows += row("note", lifting_text(bounds, checked)) if bounds else []
-    counts = SurveyCounts(**result.counts) if isinstance(result, Result) and result.counts else None
-    rows += row("recovery", recovery_text(counts)) if counts and not result.counterexample else []
-    has_tour = isinstance(result, Result) and result.has_tour  # that verdict does not claim every behaviour anyway
-    condition = "but Recovery was partly sampled" if counts and not has_tour else ""
-    if lifted and "cut" in lifted["bounds"]:
-        condition = "provided that the cut links heal"
-    lines = [result_text(result, words + variant_text(variant), rows, condition)]
     document = result_document(replace(result, counterexample=None), RaftLabels()) | {"mutant": variant}
+    lifted = lifted_restrictions(bounds, checked_names(result)) if bounds else None
     if lifted:
         document["lifted"] = lifted
+    rows = (
+        qualifying_rows(result, bounds, options) if bounds else [*suite_rows, *qualifying_rows(result, None, options)]
+    )
+    lines = result_rows(result, bounds_text(result, bounds, options), rows, options.verbose)
     if coverage and isinstance(result, Result):
         situations = [] if bounds else count_situations(result.covered)
         document["coverage"] = coverage_document(coverage, situations)
-        lines += coverage_lines(coverage, "larger bounds, or none for the suite" if bounds else "larger bounds")
-        lines += situation_lines(situations)
+        lines += coverage_rows(coverage, situations, bounds, options.verbose)
     if found := result.counterexample or result.deviation:
         within = Bounds.from_dict(result.bounds)
-        saved = recorded_and_saved(found, within, variant, directory)
+        saved = recorded_and_saved(found, within, variant, options.save)
         document["deviation" if result.deviation else "counterexample"] = saved.document
-        lines += ["", counterexample_text(found, narrated(found, within, variant)), ""]
+        lines += ["", counterexample_text(found, narrated(found, within, variant), options.verbose), ""]
         if result.deviation:
             lines += [*wrapped(NOT_PROVED), ""]
         lines += next_steps(saved.path, variant)
-    return ResultReport(document, "\n".join(lines))
+    elif result.verdict != "inconclusive":
+        lines += not_covered_lines(uncovered_parts(result, bounds, variant), options.verbose)
+    return ResultReport(document, lines, verdict_text(result, condition_of(result, lifted)))
+
+
+def checked_names(result: Result | Simulation) -> list[str]:
+    """Return the properties that the verdict is about."""
+    if result.counterexample:
+        return [result.counterexample.violated]
+    return [checked.name for checked in result.properties]
+
+
+def bounds_text(result: Result | Simulation, bounds: Bounds | None, options: ReportOptions) -> str:
+    """Return the bounds of a result in words, or no text if the command's title has just shown them."""
+    if bounds is None:
+        return ""
+    # A counterexample stays within the exact bounds, which replay needs.
+    by_terms = isinstance(result, Result) and result.by_rounds and not result.counterexample
+    words = bounds.in_words(by_terms) + variant_text(options.variant)
+    return "" if words == options.title_bounds and not options.verbose else words
+
+
+def qualifying_rows(result: Result | Simulation, bounds: Bounds | None, options: ReportOptions) -> list[str]:
+    """Return the rows that limit the meaning of the verdict in ways that the bounds do not show."""
+    rows = row("members", FIXED_MEMBERS) if has_fixed_members(variant_named(options.variant)) else []
+    if bounds:
+        rows += row("note", lifting_text(bounds, checked_names(result)))
+    if isinstance(result, Result) and result.counts and not result.counterexample:
+        counts = SurveyCounts(**result.counts)
+        rows += row("recovery", recovery_text(counts) if options.verbose else recovery_summary(counts))
+    return rows
+
+
+def condition_of(result: Result | Simulation, lifted: dict[str, Any] | None) -> str:
+    """Return the words that qualify a "holds" verdict, if it needs any."""
+    if lifted and "cut" in lifted["bounds"]:
+        return "provided that the cut links heal"
+    # The verdict of a suite with tours does not claim every behaviour anyway.
+    if isinstance(result, Result) and result.counts and not result.has_tour:
+        return "but Recovery was partly sampled"
+    return ""
+
+
+def coverage_rows(
+    coverage: Coverage, situations: Sequence[SituationCount], bounds: Bounds | None, verbose: bool
+) -> list[str]:
+    if not verbose:
+        return coverage_summary(coverage, situations)
+    advice = "larger bounds, or no bounds to run the suite" if bounds else "larger bounds"
+    return [*coverage_lines(coverage, advice), *situation_lines(situations)]
+
+
+def uncovered_parts(result: Result | Simulation, bounds: Bounds | None, variant: str | None) -> list[str]:
+    """Return the properties and features that a result says nothing about, starting with the most important."""
+    checked = set(checked_names(result))
+    available = raft_properties(bounds or Bounds(), variant_named(variant))
+    skipped = [known for known in available if known.kind is PropertyKind.ALWAYS and known.name not in checked]
+    parts = [counted(len(skipped), "other safety property", "other safety properties")] if skipped else []
+    if checked.isdisjoint(CONTINUING_PROPERTIES):
+        parts.append("liveness")
+    parts += features_outside(bounds) if bounds else BEYOND_SUITE
+    if isinstance(result, Result) and result.counts:
+        parts += BEYOND_RECOVERY
+    return parts or ["larger bounds"]
+
+
+def not_covered_lines(parts: Sequence[str], verbose: bool) -> list[str]:
+    if verbose:
+        return wrapped_list([*parts[:-1], f"{parts[-1]}."], ",", NOT_COVERED)
+    return abridged(parts, NOT_COVERED, " (see --verbose).")
+
+
+def recovery_summary(counts: SurveyCounts) -> str:
+    exact = f"{counted(counts.exact_cases, 'case')} decided exactly, " if counts.exact_cases else ""
+    return f"lasting faults: {exact}{counted(counts.sampled_cases, 'case')} only sampled"
 
 
 def recovery_text(counts: SurveyCounts) -> str:
     """Return the limits of the property Recovery, and how many of its cases were exact or only sampled."""
     lines = [
         f"writes must resume under lasting faults within {MAX_EXPECTED_TIMEOUTS} election timeouts on average "
-        f"({MAX_EXPECTED_TIMEOUTS_WITH_PAUSES} if processes pause). Faults began in "
-        f"{counted(counts.start_states, 'state')}, one of each kind:"
+        f"({MAX_EXPECTED_TIMEOUTS_WITH_PAUSES} if processes pause). The faults began in "
+        f"{counted(counts.start_states, 'state')}, one for each kind of state:"
     ]
     if counts.exact_cases:
         lines.append(
@@ -121,9 +218,9 @@ def recovery_text(counts: SurveyCounts) -> str:
 
 
 def next_steps(path: Path | None, variant: str | None) -> list[str]:
-    """Return what to do with the file of a counterexample. Paths and commands are not wrapped: they get copied."""
+    """Return how to open and replay a counterexample. The lines are not wrapped, because users copy them."""
     if path is None:
-        return ["For a picture, and a file to replay with all details, give --save DIR."]
+        return wrapped("Add --save DIR to get a picture, and a file that you can replay.")
     _, rules = split_name(variant)
     replay = shlex.join(["raftproof", "replay", str(path), *variant_options(rules)])
     return [f"To see it: open {path.with_suffix('.html')}", f"To repeat it: {replay}"]

@@ -1,7 +1,7 @@
-"""The report of `raftproof check` without bounds: a line for each exploration of the suite."""
+"""The report of `raftproof check` without bounds: the progress of the suite, and a summary of its bounds."""
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from raftproof.engine import Result
@@ -9,13 +9,18 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.properties.continuations import lifted_restrictions
 from raftproof.raft.recovery.survey import SurveyCounts
+from raftproof.raft.rules import variant_text
 from raftproof.raft.suite import SUITE, Exploration
 from raftproof.raft.suite.results import SuiteResults, without_difference_property
 from raftproof.report.document import result_document
-from raftproof.report.wrapping import wrapped, wrapped_list
+from raftproof.report.text import row, row_prefix
+from raftproof.report.wrapping import text_columns, wrapped, wrapped_list
 from raftproof.wording import counted
 
 NAME_WIDTH = max(len(exploration.name) for exploration in SUITE)
+
+MAX_LINES_FOR_EXPLORATIONS = 3
+"""So few explorations fit on the screen with a line for each."""
 
 
 def suite_as_commands(suite: Sequence[Exploration]) -> str:
@@ -31,11 +36,61 @@ def suite_as_commands(suite: Sequence[Exploration]) -> str:
     return "\n".join(lines)
 
 
-def suite_title(suite: Sequence[Exploration]) -> str:
-    title = f"Exploring {counted(len(suite), 'small cluster')} (* limits who is elected, or cuts links"
-    if any(lifted_restrictions(exploration.restricted().bounds, exploration.also) for exploration in suite):
-        title += ";\nfor the liveness properties, the links then heal and any server may campaign"
-    return f"{title}):"
+class SuitePrinter:
+    """Prints each exploration when it ends. As in pytest, a passing one gets only a mark, unless `verbose`."""
+
+    def __init__(self, suite: Sequence[Exploration], verbose: bool, write: Callable[[str], None]) -> None:
+        self._suite = suite
+        self._write = write
+        self._has_line_for_each = verbose or len(suite) <= MAX_LINES_FOR_EXPLORATIONS
+        self._finished = 0
+        self._marks_in_line = 0
+
+    def start(self) -> None:
+        legend = " (* restricts who may campaign, or cuts links)" if self._has_line_for_each else ""
+        self._write("\n".join(wrapped(f"Exploring {counted(len(self._suite), 'small cluster')}{legend}:")) + "\n")
+
+    def add(self, exploration: Exploration, result: Result | None) -> None:
+        is_plain = result and without_difference_property(result).verdict == "holds" and not result.clock_failure
+        if self._has_line_for_each or not is_plain:
+            self.end_line()
+            self._finished += 1
+            self._write(exploration_line(exploration, result) + "\n")
+            return
+        self._finished += 1
+        self._write("✓" if self._marks_in_line else "  ✓")
+        self._marks_in_line += 1
+        if self._marks_in_line >= text_columns() - len("   (1,000 of 1,000)"):
+            self.end_line()
+
+    def end_line(self) -> None:
+        if self._marks_in_line:
+            self._write(f" ({self._finished} of {len(self._suite)})\n")
+        self._marks_in_line = 0
+
+
+def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str | None) -> list[str]:
+    """Return the rows that summarize the bounds of the explorations that have a result."""
+    finished = [(part, result) for part in suite if (result := results.by_name[part.name])]
+    # An exploration that could not go term by term has used its smaller, restricted bounds.
+    exhaustive = [(part if result.by_rounds else part.restricted()) for part, result in finished if not part.tour]
+    sentences = []
+    if exhaustive:
+        servers = counted(max(part.bounds.all_servers for part in exhaustive), "server")
+        terms = counted(max(part.bounds.terms for part in exhaustive), "term")
+        restricted = sum(bool(part.bounds.candidates or part.bounds.cut) for part in exhaustive)
+        sentences.append(f"{counted(len(exhaustive), 'exploration')} of at most {servers} and {terms} (see --list)")
+        if restricted:
+            sentences.append(f"{restricted} of them with fixed candidates or cut links")
+    if tours := len(finished) - len(exhaustive):
+        sentences.append(f"{counted(tours, 'tour')}: one scripted run each, and every step off it")
+    rows = row("bounds", ";\n".join(sentences) + variant_text(variant))
+    if any(lifted_restrictions(part.bounds, part.also) for part in exhaustive):
+        rows += row("note", "for liveness, the cut links heal and any server may campaign")
+    if not results.overall.complete:
+        held = [part.name for part, result in finished if without_difference_property(result).verdict == "holds"]
+        rows += wrapped_list(held, ",", row_prefix("hold"))
+    return rows
 
 
 def exploration_line(exploration: Exploration, result: Result | None) -> str:
@@ -53,19 +108,23 @@ def exploration_line(exploration: Exploration, result: Result | None) -> str:
 
 
 def verdict_line(exploration: Exploration, result: Result) -> str:
-    statistics = f"{exploration.name:{NAME_WIDTH}} {result.states:7,} states {result.seconds:4.0f} s"
-    if result.counterexample:
-        return f"  ✗ {statistics}  {result.counterexample.violated} is violated"
     verdict = without_difference_property(result).verdict
-    if verdict == "deviates":
-        return f"  ≠ {statistics}  the specification forbids a step"
-    if verdict == "holds" and exploration.tour:
-        return f"  ✓ {statistics}  one run of {counted(result.depth, 'step')}, and each step off it"
-    if verdict == "holds":
+    if result.counterexample:
+        mark, text = "✗", f"{result.counterexample.violated} is violated"
+    elif verdict == "deviates":
+        mark, text = "≠", "the specification forbids a step"
+    elif verdict != "holds":
+        mark, text = "?", f"{verdict}: {result.limit or 'an expected situation never occurred'}"
+    elif exploration.tour:
+        mark, text = "✓", f"one run of {counted(result.depth, 'step')}, and each step off it"
+    else:
         explored = exploration if result.by_rounds else exploration.restricted()
-        bounds = explored.bounds.in_brief(result.by_rounds)
-        return "\n".join(wrapped_list(bounds.split(", "), ",", f"  ✓ {statistics}  "))
-    return f"  ? {statistics}  {verdict}: {result.limit or 'a situation that should occur never did'}"
+        mark, text = "✓", explored.bounds.in_brief(result.by_rounds)
+    statistics = f"{exploration.name:{NAME_WIDTH}} {result.states:7,} states {result.seconds:4.0f} s"
+    prefix = f"  {mark} {statistics}  "
+    if len(prefix) + len(text) <= text_columns():
+        return prefix + text
+    return "\n".join([*wrapped(statistics, f"  {mark} "), *wrapped_list(text.split(", "), ",", " " * 6)])
 
 
 def exploration_documents(results: SuiteResults) -> list[dict[str, Any]]:

@@ -8,6 +8,7 @@ from raftproof.raft.properties.continuations import lifting_text
 from raftproof.raft.rules import describe_variant
 from raftproof.report import counterexample_file
 from raftproof.report.steps_text import counterexample_text
+from raftproof.report.text import violation_words
 from raftproof.report.wrapping import wrapped, wrapped_list
 from raftproof.verdict import Verdict
 from raftproof.wording import counted
@@ -20,21 +21,23 @@ def replay_report(file: Path, rules: str | None) -> tuple[Verdict, str]:
     bounds = Bounds.from_dict(saved.bounds)
     variant = counterexample_file.variant_of(saved, rules)
     code = describe_variant(variant) if variant else "the implementation"
-    lines = [f"Executed {file}", *wrapped_list(f"on {code}: {bounds.in_words()}.".split(", "), ",", "  ")]
+    lines = [f"Replayed {file}", *wrapped_list(f"on {code}: {bounds.in_words()}.".split(", "), ",", "  ")]
     lines += wrapped(lifting_text(bounds, [saved.property]), "  ")
     events = len(saved.events)
     if replayed.impossible is not None:
         event = saved.events[replayed.impossible - 1]
         lines += wrapped(
             f"INCONCLUSIVE: event {replayed.impossible} of {events} ({event.text}) is no longer possible, "
-            "so this says nothing about the property; run raftproof check."
+            "so the replay says nothing about the property. Run `raftproof check` instead."
         )
         return "inconclusive", "\n".join(lines)
     if replayed.violated is None:
-        lines += wrapped(f"NO LONGER VIOLATED: {saved.property}, by this one behaviour of {counted(events, 'event')}.")
+        lines += wrapped("Not covered: all other behaviours. Run `raftproof check` for those.")
+        lines += wrapped(f"NO LONGER VIOLATED: {saved.property}, in this behaviour of {counted(events, 'event')}.")
         return "not violated", "\n".join(lines)
     narration = counterexample_file.narrated(replayed.found, bounds, variant)
     steps = counterexample_text(replayed.found, narration, details=True)
     if is_deviation(replayed.found):
-        return "deviates", "\n".join([*lines, "DEVIATES: the specification still forbids a step.", "", steps])
-    return "violated", "\n".join([*lines, "VIOLATED: it still fails.", "", steps])
+        return "deviates", "\n".join([*lines, "", steps, "", "DEVIATES: the specification still forbids a step."])
+    verdict = wrapped(f"VIOLATED: {violation_words(replayed.found)}.")
+    return "violated", "\n".join([*lines, "", steps, "", *verdict])

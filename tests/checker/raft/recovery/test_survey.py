@@ -89,7 +89,7 @@ def test_the_verdict_counts_exact_and_sampled_cases(tmp_path: Path, capsys: pyte
     out, err = capsys.readouterr()
     counts = json.loads(report.read_text(encoding="utf-8"))["counts"]
     assert "HOLDS: all properties are true within the bounds, but Recovery was partly sampled." in out
-    assert f"{counts['exact_cases']} cases with up to 3 servers decided exactly" in out
+    assert f"{counts['exact_cases']} cases decided exactly" in out
     assert f"{counts['sampled_cases']} cases only sampled" in out
     assert "overrides no method" not in err
 

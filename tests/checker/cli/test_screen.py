@@ -1,0 +1,121 @@
+"""In a terminal of 80 by 24, a successful check fits on the screen, and every other report ends with its verdict."""
+
+import os
+import pty
+import sys
+import termios
+
+import pytest
+
+from raftproof.engine import Result
+from raftproof.raft import Bounds
+from raftproof.raft.suite import Exploration
+from raftproof.raft.suite.runs import SuiteTask, run_task
+from raftproof.tasks import Tasks
+from raftproof.wrapping import abridged, terminal_columns
+from tests.support.screens import assert_fits_the_screen, run_on_screen, too_wide
+
+Capture = pytest.CaptureFixture[str]
+
+SMALL = "check --servers 2 --terms 1 --workers 1"
+
+
+@pytest.mark.parametrize(
+    ("command", "verdict"),
+    [
+        (SMALL, "HOLDS"),
+        (f"{SMALL} --writes 0 --property election-safety", "HOLDS"),
+        (f"{SMALL} --writes 0 --crashes 0 --pre-vote --compactions 1 --transfers 1", "HOLDS"),
+        ("simulate --seed 1 --walks 1 --steps 50", "NOT VIOLATED"),
+    ],
+)
+def test_a_success_fits_the_screen_with_its_bounds_and_gaps(command: str, verdict: str, capsys: Capture) -> None:
+    code, out = run_on_screen(command, capsys)
+    *_, not_covered, _, last = out.splitlines()
+    assert (code, last.split(":")[0]) == (0, verdict)
+    assert_fits_the_screen(out)
+    assert " servers, " in out
+    assert not_covered.startswith("Not covered: ")
+    assert "liveness" in not_covered
+
+
+def test_the_summary_admits_skipped_properties(capsys: Capture) -> None:
+    _, out = run_on_screen(f"{SMALL} --writes 0 --property election-safety", capsys)
+    assert "Not covered: 24 other safety properties" in out
+
+
+def test_verbose_has_what_the_summary_leaves_out(capsys: Capture) -> None:
+    _, out = run_on_screen(f"{SMALL} --writes 0 --heartbeats 1 --verbose", capsys)
+    not_covered = " ".join(out.partition("Not covered: ")[2].split())
+    assert "✓ Flow Is Controlled" in out
+    assert "handle_install_snapshot" in out
+    assert ("joint consensus" in not_covered, "heartbeats" in not_covered) == (True, False)
+    assert too_wide(out) == []
+
+
+@pytest.mark.parametrize(
+    ("options", "verdict"),
+    [
+        ("--mutant half-rounded-down --property election-safety", "VIOLATED: Election Safety, after 2 steps."),
+        ("--max-states 5", "INCONCLUSIVE: a limit was reached before everything was explored."),
+        ("--writes 0 --cut 0-1", "VACUOUS: no property is violated, but an expected situation never occurred."),
+    ],
+)
+@pytest.mark.parametrize("columns", [60, 80])
+def test_any_other_report_ends_with_its_verdict(options: str, verdict: str, columns: int, capsys: Capture) -> None:
+    _, out = run_on_screen(f"{SMALL} {options}", capsys, columns)
+    assert " ".join(out.split()).endswith(verdict)
+    assert too_wide(out, columns) == []
+
+
+@pytest.fixture
+def tiny_suite(monkeypatch: pytest.MonkeyPatch) -> None:
+    suite = [Exploration(f"tiny {number}", Bounds(servers=1, terms=1, writes=0)) for number in range(5)]
+    monkeypatch.setattr("raftproof.raft.selection.SUITE", suite)
+    monkeypatch.setattr("raftproof.tasks.LocalTasks.completed", Tasks.completed)
+
+
+@pytest.mark.usefixtures("tiny_suite")
+def test_the_suite_prints_a_mark_for_each_exploration(capsys: Capture) -> None:
+    code, out = run_on_screen("check", capsys)
+    assert code == 0
+    assert "\n  ✓✓✓✓✓ (5 of 5)\n" in out
+    assert_fits_the_screen(out)
+
+
+@pytest.mark.usefixtures("tiny_suite")
+def test_ctrl_c_keeps_the_finished_explorations(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
+    def run_two_tasks(task: SuiteTask) -> Result:
+        if task.position == 2:
+            raise KeyboardInterrupt
+        return run_task(task)
+
+    monkeypatch.setattr("raftproof.raft.suite.runs.run_task", run_two_tasks)
+    code, out = run_on_screen("check", capsys)
+    assert code == 3
+    assert "\n  ✓✓ (2 of 5)\n" in out
+    assert "  hold      tiny 0, tiny 1\n" in out
+    assert out.endswith("INCONCLUSIVE: the exploration was interrupted.\n")
+
+
+@pytest.mark.parametrize("stream", ["stdout", "stderr"])
+def test_the_width_comes_from_the_terminal_even_if_stdout_is_a_pipe(
+    stream: str, monkeypatch: pytest.MonkeyPatch, capsys: Capture
+) -> None:
+    monkeypatch.delenv("COLUMNS")
+    assert terminal_columns() == 80
+    controller, terminal = pty.openpty()
+    termios.tcsetwinsize(terminal, (24, 66))
+    with open(terminal, "w", encoding="utf-8") as window, monkeypatch.context() as patch:
+        patch.setattr(sys, stream, window)
+        assert terminal_columns() == 66
+        patch.setenv("COLUMNS", "90")
+        assert terminal_columns() == 90
+    os.close(controller)
+
+
+def test_an_abridged_list_counts_what_it_leaves_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "40")
+    words = [letter * 9 for letter in "abcde"]
+    assert abridged(words[:3], "> ", ".") == ["> aaaaaaaaa, bbbbbbbbb and ccccccccc."]
+    assert abridged(words, "> ", ".") == ["> aaaaaaaaa, bbbbbbbbb and 3 more."]
