@@ -129,7 +129,7 @@ class Limit:
 
     @staticmethod
     def at(kind: LimitKind, value: float | None) -> "Limit":
-        """Return the Limit that reports reaching one of the `SearchLimits`, which was set to `value`.
+        """Return the Limit for a search that stopped because it reached `value`, the configured limit of this kind.
 
         >>> print(Limit.at(LimitKind.STATES, 1000))
         max_states=1000

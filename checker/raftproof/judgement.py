@@ -106,7 +106,7 @@ class Judgement:
         assumptions: What the verdict assumes, beyond the recorded events.
         violation: The first event that violates a property, if there is one.
         inconclusive_reason: Why the verdict is inconclusive, or "" if it is not.
-        details: Further facts, which depend on the judge.
+        details: Additional results, whose type depends on what was checked.
         seconds: How long the check took.
         deviations: The deviations from the specification that violate no property.
         gaps: What an "accept" verdict does not cover, as short clauses such as "no cas succeeded". Gaps appear in the
@@ -141,7 +141,7 @@ class Judgement:
 
     @property
     def unsafe(self) -> tuple[Deviation, ...]:
-        """The deviations from guards that the safety proof relies on, including deviations that were allowed."""
+        """The deviations that violate a guard which the safety proof needs, even if `allow` accepted them."""
         return tuple(deviation for deviation in self.deviations if deviation.is_unsafe)
 
     def __str__(self) -> str:

@@ -79,7 +79,7 @@ class Judge:
     def adapter(
         self, command: AdapterOrCommand, *, allow_inconclusive: bool = False, **options: Any
     ) -> AdapterJudgement:
-        """Drive a Raft library through faults, using its adapter. An adapter that breaks the protocol fails the test.
+        """Test a Raft library through its adapter. The test also fails if the adapter breaks the adapter protocol.
 
         Args:
             command: The command that starts the adapter, or an in-process adapter.
@@ -98,7 +98,7 @@ class Judge:
         return judgement
 
     def threads(self, folder: str | Path, *, allow_inconclusive: bool = False, **options: Any) -> ThreadsJudgement:
-        """Test a goroutine-based Go Raft under seeded faults.
+        """Test a goroutine-based Go implementation of Raft under reproducible random faults.
 
         Args:
             folder: The folder of a Go main package that calls simulation.Main.
@@ -114,7 +114,7 @@ class Judge:
         return judged(lambda: judge_threads(folder, **options), allow_inconclusive)
 
     def lab(self, folder: str | Path, *, allow_inconclusive: bool = False, **options: Any) -> ThreadsJudgement:
-        """Run a solution of the MIT 6.824 / 6.5840 Raft lab through seeded faults.
+        """Test a solution of the MIT 6.824 / 6.5840 Raft lab under reproducible random faults.
 
         Args:
             folder: The folder that contains raft.go, or the root of the course.

@@ -5,7 +5,7 @@ from typing import Literal
 Verdict = Literal[
     "holds", "proved", "accept", "not violated", "violated", "refuted", "reject", "inconclusive", "vacuous", "deviates"
 ]
-"""The answer to a question.
+"""The outcome of a check, a proof or a test, as one word.
 
 | Question | Yes | No |
 |---|---|---|
@@ -14,10 +14,10 @@ Verdict = Literal[
 | `judge`: may a correct system behave like this? | accept | reject |
 | `simulate`, `torture`: did these random runs pass? | not violated | violated |
 
-The words for yes stay apart because they claim different things: "not violated" proves nothing. All questions share
-the other answers:
+Each kind of question has its own word for yes, because the claims differ in strength: "not violated" proves nothing.
+Three more verdicts can answer any question:
 
 - inconclusive: a limit was reached, or the input has too little evidence. It is never a pass.
-- vacuous: nothing is violated, but only because an expected situation never occurs.
-- deviates: an implementation leaves the specification, but no property is violated.
+- vacuous: nothing is violated, but an expected situation never occurred, so the result means little.
+- deviates: an implementation takes a step that the specification forbids, but no property is violated.
 """

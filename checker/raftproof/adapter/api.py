@@ -79,8 +79,9 @@ def judge_adapter(
         max_states: The maximum number of states for the exploration selected by `explore`.
         network: The kind of network, which determines the possible message faults. Defaults to the network that the
             adapter declares.
-        baseline: A file that lists accepted deviations.
-        allow: The guards whose deviations are all accepted. An action's name allows all its harmless guards.
+        baseline: A file that lists known deviations from the specification, which are then accepted.
+        allow: Names of specification guards that the library may violate; see docs/reference/guards.md. An action's
+            name stands for all of its guards that the safety proof does not need.
         coverage: The library packages in which to report code that never ran. A Python adapter is measured only if this
             argument is given; a Go adapter is measured whenever it was built with `-cover`.
         fail_fast: Stop at the first violation.
@@ -202,8 +203,8 @@ def replay_schedule(
     Args:
         command: The command that starts the adapter, or an in-process adapter.
         schedule: A file written by `raftproof judge adapter --save`, or the `saved` attribute of a reproduction.
-        baseline: A file that lists accepted deviations.
-        allow: Guards whose deviations are all accepted.
+        baseline: A file that lists known deviations from the specification, which are then accepted.
+        allow: Names of specification guards that the library may violate, as for `judge_adapter`.
         timeout: How long to wait for each response from the adapter, in seconds.
 
     Returns:

@@ -92,19 +92,20 @@ class AdapterCluster:
         states: The last reported state of each server, including crashed servers.
         logs: Each server's log entries, including those covered by its snapshot.
         applied: The number of entries in each state machine, if the adapter reports them.
-        snapshots: The index up to which a server may have replaced entries by a snapshot.
+        snapshots: For each server, the index up to which it may have compacted its log.
         committed_log: The longest log that any server has committed.
         crashed: The servers that are down.
         clocks: Decides which servers may tick, in a run with ticks.
         pending: The number of incomplete writes on each server.
         failed: The servers on which a write has failed since they started. These servers are allowed to stop.
-        stalled: The servers whose writes the schedule holds back. Macro steps complete all other servers' writes.
-        lagging: The servers whose state machines a schedule holds back. Macro steps let all others apply entries.
+        stalled: The servers whose disk writes are held back. *Macro steps*, which execute many events at once (such as
+            a whole election), complete the writes of all other servers.
+        lagging: The servers that are kept from applying entries. Macro steps let all other servers apply theirs.
         interruption: A hook that macro steps call before each delivery. It may execute events, and returns whether to
             deliver the message.
         changes: The number of steps that have changed a state, a log or a disk.
-        start: The first steps of all servers.
-        executed: The events that were possible, with their results.
+        start: The steps that the servers took when the run began.
+        executed: The events that have been executed, with their results.
         steps: All reported steps.
         requests: All requests to the adapter.
         unsupported: The kinds of requests that the adapter has refused, with its reasons.
@@ -172,10 +173,12 @@ class AdapterCluster:
 
     @property
     def is_stopped(self) -> bool:
+        """Whether a violation has ended the run, so that no more events can be executed."""
         return self.violation is not None and not self.keeps_going
 
     @property
     def running(self) -> list[str]:
+        """The servers that are not crashed."""
         return [server for server in self.servers if server not in self.crashed]
 
     def running_leaders(self) -> list[str]:
@@ -198,10 +201,11 @@ class AdapterCluster:
         return [server for server, writes in self.pending.items() if writes]
 
     def has_unapplied_entries(self, server: str) -> bool:
-        """Return whether a server has committed entries that wait for the request "apply"."""
+        """Return whether a server has committed entries that it will only apply on an "apply" request."""
         return self.setup.options.lagging_apply and self.applied[server] < self.states[server].commit
 
     def supports(self, do: str) -> bool:
+        """Return whether this run can use requests of the kind `do`, such as "compact"."""
         return do not in self.unsupported and do not in self._undeclared
 
     # Events
@@ -211,7 +215,7 @@ class AdapterCluster:
         return self.execute(ClusterEvent(self.next_number, do, server, **fields))
 
     def deliver(self, message: Message) -> bool:
-        """Deliver a message. It need not be waiting: it may have been set aside, or delivered before."""
+        """Deliver a message that is in flight, was set aside earlier, or has already been delivered once."""
         return self.execute(self.messages.delivery(message, self.next_number))
 
     def reboot(self, server: str) -> None:

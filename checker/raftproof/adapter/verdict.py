@@ -59,16 +59,16 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         questions: The results of the adapter's self-check.
         explorations: The explorations that ran, including incomplete ones.
         sampled: Summaries of the scripts and the random runs.
-        sent_inputs: How often the sampled runs and their recoveries contained each kind of input.
+        sent_inputs: How often each kind of input was sent in the scripts, the random runs and their recovery attempts.
         unseen_inputs: The kinds of input that were never sent or always refused, each with the reason.
         code_coverage: The library's functions and branches that never ran. None for a replay, or if only the self-check
             ran.
-        queue_steps: For runs with pending writes, how many steps the queue model covers (under the key True) and does
-            not cover (under False).
+        queue_steps: For runs with pending writes, how many steps the proved model of write queues covers (under the key
+            True) and does not cover (under False).
         deviation_counts: The number of steps with each kind of deviation, including accepted deviations.
         baseline: The accepted deviations.
-        adapter_errors: The adapter's protocol violations.
-        is_vacuous: Whether a single exploration ran alone and never reached a situation that should occur.
+        adapter_errors: The ways in which the adapter itself broke the adapter protocol.
+        is_vacuous: Whether the exploration selected with `explore` never reached an expected situation.
     """
 
     command: str = ""

@@ -70,7 +70,8 @@ def check(
             model.
             "reference" visits every state in plain Python, without symmetry, and finds shortest counterexamples.
             "bfs" does the same in compiled code, on all cores. Both decide all kinds of properties.
-            "subsumption" keeps only maximal networks, which is exact for safety on a DUPLICATING network.
+            "subsumption" skips a state if another one differs only by having more messages in the network. This is
+            exact for safety properties on a DUPLICATING network.
             "abstraction" merges states with equal `System.abstraction_key`, and scales to the largest models. If an
             abstract state violates a property, "subsumption" decides whether the violation is real.
             Only "variables" and "reference" accept several initial states.
@@ -82,7 +83,7 @@ def check(
         max_memory: The memory limit for the whole Python process, in bytes.
         workers: The number of threads in "subsumption" and "bfs" modes. The default is one per core.
         progress: Called with a `SearchProgress` a few times per second.
-        bounds: A description of the model's own limits, which is copied to the result.
+        bounds: A description of the bounds built into the model, for reports. It does not limit the search.
 
     Returns:
         The verdict and the statistics. The verdict is "inconclusive" if the search reaches a limit, runs out of memory,

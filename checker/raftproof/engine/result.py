@@ -166,7 +166,7 @@ class Result:
     properties: tuple[PropertyResult, ...]
     counterexample: Counterexample | None
     bounds: dict[str, Any] = field(default_factory=dict)
-    """The model's own limits, as given to `check`."""
+    """The description of the model's bounds that was passed to `check`."""
 
     deviation: Counterexample | None = None
     """A behaviour that deviates from the model's specification, if it has one and no `counterexample` was found."""
@@ -176,7 +176,7 @@ class Result:
     search is not `complete` or cannot count them, as in mode "abstraction"."""
 
     warning: str | None = None
-    """A likely mistake in the model."""
+    """A description of a likely mistake in the model, or None."""
 
     is_inert: bool = False
     """Whether no event changes the initial state. The verdict is then "vacuous"."""
@@ -206,7 +206,7 @@ class Result:
     """The inputs and messages that never had an effect. None if the search is incomplete or `System.audit` is off."""
 
     has_tour: bool = False
-    """Whether part of the search followed a tour instead of exploring all behaviours."""
+    """Whether part of the search checked only a *tour*: one long fixed run, and each single step that leaves it."""
 
     by_rounds: bool = False
     """Whether the result comes from a search that used `System.clock`."""
@@ -219,7 +219,7 @@ class Result:
 
     @property
     def arcs(self) -> frozenset[Arc]:
-        """The arcs in the model's code that a complete exploration executed, if coverage was measured."""
+        """The line-to-line jumps in the model's code that a complete exploration executed, if coverage was measured."""
         return frozenset(each for each in self.covered if not isinstance(each, str))
 
     def has_reached(self, kind: LimitKind) -> bool:

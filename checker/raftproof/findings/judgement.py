@@ -26,7 +26,7 @@ class SuiteJudgement(Judgement, Generic[R]):
 
     Attributes:
         findings: One finding per root cause, the most severe first.
-        skipped: The things that were not tested, each with its reason.
+        skipped: The features and test methods that were not tested, each with the reason.
         statistics: How often servers were elected, restarted and so on.
     """
 

@@ -255,7 +255,7 @@ class Cluster:
         self.members: dict[str, ObservedServer] = {}
 
     def ask(self, request: Mapping[str, Any]) -> Json:
-        """Return the response to a request."""
+        """Execute one request of the adapter protocol, and return the response."""
         if request["do"] == "begin":
             try:
                 return self._begin(request)

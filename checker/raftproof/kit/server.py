@@ -27,7 +27,7 @@ class Host:
         pre_vote: Whether the library should use PreVote.
         batch: The maximum number of entries in one AppendEntries, or None.
         options: This run's value for each of the server's `declared_options`. `Server.__init__` adds the defaults.
-        lagging_apply: Whether committed entries must wait for `apply`.
+        lagging_apply: Whether the server must hold committed entries back until the kit calls its `apply` method.
         ticks: Whether the library's own timers run, driven by `advance_clock`.
         hears_leader: Whether the server should handle the current message as if it had recently heard from a leader.
         writes: The pending writes, the oldest first.
@@ -49,7 +49,7 @@ class Host:
         self.prepare({})
 
     def prepare(self, request: Mapping[str, Any]) -> None:
-        """Forget the effects of the last request. Only the kit calls this."""
+        """Reset the host for the next request. The kit calls this method; adapters do not."""
         self.hears_leader: bool = request.get("hears_leader", False)
         self.sent: list[Sent] = []
         self.answers: list[Json] = []
@@ -57,7 +57,7 @@ class Host:
         self._effects_left: float = request.get("crash_after", math.inf)
 
     def may_write(self) -> bool:
-        """Return whether the next disk write may proceed. Call it before each write: the server may have crashed."""
+        """Return False if a simulated crash prevents the next disk write. Call this once before every write."""
         self._effects_left -= 1
         self.has_lost_write |= self._effects_left < 0
         return self._effects_left >= 0
@@ -151,7 +151,7 @@ class Server(ABC):
 
     @abstractmethod
     def propose(self, value: str) -> None:
-        """Request a write. The library may refuse it."""
+        """Propose a client's write to the library, which may refuse it."""
 
     @abstractmethod
     def receive(self, sender: str, message: Any) -> None:
@@ -174,4 +174,4 @@ class Server(ABC):
 
     @abstractmethod
     def describe(self, message: Any) -> Json:
-        """Return the type, the term and the other fields of a message, without its sender and receiver."""
+        """Describe a message for the trace: return its type, term and other fields, but not its sender or receiver."""

@@ -152,7 +152,7 @@ class CallHistory(NamedTuple):
 
 
 class RecordCalls(LabelledConstraint):
-    """A constraint that records `Invoke` and `Return` outputs. To add your own constraint, pass it as `inner`."""
+    """The action constraint that records client operations for `linearizable`. Pass your own constraint as `inner`."""
 
     def __init__(self, inner: ActionConstraint | None = None) -> None:
         self._inner = None if inner is None else labelled(inner)

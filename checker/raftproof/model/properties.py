@@ -186,7 +186,8 @@ def always(
         source: Where the property comes from, such as a section of a paper.
         view: Reduces a process state to the part that the predicate receives. The fewer distinct views there are, the
             faster the check runs.
-        ghost_view: Reduces the ghost to the part that the predicate receives.
+        ghost_view: Reduces the ghost (the history variables of the system's `ActionConstraint`) to the part that the
+            predicate receives.
         explain: Takes the same arguments as the predicate, and returns a description of the violation.
 
     Returns:
@@ -259,7 +260,8 @@ def sometimes(
         over: What the predicate receives; see `always`, or `always_step` for "step".
         source: Where the property comes from, such as a section of a paper.
         view: Reduces a process state to the part that the predicate receives.
-        ghost_view: Reduces the ghost to the part that the predicate receives.
+        ghost_view: Reduces the ghost (the history variables of the system's `ActionConstraint`) to the part that the
+            predicate receives.
         symmetric: Whether the predicate is independent of process names; see `always_step`.
 
     Returns:
@@ -285,7 +287,7 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        goal: Returns whether the goal is reached. With "process" or "pair", one process or pair is enough.
+        goal: Returns whether the goal is reached. If `over` is "process" or "pair", one process or pair is enough.
         over: What `goal` receives; see `always`.
         source: Where the property comes from, such as a section of a paper.
 
@@ -341,7 +343,7 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        goal: Returns whether the goal is reached. With "process" or "pair", one process or pair is enough.
+        goal: Returns whether the goal is reached. If `over` is "process" or "pair", one process or pair is enough.
         over: What `goal` receives; see `always`. Use "cluster" for a goal that all processes must reach.
         unfair: Returns True for an input or Deliver that is exempt from fairness and so need never happen, such as a
             crash.

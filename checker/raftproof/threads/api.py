@@ -45,7 +45,7 @@ def judge_threads(
     workers: int | None = None,
     progress: Progress = lambda _: None,
 ) -> ThreadsJudgement:
-    """Test a goroutine-based Go Raft under seeded faults, and return its findings, each reproduced and shrunk.
+    """Test a goroutine-based Go Raft under reproducible random faults, and shrink each failure that is found.
 
     After a KeyboardInterrupt, the judgement contains the findings so far.
 

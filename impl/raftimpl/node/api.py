@@ -132,9 +132,9 @@ class Node(Generic[Machine]):
                 list this node and at least one other member in `peers`.
             listen: The URL to listen on, such as "http://0.0.0.0:2380". Defaults to this node's URL in `peers`.
             tls: This node's certificate and key. If `trusted_ca` is set, other nodes must also present a certificate.
-                Otherwise, anyone who can reach the port is a security risk.
-            token: A name for the cluster, which must be the same on all initial members. The token keeps new clusters
-                apart until each has chosen its own `cluster_id`.
+                Otherwise peers are not authenticated, so make sure that only trusted hosts can reach the port.
+            token: A name for the cluster, which must be the same on all initial members. The token keeps nodes of
+                different new clusters from mixing before each cluster has chosen its `cluster_id`.
             timing: The heartbeat interval and the timeouts.
             limits: Batch and queue sizes, and how often to take snapshots.
             force_new_cluster: Make this node the only member, to recover from the permanent loss of a majority.

@@ -49,7 +49,7 @@ class DiskMachine(Protocol):
     def snapshot(self) -> Iterator[bytes]:
         """Yield the state, including its applied index, in pieces of about a megabyte.
 
-        Commands are applied between pieces, but every piece must reflect the state as it was at the first piece. By the
+        The node applies commands between pieces, but every piece must reflect the state at the first piece. By the
         time the first piece is yielded, `applied_index` must return the index of the last command. The node starts no
         other snapshot and no `restore` until the iterator has finished. If this method raises an exception, the node
         logs a warning and tries again later.

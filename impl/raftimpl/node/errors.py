@@ -52,7 +52,7 @@ class StateMachineError(RaftError):
 class Reason(enum.Enum):
     """The reason why a request failed, as stored in `RequestFailedError.reason`."""
 
-    # The request has had no effect
+    # The request had no effect
     INVALID_COMMAND = "invalid command"
     TOO_MANY_REQUESTS = "too many requests are waiting"
     WRONG_LOOP = "the node belongs to another event loop"
@@ -68,7 +68,7 @@ class Reason(enum.Enum):
     TOO_FEW_STARTED = "too few voters would be left that have started"
     TOO_FEW_CONNECTED = "too few voters would be left that this node reaches"
 
-    # It may still take effect
+    # The request may have taken effect, or may still do so
     TIMED_OUT = "no quorum has answered in time"
     STOPPED = "the node has stopped"
     TRANSFER_TIMED_OUT = "no other node has become the leader in time"

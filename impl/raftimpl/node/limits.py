@@ -9,7 +9,7 @@ class Timing(NamedTuple):
     Attributes:
         heartbeat_interval: The time between heartbeats. It should be several times shorter than `election_timeout`.
         election_timeout: The minimum election timeout. Each timeout is random, between one and two times this value.
-        request_timeout: How long a client waits for a request. The default is etcd's: 5 seconds plus two elections.
+        request_timeout: How long a request may take. The default, as in etcd, is 5 seconds plus two election timeouts.
         work_slice: How long the state machine may work on a long task before it yields to the event loop.
         work_pause: The pause between work slices. It lets other requests finish, which takes several loop iterations.
         batch_interval: How long a new batch collects commands while an earlier batch is still waiting to be applied.

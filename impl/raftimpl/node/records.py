@@ -11,7 +11,7 @@ Command = TypeVar("Command")
 
 
 class NodeRecord(msgspec.Struct, frozen=True, array_like=True, tag=True):
-    """The base of all records."""
+    """Base class of the records that a node stores and sends, which are encoded as tagged arrays."""
 
 
 class Member(NodeRecord, frozen=True):

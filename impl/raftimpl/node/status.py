@@ -77,7 +77,7 @@ class NodeStatus(NamedTuple):
 
     @property
     def has_leader(self) -> bool:
-        """An alias for `is_ready`, because a leader only counts if requests through it succeed."""
+        """The same as `is_ready`: true only if the node knows a leader and has recently completed a request."""
         return self.is_ready
 
 

@@ -92,7 +92,7 @@ class ScriptedCluster(AdapterCluster):
     # Links. All other messages keep waiting.
 
     def link(self, sender: str, to: str) -> list[Message]:
-        """Return the waiting messages from one server to another, the oldest first."""
+        """Return the messages in flight from one server to another, oldest first."""
         return [message for message in self.waiting if message.sender == sender and message.to == to]
 
     def take(self, sender: str, to: str) -> list[Message]:
@@ -122,10 +122,10 @@ class ScriptedCluster(AdapterCluster):
         self.waiting.clear()
 
     def campaign(self, server: str, group: Sequence[str]) -> bool:
-        """Let a server start elections within a group; return whether it wins one.
+        """Make a server start elections among the servers in `group`, and return whether it wins.
 
-        Deliveries stop at the moment when it wins, so its first entries are still waiting. Messages from and to servers
-        outside the group also keep waiting.
+        Delivery stops as soon as the server wins, so its first messages as leader are still in `waiting`. Messages from
+        or to servers outside the group also stay there.
         """
         return macro_steps.campaign(self, server, group)
 
@@ -135,7 +135,7 @@ class ScriptedCluster(AdapterCluster):
             raise InconclusiveError(f"server {server} is not elected after {macro_steps.ELECTION_ATTEMPTS} timeouts")
 
     def take_over(self, server: str, group: Sequence[str]) -> None:
-        """Like `elect`, but all waiting messages are lost first, and the group may still believe in an old leader."""
+        """Drop all messages in flight, and elect `server` even if the group still follows an old leader."""
         self.waiting.clear()
         if self.campaign(server, group):
             return
@@ -152,7 +152,7 @@ class ScriptedCluster(AdapterCluster):
         macro_steps.step_down(self, server)
 
     def replicate(self, leader: str, group: Sequence[str], *values: str) -> None:
-        """Propose values, and let the leader bring a group up to date. All other messages are lost."""
+        """Propose values to `leader`, and replicate its log to `group`. All other messages in flight are dropped."""
         for value in values:
             self.ask("propose", leader, value=value)
         macro_steps.complete(macro_steps.replicate(self, leader, group))
@@ -173,7 +173,7 @@ class ScriptedCluster(AdapterCluster):
         return self.values(server)[: self.states[server].commit]
 
     def note(self, text: str) -> None:
-        """Record that the script has reached a stage."""
+        """Add a message to `notes`, to record how far the script has come."""
         self.notes.append(text)
 
 

@@ -20,7 +20,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Faults:
-    """The maximum rates of network faults in a simulation. Each walk uses a fraction of these rates.
+    """The maximum rates of network faults in a simulation. Each random walk uses some fraction of these rates.
 
     - loss: probability that a message is lost instead of delivered.
     - repeats: probability that the next event delivers an old or seemingly lost message again.

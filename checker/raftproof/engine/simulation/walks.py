@@ -97,7 +97,7 @@ class Simulation:
 
     properties: tuple[SimulatedProperty, ...]
     counterexample: Counterexample | None = None
-    """The shrunk walk that violates a property; None after an early Ctrl-C."""
+    """The shrunk walk that violates a property. None if there is no violation, or if Ctrl-C came too early."""
 
     deviation: Counterexample | None = None
     """A behaviour that deviates from the model's specification; see `Result.deviation`."""
@@ -152,7 +152,7 @@ def simulate(
         max_seconds: The time limit for the walks, but not for shrinking a violation.
         progress: Called with a `SearchProgress` a few times per second. Its `states` field counts the steps so far,
             `depth` counts the steps in the current walk, and `frontier` counts the remaining walks.
-        bounds: A description of the model's own limits, which is copied to the result.
+        bounds: A description of the bounds built into the model, for reports. It does not limit the walks.
         record: Called for each step of the first walk.
 
     Returns:

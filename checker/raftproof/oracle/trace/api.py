@@ -43,7 +43,8 @@ def judge_trace(
         network: The kind of network, which determines the message faults that are allowed. Defaults to the network that
             the trace declares, or else "duplicating".
         progress: Called regularly with the number of events checked and the elapsed seconds.
-        allow: The specification guards that the trace may violate. An action's name allows all its harmless guards.
+        allow: Names of specification guards that the trace may violate; see docs/reference/guards.md. An action's name
+            stands for all of its guards that the safety proof does not need.
         strict: Whether to reject the trace at the first deviation that `allow` does not cover. The etcd format is
             always strict.
         observe: Called after each line, with the validator and the line.

@@ -158,12 +158,12 @@ class Deployment:
         return self.domains_by_name[name].servers
 
     def zone_of(self, server: str) -> str:
-        """Return the innermost domain of a server; "" in a deployment without zones."""
+        """Return a server's innermost failure domain, or "" if the deployment has no zones."""
         return next((zone for zone, servers in self.zones.items() if server in servers), "")
 
     @cached_property
     def names_in_rules(self) -> Servers:
-        """The servers and zones that the rules name."""
+        """The names of the servers and zones that the quorum rules mention."""
         systems = (
             read_system(rule) if names_servers(rule) and isinstance(rule, str) else rule for rule in self.rules.values()
         )
@@ -186,7 +186,7 @@ class Deployment:
 
     @cached_property
     def usable_quorums(self) -> dict[QuorumKind, QuorumSystem]:
-        """The quorums that include a server with data. Witnesses cannot lead, so they make no progress alone."""
+        """The quorums that include a server with data, because witnesses cannot lead and so cannot make progress."""
         if not self.witnesses:
             return self.quorums
         return {kind: all_of(system, any_of(*self.leaders)) for kind, system in self.quorums.items()}

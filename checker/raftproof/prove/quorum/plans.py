@@ -74,7 +74,7 @@ class PlanResult:
     """The result of `plan_change`.
 
     Attributes:
-        verdict: "proved" if a plan has no flaw, "refuted" if there is no such plan, or "inconclusive". A change
+        verdict: "proved" if a safe plan exists, "refuted" if there is no safe plan, or "inconclusive". A change
             that starts from etcd's member list is also refuted if etcd refuses every safe plan.
         survive: The losses that every stage must survive.
         plans: The plans that were tried, simplest first. If the initial or final deployment itself has a flaw, only
@@ -97,7 +97,7 @@ class PlanResult:
 
     @property
     def plan(self) -> ChangePlan | None:
-        """The simplest plan without a flaw."""
+        """The simplest safe plan, or None if there is none."""
         return next((plan for plan in self.plans if plan.flaw is None), None)
 
     def etcd_requests(self, plan: ChangePlan | None) -> list[MemberRequest]:
@@ -137,8 +137,8 @@ def plan_change(
         start: The current deployment, including which servers are down. Servers in the two deployments are matched by
             name.
         end: The target deployment.
-        survive: The losses that every stage must survive. The default is whichever of these losses both deployments
-            survive: one server, one failure domain, and a zone plus a server.
+        survive: The failures that every stage must survive, such as "zone" or "2 servers". The default is whichever of
+            these both deployments survive: one server, one failure domain, and a zone plus a server.
         joint: Whether the system supports joint consensus. etcd's API supports only single-server changes.
         temporary: The zone of each temporary server, which may join and leave again if no other plan works. By default,
             there is one such server for each zone in either deployment. New zones are allowed.

@@ -58,7 +58,8 @@ class DeploymentResult:
             reached its limit, in which case the other attributes are incomplete.
         outcomes: The result of each overlap check and each survival requirement.
         counterexample: Two quorums that do not overlap.
-        failures: For each loss and each ability (such as committing), the smallest failure that removes the ability.
+        failures: For each kind of loss (such as "zone") and each *ability* (such as electing a leader or committing),
+            the smallest failure that takes the ability away.
         resilience: For each ability, how many arbitrary server failures it tolerates, or -1 if it is never available.
         availability: The exact probability that each ability is available. The key "serve" gives the probability that
             all kinds of quorum are available at once.
@@ -76,12 +77,12 @@ class DeploymentResult:
 
     @property
     def tolerated_failures(self) -> int | None:
-        """How many more servers may fail without losing any ability; -1 if one is already lost, or None if unknown."""
+        """How many more servers may fail with all quorums still available; -1 if one is not, or None if unknown."""
         is_complete = self.resilience.keys() == fatal_sets(self.deployment).keys()
         return min(self.resilience.values()) if is_complete else None
 
     def survives(self, loss: Loss | str) -> bool:
-        """Return whether the deployment keeps all its abilities after a loss.
+        """Return whether every kind of quorum can still be formed after a loss, such as "zone".
 
         Raises KeyError unless `check_deployment` examined this loss, either by default or because it was required.
         """

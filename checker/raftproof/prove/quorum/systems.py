@@ -152,7 +152,7 @@ def majority_of(*parts: "Part | Weighted") -> QuorumSystem:
 def all_of(*parts: "Part | Weighted") -> QuorumSystem:
     """Return a quorum system that requires every part. With no parts, there is no quorum.
 
-    Joint consensus is `all_of` two majorities.
+    For example, joint consensus is `all_of(majority_of(*old), majority_of(*new))`.
     """
     return at_least(max(1, any_of(*parts).total), *parts)
 

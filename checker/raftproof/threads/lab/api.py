@@ -34,7 +34,7 @@ def judge_lab(
     workers: int | None = None,
     progress: Progress = lambda _: None,
 ) -> ThreadsJudgement:
-    """Run an unchanged solution of the MIT 6.824 / 6.5840 Raft lab through seeded faults, and return its findings.
+    """Test an unmodified solution of the MIT 6.824 / 6.5840 Raft lab under reproducible random faults.
 
     Args:
         folder: The folder that contains raft.go, or the root of the course.
