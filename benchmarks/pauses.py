@@ -1,7 +1,7 @@
 """Compare rules for a process's own pauses, on whole simulated servers: python -m benchmarks.pauses [RUNS [WORD]].
 
-It prints the figures behind docs/design/server.md, or only the rows that contain WORD. The servers have the default timing,
-so a second is one election timeout. Server 0 is the first leader.
+It prints the figures behind docs/design/server.md, or only the rows that contain WORD. The servers have the default
+timing, so a second is one election timeout. Server 0 is the first leader.
 """
 
 import asyncio
