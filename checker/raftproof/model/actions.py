@@ -260,7 +260,7 @@ def fairness_text(system: System) -> str:
     """Return what liveness assumes of a system, in words."""
     process = variables_of(system)
     if not system.fair_inputs:
-        return "weak fairness of each process and of the delivery of each message"
+        return "weak fairness of each process and each message delivery"
     if process is None:
         return "weak fairness of each action"
     parts = []

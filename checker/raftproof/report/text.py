@@ -67,8 +67,9 @@ def verdict_text(result: Result | Simulation, condition: str = "") -> str:
         explanation = "the exploration was interrupted"
     elif result.verdict == "holds" and condition:
         explanation = f"all properties are true within the bounds, {condition}"
-    elif result.verdict == "holds" and result.state_constraint:
+    elif result.verdict == "holds" and isinstance(result, Result) and result.cut_off:
         explanation = f"all properties are true within the state constraint {result.state_constraint}"
+        explanation += "; behaviours beyond it were not explored"
     elif result.verdict == "holds" and isinstance(result, Result) and result.has_tour:
         explanation = HOLDS_WITH_TOURS
     else:
@@ -160,9 +161,9 @@ def _constraint_text(result: Result | Simulation) -> str | None:
         return f"behaviours beyond {constraint} were not explored"
     if result.cut_off == 0:
         return f"nothing: every reachable state satisfies {constraint}"
-    text = f"at {counted(result.cut_off, 'state')}: behaviours beyond {constraint} were not explored"
+    text = f"{counted(result.cut_off, 'state')} beyond {constraint}"
     if any(checked.kind is PropertyKind.LIVENESS for checked in result.properties):
-        text += ", so liveness was checked only for behaviours that always satisfy it"
+        text += "; liveness was checked only for behaviours that always satisfy it"
     return text
 
 

@@ -311,7 +311,7 @@ def test_a_state_graph_in_a_file(ending: str, tmp_path: Path, capsys: pytest.Cap
     code, out, _ = run([*SMALL, "--mode", "bfs", "--graph", str(file)], capsys)
     assert code == 0
     assert "explored  19 states (up to symmetry)" in out
-    assert out.endswith(f"\nThe state graph is in {file}: 19 states, 22 transitions.\n")
+    assert f"\nThe state graph is in {file}: 19 states, 22 transitions (up to symmetry).\n\nHOLDS" in out
     written = file.read_text()
     if ending == "graphml":
         graph = nx.parse_graphml(written, node_type=int, force_multigraph=True)

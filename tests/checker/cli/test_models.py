@@ -8,6 +8,7 @@ import pytest
 
 from raftproof.cli.main import main
 from tests.conftest import ROOT
+from tests.support.screens import assert_fits_the_screen, run_on_screen
 
 PETERSON = str(ROOT / "examples/peterson.py")
 
@@ -39,6 +40,23 @@ SYSTEM = shared_variables([State(0), State(1)], {"add": lambda state: State(stat
 PROPERTIES = [always("Not 2", lambda state: state.count != 2), always("Below 4", lambda state: state.count < 4)]
 """
 
+ONE_FINISHES = """\
+from raftproof import Process, Step, System, always_eventually
+
+class Worker(Process):
+    def initial(self, pid):
+        return "stuck" if pid else "busy"
+
+    def inputs(self, state):
+        return ["finishes"] if state == "busy" else []
+
+    def step(self, state, input):
+        return Step("done")
+
+SYSTEM = System([Worker(), Worker()])
+PROPERTIES = [always_eventually("Done", lambda state: state == "done")]
+"""
+
 FAILING_START = """\
 from raftproof import System, always
 
@@ -54,7 +72,7 @@ def test_petersons_lock_holds_under_the_named_fairness(capsys: pytest.CaptureFix
     assert main(["check", PETERSON]) == 0
     shown = capsys.readouterr().out
     assert "weak fairness of each action" in shown
-    assert "never these lines" not in shown
+    assert "never did" not in shown
 
 
 @pytest.mark.parametrize("command", [["check"], ["simulate", "--seed", "1"]])
@@ -67,7 +85,7 @@ def test_a_violation_is_saved(command: list[str], tmp_path: Path, capsys: pytest
 def test_lines_that_never_ran_are_listed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / "queue.py").write_text(CLOCK, encoding="utf-8")
     assert main(["check", str(tmp_path / "queue.py")]) == 0
-    assert "3 of 4 statements ran; never these lines of queue.py: 5\n" in capsys.readouterr().out
+    assert "3 of 4 statements ran; line 5 never did\n" in capsys.readouterr().out
 
 
 def test_a_function_that_is_never_called_is_listed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -136,6 +154,27 @@ def test_the_graph_of_a_model_with_messages(tmp_path: Path, capsys: pytest.Captu
     assert main(["check", f"{ROOT}/examples/lease_lock.py", "--graph", str(tmp_path / "states.dot")]) == 0
     assert "states.dot: 280 states, 610 transitions." in capsys.readouterr().out
     assert "p1 receives" in (tmp_path / "states.dot").read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "not_covered"),
+    [
+        ("textbook/allocator.py", "deadlock and larger bounds"),
+        ("peterson.py --property 'Mutual exclusion'", "2 other properties, deadlock, liveness"),
+    ],
+)
+def test_a_success_fits_the_screen(arguments: str, not_covered: str, capsys: pytest.CaptureFixture[str]) -> None:
+    code, shown = run_on_screen(f"check {ROOT}/examples/{arguments}", capsys)
+    assert code == 0
+    assert_fits_the_screen(shown)
+    assert f"Not covered: {not_covered}" in shown
+    assert shown.splitlines()[-1].startswith("HOLDS")
+
+
+def test_a_goal_of_some_process_is_pointed_out(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "model.py").write_text(ONE_FINISHES, encoding="utf-8")
+    assert main(["check", str(tmp_path / "model.py")]) == 0
+    assert "Not covered: whether every process reaches the goals" in capsys.readouterr().out
 
 
 def test_a_limit_is_no_pass() -> None:

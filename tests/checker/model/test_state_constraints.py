@@ -104,8 +104,10 @@ def test_liveness_is_vacuous_if_every_fair_behaviour_is_cut_off(mode: Any, liven
 
 def test_the_report_names_the_constraint_and_what_it_left_out() -> None:
     result = check(counter(fairness="none"), [always_eventually("Small", is_small)])
-    assert "HOLDS: all properties are true within the state constraint is_small." in text_of(result)
-    assert "behaviours beyond the state constraint is_small were not explored, so liveness" in text_of(result)
+    assert "HOLDS: all properties are true within the state constraint is_small; behaviours beyond it" in text_of(
+        result
+    )
+    assert "1 state beyond the state constraint is_small; liveness was checked only" in text_of(result)
     assert "no action changes the state" not in text_of(result)
 
 

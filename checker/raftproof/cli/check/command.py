@@ -343,4 +343,5 @@ def save_graph(
         ) from error
     write_file(options.file, GRAPH_WRITERS[options.file.suffix.lower()](graph, labels))
     size = f"{counted(len(graph), 'state')}, {counted(graph.number_of_edges(), 'transition')}"
-    return f"The state graph is in {options.file}: {size}."
+    quotient = " (up to symmetry)" if graph.graph["symmetry"] else ""
+    return f"The state graph is in {options.file}: {size}{quotient}."

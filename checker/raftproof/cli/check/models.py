@@ -6,11 +6,11 @@ from pathlib import Path
 from types import CodeType
 from typing import Any, NamedTuple
 
-from raftproof.cli.check.report import ResultReport, file_stem, save_pictures
+from raftproof.cli.check.report import ResultReport, file_stem, not_covered_lines, save_pictures
 from raftproof.engine import Counterexample, Result, Simulation
 from raftproof.engine.result import Arc
 from raftproof.engine.semantics import execute_inputs, execute_start, execute_step
-from raftproof.model import System, Value
+from raftproof.model import PropertyKind, System, Value
 from raftproof.model.actions import variables_of
 from raftproof.model.files import MODULE, ModelFile
 from raftproof.raft.coverage.source import new_measurement, reports_of_functions
@@ -21,13 +21,17 @@ from raftproof.report.narration.narrator import Narrator
 from raftproof.report.steps_text import counterexample_text
 from raftproof.report.text import result_rows, row, verdict_text
 from raftproof.report.web.system_explorer import Explorer, first_steps_of
+from raftproof.wording import counted
 
 NO_STEP = r"^\s*return( None| DEFER)?\s*(#.*)?$"
 """Lines that coverage leaves out: a search need not record an input that has no effect."""
 
+MAX_LISTED_LINES = 8
+"""A short report lists only this many of the lines that never ran."""
+
 
 class ModelCoverage(NamedTuple):
-    """The statements of the functions that steps call or name, without `raise` and NO_STEP; those that never ran."""
+    """The statement coverage of the functions that a model's steps call or refer to, excluding `raise` and NO_STEP."""
 
     statements: int
     missing_lines: list[int]
@@ -93,9 +97,7 @@ def model_report(model: ModelFile, result: Result | Simulation, directory: Path 
     covered = coverage_in(model, result.arcs) if isinstance(result, Result) and result.arcs else None
     if covered and covered.statements:
         document["coverage"] = covered._asdict()
-        ran = f"{covered.statements - len(covered.missing_lines)} of {covered.statements} statements ran"
-        missing = ", ".join(map(str, covered.missing_lines))
-        lines += row("coverage", f"{ran}; never these lines of {model.path.name}: {missing}" if missing else ran)
+        lines += row("coverage", coverage_text(covered, verbose))
     if found := result.counterexample:
         source = next((each.source for each in result.properties if each.name == found.violated), "")
         narration = narrator.counterexample(found, source, first_steps_of(model.system))
@@ -108,4 +110,35 @@ def model_report(model: ModelFile, result: Result | Simulation, directory: Path 
         else:
             lines.append("Add --save DIR to get a picture.")
         lines.append(f"To explore it: {explorer_command(model, found)}")
+    elif result.verdict != "inconclusive":
+        lines += not_covered_lines(uncovered_parts(model, result), verbose)
     return ResultReport(document, lines, verdict_text(result))
+
+
+def coverage_text(covered: ModelCoverage, verbose: bool) -> str:
+    missing = covered.missing_lines
+    ran = f"{covered.statements - len(missing)} of {counted(covered.statements, 'statement')} ran"
+    if not missing:
+        return ran
+    shown = missing if verbose else missing[:MAX_LISTED_LINES]
+    numbers = ", ".join(map(str, shown))
+    if len(shown) < len(missing):
+        numbers += f" and {len(missing) - len(shown):,} more"
+    return f"{ran}; {'line' if len(missing) == 1 else 'lines'} {numbers} never did"
+
+
+def uncovered_parts(model: ModelFile, result: Result | Simulation) -> list[str]:
+    """Return the questions that a result does not answer, starting with the one that users are most likely to miss."""
+    names = {checked.name for checked in result.properties}
+    checked = [known for known in model.properties if known.name in names]
+    kinds = {known.kind for known in checked}
+    parts = []
+    if len(model.system.processes) > 1 and any(known.goal_scope for known in checked):
+        parts.append("whether every process reaches the goals")
+    if skipped := len(model.properties) - len(checked):
+        parts.append(counted(skipped, "other property", "other properties"))
+    if PropertyKind.NO_DEADLOCK not in kinds:
+        parts.append("deadlock")
+    if PropertyKind.LIVENESS not in kinds:
+        parts.append("liveness")
+    return [*parts, "larger bounds"]
