@@ -145,26 +145,30 @@ class Bounds:
         `name` converts a server's index to its name, and `with_batch` includes the limit of entries per message.
         """
 
+        def number(count: int, one: str, many: str) -> str:
+            # Only the explorer has counts above the maximum, which mean that there is no bound.
+            return f"any number of {many}" if count > MAX_COUNT else counted(count, one, many)
+
         def events(count: int, one: str, many: str) -> str:
-            return f"any number of {many}" if by_terms and count else counted(count, one, many)
+            return f"any number of {many}" if by_terms and count else number(count, one, many)
 
         losses = "messages lost" if self.lossy else "no message lost"
         if self.network is Network.DUPLICATING:
             losses = "messages lost, repeated, reordered"
         parts = [
             counted(self.servers, "server"),
-            counted(self.terms, "term"),
-            counted(self.writes, "write"),
+            number(self.terms, "term", "terms"),
+            number(self.writes, "write", "writes"),
             events(self.crashes, "crash", "crashes"),
             "crashes also within steps" if self.crash_points else "",
             "restarts also with a saved commit index" if self.saved_commits else "",
             "crashes also before a leader has written its entries" if self.lost_entries else "",
-            counted(self.reads, "read"),
+            number(self.reads, "read", "reads"),
             events(self.heartbeats, "heartbeat", "heartbeats"),
             events(self.compactions, "compaction", "compactions") if self.compactions else "",
             events(self.transfers, "leadership transfer", "leadership transfers") if self.transfers else "",
             events(self.quorum_timeouts, "quorum timeout", "quorum timeouts") if self.quorum_timeouts else "",
-            counted(self.changes, "membership change") if self.changes else "",
+            number(self.changes, "membership change", "membership changes") if self.changes else "",
             counted(self.spares, "spare server") if self.spares else "",
             "servers become learners" if self.learners else "",
             "spares only join as learners and are promoted" if self.promotions_only else "",

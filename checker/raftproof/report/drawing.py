@@ -13,7 +13,7 @@ from typing import Literal, NamedTuple
 
 from msgspec.structs import replace
 
-from raftproof.report.narration.records import NarratedStep, Narration, ShownMessage, ShownState
+from raftproof.report.narration.records import DOWN, NarratedStep, Narration, ShownMessage, ShownState
 
 Theme = Literal["light", "dark"]
 
@@ -49,6 +49,7 @@ LANE_STYLES = {
     "leader": 'stroke-width="8"',
     "candidate": 'stroke-width="2.5" stroke-dasharray="3 4"',
     "pre-candidate": 'stroke-width="2.5" stroke-dasharray="1.5 4"',
+    DOWN: 'stroke-width="1" stroke-dasharray="1 5"',
 }
 PLAIN_LANE_STYLE = 'stroke-width="2.5"'
 
@@ -128,14 +129,17 @@ class Diagram:
         items = [("a timeout or a request" if is_raft else "an input", symbol("input"))]
         items += [
             ("a message arrives", symbol("receive")),
-            ("between lanes, it is lost", alone._at(0, "50%", "ink", CROSS)),
+            ("between lanes: a lost message", alone._at(0, "50%", "ink", CROSS)),
         ]
         if is_raft:
             items += [
-                ("on a lane, a crash and a restart", symbol("crash")),
-                ("it wins the election of this term", symbol("input", 1)),
+                ("on a lane: a crash and restart", symbol("crash")),
+                ("elected leader of this term", symbol("input", 1)),
             ]
             items += [(role, alone._lane(0, ShownState(role, 1))) for role in ("follower", "candidate", "leader")]
+        states = [*self._narration.start, *(step.state for step in self._narration.steps)]
+        if any(shown.role == DOWN for shown in states):
+            items.append((DOWN, alone._lane(0, ShownState(DOWN, 0))))
         return items
 
     def possible_step(self, step: NarratedStep) -> str:
@@ -163,7 +167,8 @@ class Diagram:
     def _lane(self, lane: int, state: ShownState) -> str:
         x = self._x(lane)
         style = LANE_STYLES.get(state.role, PLAIN_LANE_STYLE)
-        return f'<line class="{term_class(state.term)}" x1="{x}" x2="{x}" y2="100%" stroke="currentColor" {style}/>'
+        colour = "quiet" if state.role == DOWN else term_class(state.term)
+        return f'<line class="{colour}" x1="{x}" x2="{x}" y2="100%" stroke="currentColor" {style}/>'
 
     def _arrow(self, message: ShownMessage, step: NarratedStep) -> str:
         colour = term_class(message.term)
@@ -193,6 +198,9 @@ class Diagram:
         elif step.kind == "crash":
             colour = "ink"
             markup = f'<rect class="paper" {square}/>{CROSS}'
+        elif step.kind == "outage":
+            colour = "ink"
+            markup = '<path d="M-9 0h18" stroke="currentColor" stroke-width="3"/>'
         elif step.kind == "loss":
             return ""
         elif step.kind == "receive":

@@ -16,6 +16,10 @@ import pytest
 from playwright.sync_api import Browser, Page, expect, sync_playwright
 
 from raftproof.cli.main import main
+from raftproof.report.counterexample_file import narrated
+from raftproof.report.web.page import Page as ReportPage
+from raftproof.report.web.page import html
+from tests.checker.report.stories import BOUNDS, WRONG_VOTE, lost_entry
 from tests.conftest import ROOT
 
 HANG_MS = 240_000
@@ -106,7 +110,7 @@ def test_elect_commit_go_back_branch_and_reload(page: Page, url: str) -> None:
     address = page.url
     expect(committed).to_have_count(2)
     assert_fits(page, "explorer")
-    page.get_by_label("Back").click()
+    page.get_by_role("button", name="Previous").click()
     expect(committed).to_have_count(1)
     click(page, "s0 crashes")
     page.locator("#branches a").click()
@@ -119,7 +123,7 @@ def test_elect_commit_go_back_branch_and_reload(page: Page, url: str) -> None:
 def test_the_keyboard_alone_is_enough_and_each_step_is_announced(page: Page, url: str) -> None:
     page.goto(url)
     page.keyboard.press("ArrowDown")
-    expect(page.locator("#position-text")).to_have_text("If this happens")
+    expect(page.locator("#position-text")).to_have_text("Preview")
     for key, text in (
         ("Enter", "After step 1. s0 starts"),
         ("ArrowLeft", "At the start"),
@@ -138,17 +142,50 @@ def test_a_server_that_is_down_and_a_cut_link_bind_clicks_play_and_the_search(pa
     click(page, ELECTION[0])
     page.get_by_label("Keep s1 down").click()
     page.get_by_label("Cut the link between s0 and s2").click()
+    expect(page.locator("#notices")).to_contain_text("No quorum is left, because s1 is down and the link s0-s2 is cut")
+    expect(page.locator("#servers .down .role")).to_have_text("down")
     assert not re.search("s1 |s2 votes", page.inner_text("#options"))
     assert "no path leads there" in search(page, "s0 is leader")
     assert_fits(page, "faults")
     page.get_by_role("button", name="Random step").click()
-    expect(page.locator("#steps li")).to_have_count(2)
+    expect(page.locator("#steps li")).to_have_count(4)
     page.get_by_role("button", name="Play").click()
-    expect(page.locator("#play")).to_have_text("Play")  # it pauses when nothing can happen
+    expect(page.locator("#play")).to_have_text("Play")  # it pauses, because --terms 1 allows no further election
+    expect(page.locator("#notices")).to_contain_text("--terms 1")
     assert "becomes leader" not in page.inner_text("#steps")
-    page.get_by_label("Keep s1 down").click()
     page.keyboard.press("Home")
+    expect(page.get_by_label("Keep s1 down")).to_have_attribute("aria-pressed", "false")
     assert "a shortest path" in search(page, "s0 is leader")
+
+
+@pytest.mark.thorough
+def test_play_replaces_a_leader_that_is_down_and_commits_a_write(page: Page) -> None:
+    with served() as unbounded:
+        page.goto(f"{unbounded}#0i1.m0.m2.m4.m5")
+        expect(page.locator("#steps li")).to_have_count(5)
+        page.get_by_label("Keep s0 down").click()
+        expect(page.locator("#servers .down .role")).to_have_text("down")
+        page.get_by_role("button", name="Play").click()
+        expect(page.locator("#servers .committed", has_text="w1").first).to_be_attached()
+        expect(page.locator("#play")).to_have_text("Pause")
+        page.click("#step-3")
+        expect(page.locator("#position-text")).to_have_text("After step 3")
+        expect(page.locator("#servers .role").first).to_contain_text("leader")
+
+
+def test_an_embedded_report_can_be_stepped_through_without_disturbing_its_parent(page: Page, tmp_path: Path) -> None:
+    (tmp_path / "report.html").write_text(html(ReportPage(narrated(lost_entry(), BOUNDS, WRONG_VOTE))), "utf-8")
+    frame = '<iframe src="report.html?theme=dark#7" width="360" height="620"></iframe>'
+    (tmp_path / "parent.html").write_text(f'<div style="height: 2000px"></div>{frame}')
+    page.goto((tmp_path / "parent.html").as_uri())
+    report = page.frame_locator("iframe")
+    expect(report.locator("#position-text")).to_have_text("After step 7 of 8")
+    expect(report.locator("html")).to_have_css("color-scheme", "dark")
+    entries = page.evaluate("history.length")
+    for control, position in (("#forward", "step 8"), ("#step-2", "step 2"), ("#play", "step [3-8]")):
+        report.locator(control).dispatch_event("click")  # a real click would scroll the parent
+        expect(report.locator("#announcement")).to_contain_text(re.compile(position))
+    assert page.evaluate("[scrollY, document.activeElement.tagName, history.length]") == [0, "BODY", entries]
 
 
 @pytest.mark.thorough
@@ -208,7 +245,7 @@ def test_figure_8_by_clicks_and_as_a_report(page: Page, tmp_path: Path) -> None:
     assert_fits(page, "report")
     assert len(re.findall(rb"/Type /Page\b", page.pdf())) <= 2
     page.keyboard.press("ArrowUp")
-    expect(page.locator("#position-text")).to_have_text("After step 18")
+    expect(page.locator("#position-text")).to_have_text("After step 18 of 19")
     assert requests == [report.as_uri()]
 
 
@@ -292,4 +329,5 @@ def test_only_the_own_page_can_drive_the_server(url: str) -> None:
     } == {403}
     assert status("ask", question, Origin="http://evil.example", Host="evil.example") == 400
     assert status("", None, Host="evil.example") == 400
-    assert [status("ask", body, Origin=own) for body in (b"[", b"\xff", b" " * 10_001)] == [400, 400, 413]
+    assert [status("ask", body, Origin=own) for body in (b"[", b"\xff")] == [400, 400]
+    assert status("ask", b"", Origin=own, **{"Content-Length": "2000001"}) == 413

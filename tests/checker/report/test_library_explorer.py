@@ -19,7 +19,7 @@ from tests.support.seeds import discover
 
 
 def test_a_way_is_found_and_no_way_is_audited() -> None:
-    explorer = LibraryExplorer(ReferenceAdapter(), Bounds(servers=2, terms=1, writes=0), "")
+    explorer = LibraryExplorer(ReferenceAdapter(), Bounds(servers=2, terms=1, writes=0))
     way = find(explorer, "", "2 is leader and 1 votes for 2")
     page = explorer.page(way.address)
     assert [step.text for step in page.narration.steps] == [

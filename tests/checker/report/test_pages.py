@@ -64,7 +64,7 @@ def test_every_kind_of_step_has_a_page(mutant: str | None) -> None:
         ("s0 is leader and s1.commit >= 1", "a shortest path has 6 steps"),
         ("s0.term > 1 or s0 votes for s1", "a shortest path has 2 steps"),
         ("a leader is elected", "a shortest path has 3 steps"),
-        ("s0.vote == None", "true here already"),
+        ("s0.vote == None", "already true in this state"),
         ("s0.term > 1", "no path leads there"),
     ],
 )

@@ -8,7 +8,7 @@ import typer
 
 from raftproof.adapter.process import AdapterProcess
 from raftproof.cli import options as o
-from raftproof.cli.bounds import parse_bounds, refuse_for_model, with_bounds
+from raftproof.cli.bounds import named_bounds, parse_bounds, refuse_for_model, with_bounds
 from raftproof.cli.exits import SUCCESS
 from raftproof.cli.explorer.pages import (
     ExplorerPage,
@@ -32,10 +32,15 @@ DEFAULT_BOUNDS: dict[str, Any] = {"crashes": 1}
 
 PAGE = o.OptionGroup("Page")
 
-FILE = typer.Argument(metavar="[FILE]", help="A counterexample, a schedule of `judge adapter`, a trace, or MODEL.py.")
-ADAPTER = o.SUBJECT.option("COMMAND", "Use the library behind this adapter; see `raftproof docs guides/adapter`.")
-AT = PAGE.option("ADDRESS", "Begin at this address of the page (after #), or at this step of a trace.")
-HTML = PAGE.option("FILE", "Write the behaviour as an HTML file, and start no server.", "--html")
+FILE = typer.Argument(
+    metavar="[FILE]",
+    help="A saved counterexample, a schedule saved by `judge adapter`, a trace, or a model's .py file.",
+)
+ADAPTER = o.SUBJECT.option(
+    "COMMAND", "Explore another Raft library through its adapter; see `raftproof docs guides/adapter`."
+)
+AT = PAGE.option("ADDRESS", "Open at this position: the part of an explorer URL after #, or a step number in a trace.")
+HTML = PAGE.option("FILE", "Write the steps to a standalone HTML file instead of starting a server.", "--html")
 
 
 @with_bounds(DEFAULT_BOUNDS)
@@ -48,29 +53,32 @@ def explorer(
     settings: o.SetOption = None,
     at: Annotated[str | None, AT] = None,
     html_file: Annotated[Path | None, HTML] = None,
-    port: Annotated[int, PAGE.option("PORT", "Port on 127.0.0.1; 0 takes a free one.")] = 0,
-    browser: Annotated[bool, PAGE.flag("Open the page in a browser.")] = True,
+    port: Annotated[int, PAGE.option("PORT", "Port to listen on at 127.0.0.1; 0 picks a free port.")] = 0,
+    browser: Annotated[bool, PAGE.flag("Open the page in your default browser.")] = True,
     **bound_options: Any,
 ) -> int:
-    """Step through a cluster, or a saved file, in the browser.
+    """Step through a Raft cluster, or a saved counterexample, in your browser.
 
-    Each click executes one step of the implementation. The page shows the servers, their messages, and the properties.
-    It can play random steps, keep a server down, cut a link, and search
-    for a state that you describe. The bounds limit the possible steps, as in `raftproof check`.
+    Each click runs one step of the real implementation, and the page shows the servers, their messages and the
+    properties. You can also let the cluster run, take servers down, cut links, and search for a state.
 
-    From a counterexample, you can go back and try other steps. A schedule needs its --adapter for that. Traces
-    can only be read.
+    Terms, writes, crashes and heartbeats are unlimited while you step, unless you set their options. The defaults shown
+    for those options apply only to searches. Other events, such as reads, occur only if you set their options.
+
+    In a saved counterexample, you can go back and try other steps. To do that in a saved schedule, also pass --adapter.
+    Traces are read-only.
 
     Examples:
       raftproof explorer
-      raftproof explorer --servers 5 --terms 4 --mutant commit-old-terms
+      raftproof explorer --servers 5 --mutant commit-old-terms
       raftproof explorer found/count-old-votes-election-safety.json
-      raftproof explorer --adapter ./adapter --terms 3
       raftproof explorer my_model.py
+      raftproof explorer --adapter ./adapter
       raftproof explorer cluster.jsonl --html cluster.html
     """
     require_writable(html_file)
     bounds = parse_bounds(bound_options)
+    named = named_bounds(context) if file is None else set()
     is_live = html_file is None
     is_model = is_model_file(str(file))
     if is_model:
@@ -87,9 +95,10 @@ def explorer(
             running.enter_context(blaming(model))
             shown = cluster_page(Explorer(model.system, model.properties), at, is_live)
         elif adapter is not None:
-            shown = library_page(running.enter_context(closing(AdapterProcess(adapter))), file or bounds, at, is_live)
+            process = running.enter_context(closing(AdapterProcess(adapter)))
+            shown = library_page(process, file or bounds, at, is_live, named)
         elif file is None:
-            shown = cluster_page(RaftExplorer(bounds, variant_name(mutant, rules)), at, is_live)
+            shown = cluster_page(RaftExplorer(bounds, variant_name(mutant, rules), named=named), at, is_live)
         else:
             shown = page_of_file(file, rules, at, is_live)
         if html_file:

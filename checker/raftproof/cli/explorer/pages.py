@@ -1,11 +1,10 @@
 """The page of `raftproof explorer`, for a new cluster or for a saved file of any kind."""
 
 import re
+from collections.abc import Collection
 from pathlib import Path
 from typing import NamedTuple
 
-from raftproof.adapter.capabilities import capabilities_of
-from raftproof.adapter.explore.bounds import in_words, require_capable
 from raftproof.adapter.findings.saved import read_schedule
 from raftproof.adapter.protocol import MODES, Adapter
 from raftproof.errors import UsageError
@@ -41,8 +40,10 @@ def counterexample_page(file: Path, rules: str | None, address: str | None, is_l
     return cluster_page(explorer, address or explorer.address(counterexample_file.events_of(saved, rules)), is_live)
 
 
-def library_page(adapter: Adapter, start: Bounds | Path, address: str | None, is_live: bool) -> ExplorerPage:
-    """Return the page of a library: within some bounds, or by default at the end of a saved schedule."""
+def library_page(
+    adapter: Adapter, start: Bounds | Path, address: str | None, is_live: bool, named: Collection[str] = ()
+) -> ExplorerPage:
+    """Return the page of a library's new cluster, or of a saved schedule. Only the `named` bounds limit stepping."""
     schedule = read_schedule(start) if isinstance(start, Path) else None
     for mode in ("pending_writes", "ticks"):  # its model has neither disk queues nor a bound on clock drift
         if schedule and getattr(schedule.options, mode):
@@ -50,9 +51,7 @@ def library_page(adapter: Adapter, start: Bounds | Path, address: str | None, is
             raise UsageError(f"{start} has {title}, which the explorer cannot choose: leave out --adapter to see it")
     bounds = bounds_around(schedule) if schedule else start
     assert isinstance(bounds, Bounds)
-    capabilities = capabilities_of(adapter)
-    require_capable(capabilities, bounds)
-    explorer = LibraryExplorer(adapter, bounds, in_words(bounds, capabilities), schedule)
+    explorer = LibraryExplorer(adapter, bounds, schedule, named)
     if schedule and not address:
         address = explorer.address_of_schedule(schedule)
     return cluster_page(explorer, address, is_live)

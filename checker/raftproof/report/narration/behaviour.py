@@ -1,5 +1,6 @@
 """A behaviour as the narrator needs it: each step with its states, and each message with the step that sent it."""
 
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -40,6 +41,7 @@ class Behaviour:
         self.received: list[int | None] = []  # for each transition, the number of its message
         self._numbers: dict[Envelope, list[int]] = defaultdict(list)
         self._arrived: set[int] = set()
+        self._given_up = 0  # the messages with smaller numbers count as lost
         for pid, step in first_steps:
             self._send_all(pid, step)
 
@@ -71,7 +73,18 @@ class Behaviour:
         from crossing. If all have arrived, the network repeats the last one.
         """
         numbers = self._numbers[envelope]
-        return next((number for number in numbers if number not in self._arrived), numbers[-1])
+        return next(filter(self.is_in_flight, numbers[bisect_left(numbers, self._given_up) :]), numbers[-1])
+
+    def has_sent(self, envelope: Envelope) -> bool:
+        return envelope in self._numbers
+
+    def is_in_flight(self, number: int) -> bool:
+        """Return whether a message has neither arrived nor been lost."""
+        return number >= self._given_up and number not in self._arrived
+
+    def give_up_all_but(self, count: int) -> None:
+        """Treat every message as lost except the last `count`."""
+        self._given_up = max(0, len(self.sent) - count)
 
     def append(self, transition: ExecutedEvent) -> None:
         envelope = transition.event.envelope

@@ -44,11 +44,15 @@ class Narrator:
     def behaviour(self, behaviour: Behaviour, title: str = "") -> Narration:
         """Narrate a behaviour. If it breaks an invariant, the title says so; otherwise it is `title`."""
         narration = self._without_verdict(behaviour, title)
+        self.conclude(narration, behaviour)
+        return narration
+
+    def conclude(self, narration: Narration, behaviour: Behaviour) -> None:
+        """Add the verdict on the last faulty step, if any, to a narration that contains all steps of the behaviour."""
         for number in range(len(narration.steps), 0, -1):
             if narration.steps[number - 1].notes:
                 self.add_verdict(narration, number)
                 break
-        return narration
 
     def counterexample(
         self, found: Counterexample, source: str = "", first_steps: Sequence[tuple[int, Step]] = ()
@@ -96,13 +100,13 @@ class Narrator:
         self.add_details(told, transition)
         return told
 
-    def _without_verdict(self, behaviour: Behaviour, title: str) -> Narration:
+    def opening(self, behaviour: Behaviour, title: str) -> Narration:
+        """Narrate only the initial state of a behaviour, without steps or messages."""
         processes = behaviour.start.processes
         narration = Narration(
             title,
             lanes=[self.labels.process(pid) for pid in range(len(processes))],
             start=[self.state(state) for state in processes],
-            messages=[self.message(sent) for sent in behaviour.sent],
             footer=self.footer,
         )
         for invariant in self.invariants:
@@ -111,6 +115,11 @@ class Narrator:
                 narration.properties[invariant.name] = invariant.source
             else:
                 narration.remarks.append(f"The initial state breaks {note.property}. {note.text}")
+        return narration
+
+    def _without_verdict(self, behaviour: Behaviour, title: str) -> Narration:
+        narration = self.opening(behaviour, title)
+        narration.messages = [self.message(sent) for sent in behaviour.sent]
         for transition, message in zip(behaviour.transitions, behaviour.received, strict=True):
             narration.steps.append(self.step(transition, message, narration.steps))
         return narration
@@ -201,6 +210,8 @@ def arguments_after(invariant: Property, transition: ExecutedEvent) -> list[Argu
     if invariant.over == "step":
         pid, input, _ = transition.event
         return [] if transition.step is None else [(transition.before.processes[pid], input, transition.step)]
+    if transition.after == transition.before:
+        return []
     arguments_in = ARGUMENTS[invariant.over]
     has_held = all(invariant.predicate(*arguments) for arguments in arguments_in(transition.before))
     return list(arguments_in(transition.after)) if has_held else []

@@ -5,7 +5,7 @@ allow, so the narrator judges every step against the specification, whichever pr
 """
 
 from collections.abc import Sequence
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any, cast
 
 import msgspec
@@ -77,15 +77,14 @@ class RaftNarrator(Narrator):
             self._add_stuck_run(narration, found.violated, found.explanation, Behaviour.of(found).transitions)
         return narration
 
-    def behaviour(self, behaviour: Behaviour, title: str = "") -> Narration:
-        narration = super().behaviour(behaviour, title)
+    def conclude(self, narration: Narration, behaviour: Behaviour) -> None:
+        super().conclude(narration, behaviour)
         for invariant in self.invariants:
             if invariant.name in CONTINUING_PROPERTIES:
                 narration.remarks = [remark.partition("\n")[0] for remark in narration.remarks]
                 if note := note_if_false(invariant, list(ARGUMENTS[invariant.over](behaviour.state))):
                     narration.remarks = [remark for remark in narration.remarks if invariant.name not in remark]
                     self._add_stuck_run(narration, invariant.name, note.text, behaviour.transitions)
-        return narration
 
     def _add_stuck_run(
         self, narration: Narration, name: str, explanation: str, transitions: Sequence[ExecutedEvent]
@@ -214,6 +213,7 @@ def values_of(shown: ShownState) -> dict[str, Any]:
     }
 
 
+@lru_cache(20_000)  # every step shows whole logs, so a long behaviour must share their entries
 def shown_entry(entry: core.Entry) -> ShownEntry:
     command = LABELS.entry_content(entry)
     return ShownEntry(entry.term, command.replace(", ", ","))

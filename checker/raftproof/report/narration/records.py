@@ -13,6 +13,9 @@ COMMITTED_LANE = -1
 WHOLE_SERVER = 0
 """In a `Place`: the server itself, not one of its entries."""
 
+DOWN = "down"
+"""The role of a process that the user of the explorer keeps down."""
+
 
 class ShownEntry(NamedTuple):
     """A log entry, with its command in words."""
@@ -84,6 +87,7 @@ class NarratedStep(Struct, omit_defaults=True):
         is_key: Whether the step belongs in a summary.
         is_minor: Whether the step has so little effect that the explorer need not offer it at first.
         committed: All entries that any server has committed so far.
+        committed_offset: The number of entries that are omitted from the beginning of `committed`.
         actions: The actions of the specification that the step consists of.
         notes: The faults of the step; the most important one is first.
         heading: The title of a part of the behaviour that begins with this step.
@@ -91,7 +95,7 @@ class NarratedStep(Struct, omit_defaults=True):
     """
 
     lane: int
-    kind: Literal["input", "receive", "crash", "loss"]
+    kind: Literal["input", "receive", "crash", "loss", "outage"]
     text: str
     input: str
     state: ShownState
@@ -102,6 +106,7 @@ class NarratedStep(Struct, omit_defaults=True):
     is_key: bool = False
     is_minor: bool = False
     committed: tuple[ShownEntry, ...] | None = None
+    committed_offset: int = 0
     actions: list[str] = field(default_factory=list)
     notes: list[Note] = field(default_factory=list)
     heading: str = ""

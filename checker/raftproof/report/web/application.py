@@ -1,4 +1,4 @@
-"""The explorer's web application. It stores no behaviours, because each request contains the whole address.
+"""The explorer's web application. It has no sessions, because each request contains the whole address.
 
 Only the explorer's own page may use the application. Checking the Host header prevents DNS rebinding, and checking the
 Origin header blocks requests from other pages.
@@ -18,22 +18,22 @@ from starlette.routing import Route
 
 from raftproof.budget import Limit, LimitError, LimitKind, SearchProgress
 from raftproof.errors import RaftproofError
-from raftproof.report.web.goals import Outage, find
+from raftproof.report.web.goals import find
 from raftproof.report.web.page import Page, html, to_json
 from raftproof.report.web.system_explorer import Explorer
 from raftproof.wording import counted
 
-MAX_REQUEST_BYTES = 10_000
+MAX_REQUEST_BYTES = 2_000_000
+"""Browsers allow no longer URL. An address of this length has about 300,000 steps."""
+
 HEADERS = {"Content-Security-Policy": "frame-ancestors 'none'", "Cache-Control": "no-store"}
 
 
 class PageRequest(msgspec.Struct):
-    """A request for the page of an address; with a `condition`, for a path from there that avoids the outage."""
+    """A request for the page of an address; with a `condition`, a request for a path from there."""
 
-    address: Annotated[str, msgspec.Meta(max_length=4_000)]
+    address: str
     condition: Annotated[str, msgspec.Meta(max_length=500)] | None = None
-    down: frozenset[int] = frozenset()
-    cut: frozenset[tuple[int, int]] = frozenset()
 
 
 class ExplorerServer(uvicorn.Server):
@@ -78,5 +78,4 @@ class ExplorerServer(uvicorn.Server):
         if question.condition is None:
             return Response(to_json(explorer.page(question.address)), media_type="application/json")
         self._progress = ""
-        outage = Outage(question.down, question.cut)
-        return JSONResponse(find(explorer, question.address, question.condition, on_progress, outage)._asdict())
+        return JSONResponse(find(explorer, question.address, question.condition, on_progress)._asdict())

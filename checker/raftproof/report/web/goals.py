@@ -14,14 +14,10 @@ from raftproof.engine.graph import NonRaisingProcess, without_raising
 from raftproof.engine.semantics import Semantics
 from raftproof.errors import UsageError
 from raftproof.model import (
-    DEFER,
     START,
     ActionConstraint,
-    Deferral,
-    Deliver,
     LabelledConstraint,
     Network,
-    Process,
     Property,
     Send,
     Step,
@@ -68,16 +64,6 @@ class GoalResult(NamedTuple):
     address: str | None = None
 
 
-class Outage(NamedTuple):
-    """The processes that take no step, and the pairs between which no message arrives."""
-
-    down: frozenset[int] = frozenset()
-    cut: frozenset[tuple[int, int]] = frozenset()
-
-
-NO_OUTAGE = Outage()
-
-
 class Field(NamedTuple):
     """A named value of a process."""
 
@@ -90,7 +76,6 @@ def find(
     address: str,
     text: str,
     progress: Callable[[SearchProgress], None] | None = None,
-    outage: Outage = NO_OUTAGE,
 ) -> GoalResult:
     """Search from the end of a behaviour. Raises UsageError for an invalid condition.
 
@@ -102,29 +87,34 @@ def find(
     name = f"“{condition.name}”"
     never = condition.never
     if behaviour.has_raised:
-        return GoalResult("Nothing can happen after an exception.")
+        return GoalResult("The last step raised an exception, so there is nothing to search. Go back first.")
     if never.over == "step":
         if behaviour.transitions and note_if_false(never, arguments_after(never, behaviour.transitions[-1])):
-            return GoalResult(f"{name}: true of the last step already.")
+            return GoalResult(f"{name}: already true of the last step.")
         # A resumed system starts by sending the messages in flight, which is not a real step.
         is_false = never.function
         never = replace(never, function=lambda before, input, step: input is START or is_false(before, input, step))
-    result = search(during(outage, resumed(cursor.semantics.system, behaviour.state)), never, progress)
+    system, bounds = explorer.search_space(cursor)
+    result = search(cursor.outage.restrict(resumed(system, behaviour.state)), never, progress)
     found = result.counterexample
     if found:
         steps = counted(found.length, "step")
         if not found.length:
-            path = "true here already"
+            path = "already true in this state"
         elif result.mode == "bfs":
             path = f"a shortest path has {steps}"
         else:
             path = f"a path has {steps}; there may be a shorter one"
         return GoalResult(f"{name}: {path}.", explorer.address(found.events, address))
+    searched = f" The search was bounded: {bounds}." if bounds else ""
     if result.complete:
+        during = f" while {cursor.outage.describe(explorer.names)}" if any(cursor.outage) else ""
         remarks = "".join(part.remark() for part in condition.comparisons) + explorer.assumption()
-        remarks += " That is with the servers that are down, and the links that are cut." * any(outage)
-        return GoalResult(f"{name}: no path leads there from here, within the bounds.{remarks}")
-    return GoalResult(f"{name}: not decided after {result.states:,} states ({result.limit}). Smaller bounds help.")
+        return GoalResult(f"{name}: no path leads there from this state{during}.{searched}{remarks}")
+    return GoalResult(
+        f"{name}: not decided after {result.states:,} states ({result.limit}).{searched} "
+        "Try again from an earlier step, or with smaller bounds."
+    )
 
 
 def search(system: System, never: Property, progress: Callable[[SearchProgress], None] | None) -> Result:
@@ -182,7 +172,7 @@ class ValueTest:
         found = COMPARISON.fullmatch(explorer.comparison(phrase))
         if not found or found[1].partition(".")[0] not in explorer.names:
             raise UsageError(
-                f"invalid condition {phrase!r}: expected one from the list alone, or comparisons such as "
+                f"invalid condition {phrase!r}: expected a single condition from the list, or comparisons such as "
                 f"{explorer.names[-1]}.FIELD == VALUE, joined by 'and' and 'or'"
             )
         self._left, self._sign, self._right = found.groups()
@@ -228,7 +218,7 @@ def constant_of(text: str) -> Any:
         value = literal_eval(text)
     except (ValueError, SyntaxError, TypeError, RecursionError, MemoryError) as error:
         if not re.fullmatch(r"[^\W\d][\w-]*", text):
-            raise UsageError(f"invalid value {text!r}: expected a word, a field, or a literal of Python") from error
+            raise UsageError(f"invalid value {text!r}: expected a word, a field, or a Python literal") from error
         return text
     return frozenset(value) if isinstance(value, set) or value == {} else value
 
@@ -247,28 +237,6 @@ def resumed(system: System, state: GlobalState) -> System:
         process.initial = start
     constraint = None if system.constraint is None else ResumedConstraint(system.constraint, state.ghost)
     return replace(system, processes=processes, constraint=constraint, permute=None)
-
-
-def during(outage: Outage, system: System) -> System:
-    if not any(outage):
-        return system
-    processes = [IsolatedProcess(process, pid, outage) for pid, process in enumerate(system.processes)]
-    return replace(system, processes=processes, permute=None)
-
-
-class IsolatedProcess:
-    """A process without the steps that an outage prevents."""
-
-    def __init__(self, process: Process, pid: int, outage: Outage) -> None:
-        self._process = process
-        self._is_down = pid in outage.down
-        self._unreachable = {other for link in outage.cut if pid in link for other in link} - {pid}
-        self.initial = process.initial
-        self.inputs = process.inputs
-
-    def step(self, state: Any, input: Any) -> Step | Deferral | None:
-        is_cut = isinstance(input, Deliver) and input.sender in self._unreachable
-        return DEFER if self._is_down or is_cut else self._process.step(state, input)
 
 
 class ResumedConstraint(LabelledConstraint):

@@ -1,24 +1,31 @@
 """The explorer for another Raft library. Each click executes a real step through the library's adapter."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
+from copy import copy
 from dataclasses import replace
 from functools import partial
 from operator import attrgetter
-from typing import Any
+from typing import Any, cast
 
+from msgspec import structs
+
+from raftimpl.core import types as core
+from raftproof.adapter.capabilities import capabilities_of
 from raftproof.adapter.explore.audit import audit, replay_new_state
+from raftproof.adapter.explore.bounds import in_words, require_capable
 from raftproof.adapter.explore.library import Library, UnsoundHashError
 from raftproof.adapter.explore.process import (
     CLIENT_REQUESTS,
+    FIRST_WRITES,
     EndlessStateError,
     LibraryMessage,
     LibraryNode,
     LibrarySteps,
     ModelInput,
 )
-from raftproof.adapter.explore.system import library_properties, library_system, of_library
+from raftproof.adapter.explore.system import LibraryConstraint, library_properties, library_system, node_of, of_library
 from raftproof.adapter.findings.saved import SavedSchedule
 from raftproof.adapter.protocol import (
     BEGIN,
@@ -32,30 +39,39 @@ from raftproof.adapter.protocol import (
 from raftproof.engine import Event
 from raftproof.engine.protocol import SearchAborted
 from raftproof.errors import UsageError
-from raftproof.model import Envelope, Property, Step
+from raftproof.model import Deferral, Envelope, Property, Step, System, Value
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.trace.guards import GUARDS
 from raftproof.raft import Bounds
 from raftproof.raft.process import CrashWithin
 from raftproof.report.narration.library import LibraryNarrator
 from raftproof.report.web.addresses import Cursor
+from raftproof.report.web.cluster_explorer import LEADER_GOALS, ClusterExplorer, ClusterSemantics, InputKind
+from raftproof.report.web.limits import Limits
 from raftproof.report.web.page import Page
-from raftproof.report.web.raft_explorer import LEADER_GOALS, ClusterExplorer
 from raftproof.wording import counted
 
 Sent = dict[tuple[int, int, bool], list[Envelope]]
 """The messages of a schedule in their order, by their event, their receiver, and whether that one hears a leader."""
 
+INPUT_KINDS: dict[str, InputKind] = {
+    "timeout": "timeout",
+    "propose": "write",
+    "heartbeat": "heartbeat",
+    "crash": "crash",
+}
 
-class ScheduleSteps(LibrarySteps):
+
+class ExplorerSteps(LibrarySteps):
     """Also offers the inputs of a schedule that explorations never choose, such as `apply` and demotions."""
 
-    def __init__(self, library: Library, bounds: Bounds, schedule: SavedSchedule) -> None:
+    def __init__(self, library: Library, bounds: Bounds, schedule: SavedSchedule | None) -> None:
         super().__init__(library, bounds, allow=GUARDS)
-        self._is_lagging = schedule.options.lagging_apply
+        self._is_searching = False
+        self._is_lagging = schedule is not None and schedule.options.lagging_apply
         self._requests = [
             ClusterEvent(0, event.do, "", member=event.member, to=event.to, add=event.add, remove=event.remove)
-            for event in schedule.events
+            for event in (schedule.events if schedule else ())
             if event.do in ("change", "change_voters", "transfer")
         ]
 
@@ -65,27 +81,82 @@ class ScheduleSteps(LibrarySteps):
         if self._is_lagging and len(view.applied) < view.server.commit_index:
             yield ClusterEvent(0, "apply", "")
 
+    def within(self, bounds: Bounds) -> "ExplorerSteps":
+        """Return the steps for a search. They share their nodes and messages, which are compared by identity."""
+        steps = copy(self)
+        steps.bounds = bounds
+        steps._is_searching = True
+        return steps
+
+    def step(self, node: LibraryNode, input: ModelInput) -> Step | Deferral:
+        step = super().step(node, input)
+        if isinstance(step, Step) and not self._is_searching:
+            # Hidden steps threaten only a search, which they could make endless. The user may take any number.
+            cast(LibraryNode, step.state).hidden_steps = 0
+        return step
+
+
+class LibrarySemantics(ClusterSemantics):
+    """Numbers the requests to a library, except for the write that stands in for a no-op."""
+
+    def actual_input(self, input: Value, ghost: Any) -> Value:
+        if isinstance(input, ClusterEvent) and input.do in CLIENT_REQUESTS and input.number < FIRST_WRITES:
+            return structs.replace(input, number=1 + (ghost.writes if input.do == "propose" else len(ghost.reads)))
+        return input
+
 
 class LibraryExplorer(ClusterExplorer):
-    """The cluster of a running adapter, within some bounds; `in_words` describes them. Raises AdapterError.
+    """The cluster of a running adapter.
 
-    With a `schedule`, the cluster gets the schedule's seed, modes and library options.
+    Args:
+        adapter: The library's adapter.
+        bounds: The cluster, and the bounds from which a search starts.
+        schedule: If given, the cluster gets the schedule's seed, modes and library options.
+        named: The bounds that also apply while stepping, because the user asked for them.
+
+    Raises:
+        UsageError: The adapter lacks a capability that the bounds need.
+        AdapterError: The adapter fails.
     """
 
-    def __init__(self, adapter: Adapter, bounds: Bounds, in_words: str, schedule: SavedSchedule | None = None) -> None:
+    def __init__(
+        self, adapter: Adapter, bounds: Bounds, schedule: SavedSchedule | None = None, named: Collection[str] = ()
+    ) -> None:
+        self._capabilities = capabilities_of(adapter)
+        require_capable(self._capabilities, bounds)
         setup = ClusterSetup(options=ClusterOptions(bounds.pre_vote, bounds.batch))
         setup = schedule.schedule.setup if schedule else setup.resized(bounds.servers, bounds.spares)
         begun = begin_run(adapter, setup)
         self.title = f"Explore {begun.implementation}"
         self._library = Library(adapter, begun, setup.servers)
         self._library.on_new_state = partial(replay_new_state, self._library)
-        library = self._library
-        steps = ScheduleSteps(library, bounds, schedule) if schedule else LibrarySteps(library, bounds, allow=GUARDS)
+        limits = Limits(bounds, named)
+        self._steps = ExplorerSteps(self._library, limits.for_inputs(), schedule)
         properties = library_properties(bounds)
         subject = ", ".join([str(begun.implementation), *(setup.options.describe() if schedule else ())])
-        narrator = LibraryNarrator(steps, properties, f"{subject}. Bounds: {in_words}.", setup.options.lagging_apply)
+        footer = f"{subject}. Bounds: {self.describe_bounds(limits.for_display())}."
+        narrator = LibraryNarrator(self._steps, properties, footer, setup.options.lagging_apply)
+        constraint = LibraryConstraint(self._steps.within(limits.for_constraint()))
         with plain_errors():
-            super().__init__(replace(library_system(steps), permute=None), properties, narrator)
+            system = replace(library_system(self._steps), permute=None, constraint=constraint)
+            super().__init__(system, properties, narrator, limits, bounds.raft())
+
+    def semantics_of(self, system: System) -> LibrarySemantics:
+        return LibrarySemantics(system)
+
+    def server_of(self, node: LibraryNode) -> core.ServerState:
+        return node_of(node).server
+
+    def kind_of(self, input: ModelInput) -> InputKind:
+        if isinstance(input, ClusterEvent):
+            return INPUT_KINDS.get(input.do, "other")
+        return "crash" if isinstance(input, CrashWithin) else "other"
+
+    def system_within(self, bounds: Bounds) -> System:
+        return replace(library_system(self._steps.within(bounds)), permute=None)
+
+    def describe_bounds(self, bounds: Bounds) -> str:
+        return in_words(bounds, self._capabilities)
 
     def page(self, address: str, is_live: bool = True) -> Page:
         with plain_errors():
@@ -101,7 +172,7 @@ class LibraryExplorer(ClusterExplorer):
     def assumption(self) -> str:
         with plain_errors():
             audited = counted(audit(self._library), "step")
-        return f" This assumes that equal hashes have equal futures; {audited} were audited."
+        return f" This assumes that states with equal hashes behave alike; {audited} were audited."
 
     def address_of_schedule(self, schedule: SavedSchedule) -> str:
         """Return the behaviour with the events of a schedule. Raises UsageError if the library cannot follow them."""
@@ -123,7 +194,7 @@ class LibraryExplorer(ClusterExplorer):
             envelopes = sent.get((event.source, pid, event.hears_leader), [])[event.position :]
             fitting = [Event.delivery(envelope) for envelope in envelopes]
         else:
-            fitting = [each.event for each in cursor.options().values() if is_input(each.event, pid, event)]
+            fitting = [option.event for option in cursor.options().values() if is_input(option.event, pid, event)]
         if not fitting:
             raise UsageError(f"the model cannot follow event {event.number} of the schedule: leave out --adapter")
         cursor.take_event(fitting[0])

@@ -12,22 +12,31 @@ import msgspec
 
 from raftproof.report.drawing import PALETTE, Diagram, definitions
 from raftproof.report.narration.records import NarratedStep, Narration
+from raftproof.report.web.outages import Outage
 
 
 class Page(NamedTuple):
     """A narration in the browser. Only a live page, which has a server, has the other fields.
 
     Attributes:
-        ids: The id of each step; see `addresses`.
+        ids: The id of each step, including the steps that the narration skips; see `addresses`.
         options: The possible next steps by their ids.
+        weights: How likely Play is to choose each option, by its id. Play never chooses an option without a weight.
+        notices: Sentences that say what hinders progress, and what the user can do about it.
+        outage: The processes that are down, and the links that are cut.
+        in_flight: The positions of the narration's messages that have neither arrived nor been lost.
         goals: Suggested conditions to search for.
         start_id: The id of the initial state, if there are several.
-        start_count: Their number.
+        start_count: The number of initial states, or 0 if there is only one.
     """
 
     narration: Narration
     ids: Sequence[str] = ()
     options: Mapping[str, NarratedStep] | None = None
+    weights: Mapping[str, float] = {}
+    notices: Sequence[str] = ()
+    outage: Outage = Outage()
+    in_flight: Sequence[int] = ()
     goals: Sequence[str] = ()
     start_id: str = ""
     start_count: int = 0
@@ -40,13 +49,18 @@ def to_json(page: Page) -> str:
     data["drawing"] = drawing_of(diagram)
     data["legend"] = diagram.legend()
     if page.options is not None:
-        for step, id in zip(data["steps"], page.ids, strict=True):
-            step["id"] = id
         data["options"] = [
-            {**msgspec.to_builtins(step), "id": id, "drawing": diagram.possible_step(step)}
+            {
+                **msgspec.to_builtins(step),
+                "id": id,
+                "weight": page.weights.get(id, 0),
+                "drawing": diagram.possible_step(step),
+            }
             for id, step in page.options.items()
         ]
         data["idle_lanes"] = diagram.idle_lanes()
+        data |= {"ids": page.ids, "notices": page.notices, "in_flight": page.in_flight}
+        data |= {"down": sorted(page.outage.down), "cut": sorted(page.outage.cut)}
         data |= {"goals": page.goals, "start_id": page.start_id, "start_count": page.start_count}
     return json.dumps(data, separators=(",", ":")).replace("<", "\\u003c")
 

@@ -1,77 +1,97 @@
-"""The explorer of the Raft model, which understands conditions in words, such as "s1 is leader"."""
+"""The explorer of our own Raft model."""
 
-import re
+from collections.abc import Collection
+from dataclasses import replace
 from typing import Any
 
 from raftimpl.core import types as core
-from raftproof.errors import UsageError
-from raftproof.model import Property, always
+from raftproof.model import Property, System, Value
 from raftproof.model.properties import RAISED
 from raftproof.raft import Bounds, raft_properties, raft_system
+from raftproof.raft.process import Crash, CrashWithin, ModelNode, command
 from raftproof.raft.properties import property_named
-from raftproof.raft.properties.views import leadership
+from raftproof.raft.properties.continuations import CONTINUING_PROPERTIES
 from raftproof.raft.rules import variant_named
+from raftproof.raft.system import BoundsConstraint, HistoryVariables
 from raftproof.report.narration.raft import RaftNarrator
-from raftproof.report.web.system_explorer import Explorer
+from raftproof.report.web.cluster_explorer import LEADER_GOALS, ClusterExplorer, ClusterSemantics, InputKind
+from raftproof.report.web.limits import Limits
 
-PHRASES = {
-    r"(?:the )?log of (s?\d+) is longer than (?:that of )?(s?\d+)(?:['\u2019]s)?": r"\1.last > \2.last",
-    r"(?:the )?log of (s?\d+) is shorter than (?:that of )?(s?\d+)(?:['\u2019]s)?": r"\1.last < \2.last",
-    r"(s?\d+) is (?:an? |the )?(leader|follower|candidate|pre-candidate)": r"\1.role == \2",
-    r"(s?\d+) is in term (\d+)": r"\1.term == \2",
-    r"(s?\d+) votes for (s?\d+)": r"\1.vote == \2",
-    r"(s?\d+) commits entry (\d+)": r"\1.commit >= \2",
-    r"two leaders": "two leaders in one term",
+INPUT_KINDS: dict[type, InputKind] = {
+    core.ElectionTimeout: "timeout",
+    core.HeartbeatTimeout: "heartbeat",
+    Crash: "crash",
+    CrashWithin: "crash",
 }
-"""Conditions in words, and their comparisons or their full names."""
-
-# `leadership` is None, or begins with the term that a server leads.
-LEADER_GOALS = (
-    always("two leaders in one term", lambda a, b: not (a and b and a[0] == b[0]), "pair", view=leadership),
-    always("an old leader beside a new one", lambda a, b: not (a and b and a[0] < b[0]), "pair", view=leadership),
-)
 
 
-class ClusterExplorer(Explorer):
-    """Understands conditions about the servers of any Raft."""
+class RaftSemantics(ClusterSemantics):
+    """Numbers the requests to our own servers."""
 
-    def suggestions(self) -> list[str]:
-        first, *others = self.names
-        second = others[0] if others else first
-        examples = [f"log of {second} is longer than {first}'s", f"{second} is leader and {first}.commit >= 1"]
-        return [*super().suggestions(), *examples]
-
-    def comparison(self, phrase: str) -> str:
-        for pattern, template in PHRASES.items():
-            match = re.fullmatch(pattern, phrase.lower())
-            if match:
-                return match.expand(template)
-        return phrase
-
-    def check_value(self, field: str, value: Any) -> None:
-        known = self.narrator.values(self.semantics.initial().processes[0])
-        if field not in known:
-            raise UsageError(f"unknown field {field!r}: expected {', '.join(known)}")
-        if value is None:
-            return
-        words = {"role": [role.value for role in core.Role], "vote": [*self.names, "None"]}.get(field)
-        if words and str(value) not in words:
-            raise UsageError(f"invalid {field} {value!r}: expected {', '.join(words)}")
-        if not words and not isinstance(value, int):
-            raise UsageError(f"invalid {field} {value!r}: expected a number")
+    def actual_input(self, input: Value, ghost: Any) -> Value:
+        if is_write(input):
+            return core.ClientRequest(command(ghost.writes + 1))
+        return core.ReadRequest(len(ghost.reads) + 1) if isinstance(input, core.ReadRequest) else input
 
 
 class RaftExplorer(ClusterExplorer):
-    """The cluster within some bounds. `variant` names its rules; `focus` is the property to report first."""
+    """A cluster of our own servers.
+
+    Args:
+        bounds: The cluster, and the bounds from which a search starts.
+        variant: The name of the rules, if they are not Raft's.
+        focus: The property to report first.
+        named: The bounds that also apply while stepping, because the user asked for them.
+    """
 
     title = "Explore a cluster"
 
-    def __init__(self, bounds: Bounds, variant: str | None = None, focus: str | None = None) -> None:
-        rules = variant_named(variant)
-        properties = [each for each in raft_properties(bounds, rules) if each.name != focus]
+    def __init__(
+        self, bounds: Bounds, variant: str | None = None, focus: str | None = None, named: Collection[str] = ()
+    ) -> None:
+        self._variant = variant_named(variant)
+        limits = Limits(bounds, named)
+        properties = [checked for checked in raft_properties(bounds, self._variant) if checked.name != focus]
+        narrator_footer = RaftNarrator(limits.for_display(), variant, ()).footer
         if focus and focus != RAISED:
-            properties.insert(0, property_named(focus, bounds, rules))
-        super().__init__(raft_system(bounds, rules), properties, RaftNarrator(bounds, variant, properties))
+            properties.insert(0, property_named(focus, bounds, self._variant))
+        if focus in CONTINUING_PROPERTIES:
+            properties[0] = only_within(bounds, properties[0])
+            narrator_footer += f" {focus} is checked only within the bounds of the file: {bounds.in_brief()}."
+        narrator = RaftNarrator(bounds, variant, properties)
+        narrator.footer = narrator_footer
+        system = raft_system(limits.for_inputs(), self._variant)
+        system = replace(system, constraint=BoundsConstraint(limits.for_constraint()))
+        super().__init__(system, properties, narrator, limits, bounds.raft(self._variant))
+
+    def semantics_of(self, system: System) -> RaftSemantics:
+        return RaftSemantics(system)
 
     def goals(self) -> dict[str, Property]:
         return {goal.name: goal for goal in LEADER_GOALS} | super().goals()
+
+    def server_of(self, node: ModelNode) -> core.ServerState:
+        return node.server
+
+    def kind_of(self, input: Any) -> InputKind:
+        return "write" if is_write(input) else INPUT_KINDS.get(type(input), "other")
+
+    def system_within(self, bounds: Bounds) -> System:
+        return raft_system(bounds, self._variant)
+
+    def describe_bounds(self, bounds: Bounds) -> str:
+        return bounds.in_words()
+
+
+def is_write(input: Any) -> bool:
+    return isinstance(input, core.ClientRequest) and input.change is None
+
+
+def only_within(bounds: Bounds, liveness: Property) -> Property:
+    """Return a liveness property that skips states beyond its bounds, where its runs would lack terms and writes."""
+
+    def holds(nodes: tuple[ModelNode, ...], history: HistoryVariables) -> bool:
+        is_beyond = history.writes > bounds.writes or any(node.server.current_term > bounds.terms for node in nodes)
+        return is_beyond or liveness.predicate(nodes, history)
+
+    return replace(liveness, function=holds, explain=liveness.explanation, view=None, ghost_view=None)

@@ -21,6 +21,18 @@ export const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(
 /** @param {string} id @param {Child[]} children */
 export const fill = (id, ...children) => byId(id).replaceChildren(...flat(children));
 
+/** Scroll this page until an element is visible. `scrollIntoView` would also scroll a page that embeds this one.
+ * @param {HTMLElement | null} node */
+export function reveal(node) {
+  if (!node) return;
+  const { top, bottom } = node.getBoundingClientRect();
+  const style = getComputedStyle(node);
+  const above = top - parseFloat(style.scrollMarginTop);
+  const below = bottom + parseFloat(style.scrollMarginBottom) - innerHeight;
+  if (above < 0) scrollBy(0, above);
+  else if (below > 0) scrollBy(0, Math.min(above, below));
+}
+
 /** Call a function when one of some keys is pressed, except in a text field.
  * @param {Record<string, () => unknown>} actions */
 export function onKeys(actions) {

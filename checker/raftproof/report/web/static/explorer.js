@@ -1,48 +1,55 @@
 // The live explorer. The address is the behaviour; the server executes it, and lists the possible next steps.
-import { byId, el, fill, onKeys } from "./elements.js";
-import { isDown, isPrevented, outage, showFaults } from "./faults.js";
-import { showPosition, showState } from "./panel.js";
+import { byId, el, fill, onKeys, reveal } from "./elements.js";
+import { createFaults, showFaults } from "./faults.js";
+import { PLAY_PAUSE_MS, showPlaying, showPosition, showState } from "./panel.js";
 import { possibleDrawing, possibleRow, sentenceOf, showSteps } from "./steps.js";
 
 /** @type {Page} */
 let page = JSON.parse(byId("data").textContent ?? "");
-/** The longest behaviour of each branch that was visited, the latest first.
- * @type {NarratedStep[][]} */
+/** The longest behaviour of each branch that was visited, with the sentence of its last step. The latest is first.
+ * @type {{ids: string[], last: string}[]} */
 let branches = [];
+/** The steps of the behaviour that was requested last. `page` lags behind until the server has answered. */
+let wanted = page.ids ?? [];
 let showsMinor = false;
 let questions = 0;
 let answeredAt = ""; // the address to which the answer of the last search belongs
 let isPlaying = false;
+let playedFrom = 0;
 let playTimer = 0;
 
-const PLAY_PAUSE_MS = 600;
-const MAX_PLAYED_STEPS = 500; // an address has a limit
-/** How often a random step is of each kind. Without weights, timeouts and crashes would prevent all progress. */
-const WEIGHTS = { receive: 12, input: 1, crash: 0.15, loss: 0.3 };
+const takenIds = () => page.ids ?? [];
 
-/** @param {NarratedStep[]} steps */
-const addressOf = (steps) => [page.start_id, ...steps.map((step) => step.id)].filter(Boolean).join(".");
+/** @param {string[]} ids */
+const addressOf = (ids) => [page.start_id, ...ids].filter(Boolean).join(".");
 
-/** @param {NarratedStep[]} steps */
-const linkTo = (steps) => `#${addressOf(steps) || "start"}`;
+/** @param {string[]} ids */
+const linkTo = (ids) => `#${addressOf(ids) || "start"}`;
 
-/** @param {NarratedStep[]} steps @param {NarratedStep[]} longer */
-const isPrefix = (steps, longer) => steps.every((step, index) => step.id === longer[index]?.id);
+/** @param {string[]} ids @param {string[]} longer */
+const isPrefix = (ids, longer) => ids.every((id, index) => id === longer[index]);
 
-/** @param {NarratedStep[]} steps */
-function go(steps) {
-  location.hash = linkTo(steps);
+/** Request a behaviour. Play replaces the URL, so that it does not flood the browser's history.
+ * @param {string[]} ids */
+function go(ids) {
+  wanted = ids;
+  clearTimeout(playTimer);
+  if (isPlaying) location.replace(linkTo(ids));
+  else location.hash = linkTo(ids);
 }
 
 /** Move along the current branch.
  * @param {number} steps */
-const move = (steps) => () => go(branches[0].slice(0, Math.max(0, page.steps.length + steps)));
+const move = (steps) => () => {
+  play(false);
+  go(branches[0].ids.slice(0, Math.max(0, wanted.length + steps)));
+};
 
 /** Return the server's answer; null after an error, or if a newer question was asked.
- * @param {{address: string, condition?: string, down?: number[], cut?: number[][]}} question */
+ * @param {{address: string, condition?: string}} question */
 async function ask(question) {
   const number = ++questions;
-  let error = "The explorer does not answer. Is it still running?";
+  let error = "The explorer is not responding. Is `raftproof explorer` still running?";
   try {
     const response = await fetch("ask", { method: "POST", body: JSON.stringify(question) });
     const text = await response.text();
@@ -53,86 +60,97 @@ async function ask(question) {
     console.warn(cause);
   }
   fill("answer", el("span", { class: "bad" }, error));
-  byId("answer").scrollIntoView({ block: "nearest" });
+  wanted = takenIds();
+  play(false);
+  reveal(byId("answer"));
   return null;
 }
 
 async function load() {
+  // The link of a row is only its number, because the addresses of all rows together could be megabytes.
+  if (/^#\d+$/.test(location.hash)) {
+    play(false);
+    return location.replace(linkTo(branches[0].ids.slice(0, Number(location.hash.slice(1)))));
+  }
   if (location.hash !== answeredAt) fill("answer");
+  const askedAt = performance.now();
   const loaded = await ask({ address: location.hash.replace(/^#(start$)?/, "") });
-  if (!loaded) return play(false);
+  if (!loaded) return;
   if (loaded.start_id !== page.start_id) branches = [];
   const top = byId("next").getBoundingClientRect().top;
   const hadFocus = byId("diagram").contains(document.activeElement);
   page = loaded;
+  wanted = takenIds();
   draw();
   if (isPlaying) {
-    byId("next-title").scrollIntoView({ block: "nearest" });
+    reveal(byId("next-title"));
     clearTimeout(playTimer);
-    playTimer = setTimeout(playStep, PLAY_PAUSE_MS);
+    playTimer = setTimeout(playStep, askedAt + PLAY_PAUSE_MS - performance.now()); // the pace includes the server's time
   }
-  if (!hadFocus) return;
+  if (!hadFocus || isPlaying) return;
   if (top > innerHeight / 3) scrollBy(0, byId("next").getBoundingClientRect().top - top); // the choices stay in view
   byId("next-title").focus();
 }
 
-const startField = /** @type {HTMLInputElement} */ (byId("start"));
-const possibleSteps = () => (page.options ?? []).filter((step) => !isPrevented(page, step));
-const effectiveSteps = () => possibleSteps().filter((step) => !step.is_minor || step.kind === "loss");
+const startField = /** @type {HTMLInputElement} */ (byId("start-number"));
+const possibleSteps = () => page.options ?? [];
+const playableSteps = () => possibleSteps().filter((step) => step.weight > 0);
 
-/** Take a step at random; return whether there was one. */
+/** Take a step at random, by the weights from the server. Return whether there was one. */
 function randomStep() {
-  const steps = effectiveSteps();
-  let rest = Math.random() * steps.reduce((sum, step) => sum + WEIGHTS[step.kind], 0);
-  const chosen = steps.find((step) => (rest -= WEIGHTS[step.kind]) <= 0) ?? steps.at(-1);
-  if (chosen) go([...page.steps, chosen]);
+  const steps = playableSteps();
+  let rest = Math.random() * steps.reduce((sum, step) => sum + step.weight, 0);
+  const chosen = steps.find((step) => (rest -= step.weight) <= 0) ?? steps.at(-1);
+  if (chosen) go([...takenIds(), chosen.id]);
   return Boolean(chosen);
 }
 
 /** Follow the current branch to its end, and then take random steps. Pause at a violation. */
 function playStep() {
-  const isAtFault = Boolean(page.steps.at(-1)?.notes) && page.steps.length > playedFrom;
-  if (isAtFault || page.steps.length >= MAX_PLAYED_STEPS) play(false);
-  else if (possibleSteps().some((step) => step.id === branches[0][page.steps.length]?.id)) move(1)();
+  const count = takenIds().length;
+  if (page.steps.at(-1)?.notes && count > playedFrom) play(false);
+  else if (count < branches[0].ids.length) go(branches[0].ids.slice(0, count + 1));
   else if (!randomStep()) play(false);
 }
-
-let playedFrom = 0;
 
 /** @param {boolean} plays */
 function play(plays) {
   isPlaying = plays;
-  playedFrom = page.steps.length;
+  playedFrom = takenIds().length;
   clearTimeout(playTimer);
-  byId("play").ariaPressed = `${plays}`;
-  fill("play", plays ? "Pause" : "Play");
+  showPlaying(plays);
   if (plays) playStep();
 }
 
 function draw() {
-  const { steps } = page;
-  const current = branches.find((branch) => isPrefix(steps, branch)) ?? steps;
-  const others = branches.filter((branch) => !isPrefix(branch, current));
+  const ids = takenIds();
+  const last = page.steps.at(-1);
+  const current = branches.find((branch) => isPrefix(ids, branch.ids)) ?? { ids, last: last ? sentenceOf(page, last) : "" };
+  const others = branches.filter((branch) => !isPrefix(branch.ids, current.ids));
   branches = [current, ...others];
   const options = possibleSteps().filter((step) => showsMinor || !step.is_minor);
-  showSteps(page, (count) => linkTo(steps.slice(0, count)));
-  byId("lanes").querySelectorAll("b").forEach((name, lane) => name.classList.toggle("down", isDown(lane)));
-  byId("random").ariaDisabled = `${!effectiveSteps().length}`;
+  showSteps(page, (count) => `#${page.skipped + count}`);
+  showFaults(page);
+  const notices = page.notices ?? [];
+  if (byId("notices").textContent !== notices.join("")) fill("notices", notices.map((text) => el("p", {}, text)));
+  byId("random").ariaDisabled = `${!playableSteps().length}`;
+  byId("play").ariaDisabled = `${!playableSteps().length && current.ids.length === ids.length}`;
   startField.value = (page.start_id ?? "").slice(1);
-  const title = options.length ? "Choose the next step" : "Nothing new can happen";
+  const title = options.length ? "Choose the next step" : "No step changes the state";
   fill("next",
     el("div", { class: "row possible" },
       el("span"), possibleDrawing(page), el("h2", { id: "next-title", tabindex: -1 }, title)),
     el("ul", { id: "options", "aria-labelledby": "next-title" }, options.map((step) =>
       el("li", {}, withPreview(possibleRow(page, step), step)))),
     minorSwitch());
-  fill("branches", others.length > 0 && [el("h2", {}, "Other branches"), el("ul", {}, others.map(branchItem))]);
-  showPosition(page, steps.length, current.length > steps.length);
+  fill("branches", others.length > 0 && [el("h2", {}, "Other branches"), el("ul", {}, others.map(({ ids, last }) =>
+    el("li", {}, el("a", { href: linkTo(ids) }, `Step ${ids.length}: ${last}`))))]);
+  showPosition(page, page.steps.length, current.ids.length > ids.length);
 }
 
-/** @param {HTMLElement} button @param {NarratedStep} step */
+/** @param {HTMLElement} button @param {NextStep} step */
 function withPreview(button, step) {
-  button.onclick = () => go([...page.steps, step]);
+  button.onclick = () => go([...takenIds(), step.id]);
   // Not on "pointerenter": after a click, a new button under a resting pointer would hide the result.
   button.onpointermove = button.onfocus = () => showState(page, [...page.steps, step], true);
   button.onpointerleave = button.onblur = () => showState(page, page.steps);
@@ -151,12 +169,6 @@ function minorSwitch() {
   return count > 0 && button;
 }
 
-/** @param {NarratedStep[]} steps */
-function branchItem(steps) {
-  const last = sentenceOf(page, steps[steps.length - 1]);
-  return el("li", {}, el("a", { href: linkTo(steps) }, `Step ${steps.length}: ${last}`));
-}
-
 /** @param {number} rows */
 const focusOption = (rows) => () => {
   const buttons = [...byId("next").querySelectorAll("button")];
@@ -173,19 +185,19 @@ async function search(event) {
   answeredAt = location.hash;
   byId("stop").hidden = false;
   const condition = /** @type {HTMLInputElement} */ (byId("condition")).value;
-  const found = await ask({ address: addressOf(page.steps), condition, ...outage() });
+  const found = await ask({ address: addressOf(takenIds()), condition });
   clearInterval(timer);
   if (progress.isConnected) fill("answer", found?.text ?? "The search was stopped.");
   byId("stop").hidden = !document.getElementById("search-progress"); // a newer search may be running
   if (found?.address) location.hash = answeredAt = `#${found.address}`;
 }
 
-fill("help", "↑ and ↓ choose the next step, and Enter takes it. ← and → go back and forward. R takes a random step, and P plays.");
+fill("help", "↑ and ↓ choose the next step, and Enter takes it. ← and → go back and forward. R takes a random step, and P plays and pauses.");
 fill("goals", (page.goals ?? []).map((value) => el("option", { value })));
-byId("search").hidden = byId("controls").hidden = false;
+byId("search").hidden = byId("random").hidden = false;
 byId("play").onclick = () => play(!isPlaying);
 byId("random").onclick = randomStep;
-showFaults(page.lanes, draw);
+createFaults(page.lanes, (id) => go([...wanted, id]));
 byId("starts").hidden = !page.start_count;
 fill("start-count", `of 0 to ${(page.start_count ?? 1) - 1}`);
 startField.max = `${(page.start_count ?? 1) - 1}`;
@@ -201,4 +213,4 @@ onKeys({
 addEventListener("hashchange", load);
 draw();
 if (location.hash) load();
-else history.replaceState(null, "", linkTo(page.steps));
+else history.replaceState(null, "", linkTo(takenIds()));

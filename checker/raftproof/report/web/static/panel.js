@@ -1,6 +1,7 @@
 // The state after a step: processes, logs, messages and properties. Changes by that step are marked.
 import { byId, el, fill } from "./elements.js";
 
+export const PLAY_PAUSE_MS = 600;
 const MAX_ENTRIES = 10; // of longer logs, the part around the acting server's last entry is shown
 const TERM_COLOURS = 5; // as in ../../drawing.py
 const unfolded = new Set(["messages"]);
@@ -17,14 +18,15 @@ function statesAfter(page, steps) {
 }
 
 /** @param {NarratedStep} step */
-const detailOf = ({ input, changes = [], effects = [] }) => [input, ...changes, ...effects].join("; ");
+const detailOf = ({ input, changes = [], effects = [] }) => [input, ...changes, ...effects].filter(Boolean).join("; ");
 
 /** Show the state after some steps. The last one may be a preview.
  * @param {Page} page @param {NarratedStep[]} steps */
 export function showState(page, steps, isPreview = false) {
   const step = steps.at(-1);
   const number = page.skipped + steps.length;
-  fill("position-text", isPreview ? "If this happens" : number ? `After step ${number}` : "At the start");
+  const total = page.options || page.skipped ? "" : ` of ${page.steps.length}`;
+  fill("position-text", isPreview ? "Preview" : number ? `After step ${number}${total}` : "At the start");
   fill("state",
     page.start[0]?.fields ? fieldTable(page, steps) : serverTable(page, steps),
     step?.actions && el("p", { id: "actions" }, el("b", {}, "In the specification: "), step.actions.join(", ")),
@@ -39,11 +41,23 @@ export function showPosition(page, count, canGoForward) {
   const row = document.getElementById(`step-${count}`);
   document.querySelector("[aria-current]")?.removeAttribute("aria-current");
   row?.setAttribute("aria-current", "step");
-  byId("back").ariaDisabled = `${count === 0}`; // a button that is really disabled would lose the focus
+  byId("back").ariaDisabled = `${count + (page.options ? page.skipped : 0) === 0}`; // a button that is really disabled would lose the focus
   byId("forward").ariaDisabled = `${!canGoForward}`;
+  document.querySelectorAll("#steps li").forEach((item, index) => item.classList.toggle("later", index >= count));
+  const states = statesAfter(page, page.steps.slice(0, count));
+  byId("lanes").querySelectorAll("b").forEach((name, lane) => name.classList.toggle("down", isDown(states[lane])));
   showState(page, page.steps.slice(0, count));
   fill("announcement", `${byId("position-text").textContent}. ${row?.querySelector(".text")?.textContent ?? ""}`);
 }
+
+/** @param {boolean} plays */
+export function showPlaying(plays) {
+  byId("play").ariaPressed = `${plays}`;
+  fill("play", plays ? "Pause" : "Play");
+}
+
+/** @param {ShownState} state */
+const isDown = ({ role }) => role === "down";
 
 /** @param {ShownState} state */
 const lastIndex = ({ log = [], offset = 0 }) => offset + log.length;
@@ -60,8 +74,9 @@ const isFault = (step, lane, index) =>
  * @param {Page} page @param {NarratedStep[]} steps @param {(old: ShownState, now: ShownState, lane: number) => Child} cells */
 function processRows(page, steps, cells) {
   const [step, before] = [steps.at(-1), statesAfter(page, steps.slice(0, -1))];
-  return statesAfter(page, steps).map((now, lane) => el("tr", { class: step?.lane === lane && "moved" },
-    el("th", { scope: "row" }, page.lanes[lane], isFault(step, lane, 0) && el("span", { class: "bad" }, " ✗")),
+  return statesAfter(page, steps).map((now, lane) => el("tr", { class: [step?.lane === lane && "moved", isDown(now) && "down"] },
+    el("th", { scope: "row" }, page.lanes[lane], isFault(step, lane, 0) && el("span", { class: "bad" }, " ✗"),
+      now.fields && isDown(now) && el("small", {}, "down")),
     cells(before[lane], now, lane)));
 }
 
@@ -76,7 +91,7 @@ function fieldTable(page, steps) {
 function serverTable(page, steps) {
   const step = steps.at(-1);
   const [wasCommitted, committed] = [steps.at(-2), step]
-    .map((each) => ({ role: "", term: 0, log: each?.committed, commit: Infinity }));
+    .map((shown) => ({ role: "", term: 0, log: shown?.committed, offset: shown?.committed_offset, commit: Infinity }));
   /** @type {ShownState[]} */
   const states = [...statesAfter(page, steps.slice(0, -1)), ...statesAfter(page, steps), committed];
   const last = Math.min(Math.max(...states.map(lastIndex)), step ? Math.max(lastIndex(step.state) + 3, MAX_ENTRIES) : Infinity);
@@ -92,7 +107,7 @@ function serverTable(page, steps) {
       el("th", { scope: "col", class: "log", "aria-label": "log" }, "log", last > 0 && numbers))),
     el("tbody", {},
       processRows(page, steps, (old, now, lane) => [
-        el("td", { class: "role" }, compared(old.role, now.role)),
+        el("td", { class: "role" }, isDown(now) ? el("b", {}, "down") : compared(old.role, now.role)),
         el("td", {}, compared(old.term, now.term)),
         el("td", {}, compared(old.vote ?? "–", now.vote ?? "–")),
         log(old, now, lane),
@@ -136,7 +151,7 @@ function propertyList(page, steps) {
     : `✓ ${properties.length} ${properties.length === 1 ? "property holds" : "properties hold"} so far`;
   return foldable("properties", summary, properties.map(({ name, title, step }) =>
     el("li", { title, class: broken.includes(name) && "bad" },
-      step ? `✗ ${name}, in step ${step}` : `${isViolated(name) ? "✗" : name === page.violated ? "?" : "✓"} ${name}`)));
+      step ? `✗ ${name}, in step ${page.skipped + step}` : `${isViolated(name) ? "✗" : name === page.violated ? "?" : "✓"} ${name}`)));
 }
 
 /** The messages that have not arrived yet, newest first. A broadcast is one line.
@@ -144,10 +159,13 @@ function propertyList(page, steps) {
  * @param {Page} page @param {NarratedStep[]} steps */
 function messageList(page, steps) {
   const arrived = new Set(steps.map((step) => step.message));
-  const waiting = page.messages.filter(({ sent }, number) => sent <= steps.length && !arrived.has(number));
+  const waiting = page.in_flight?.map((number) => page.messages[number])
+    ?? page.messages.filter(({ sent }, number) => sent <= steps.length && !arrived.has(number));
+  /** @param {number} sent */
+  const when = (sent) => (sent ? `in step ${page.skipped + sent}` : page.skipped ? "earlier" : "at the start");
   const lines = [...Map.groupBy(waiting, ({ sent, source, text }) => `${sent} ${source} ${text}`).values()].reverse();
   return foldable("messages", `${waiting.length} ${waiting.length === 1 ? "message" : "messages"} in flight`,
     lines.map((group) => el("li", {},
       el("b", {}, `${page.lanes[group[0].source]} → ${group.map(({ to }) => page.lanes[to]).join(", ")}`),
-      el("span", {}, `${group[0].text}, sent ${group[0].sent ? `in step ${group[0].sent}` : "at the start"}`))));
+      el("span", {}, `${group[0].text}, sent ${when(group[0].sent)}`))));
 }

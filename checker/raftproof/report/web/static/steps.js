@@ -2,6 +2,10 @@
 // The drawing comes from Python, as SVG with no text of the user in it. CSS stretches it over the rows.
 import { byId, el, fill } from "./elements.js";
 
+// ?theme=light or ?theme=dark overrides the system's setting, for a page that is embedded in another.
+const theme = new URLSearchParams(location.search).get("theme");
+if (theme === "light" || theme === "dark") document.documentElement.style.colorScheme = theme;
+
 const MAX_NAME_CHARACTERS = 24; // of all lanes together; longer names are written from top to bottom
 
 /** Show the verdict, the names of the lanes, the steps that were taken, and the footer.
@@ -11,7 +15,7 @@ export function showSteps(page, linkTo) {
   /** @param {string} text */
   const linked = (text) => text.split(/(\bstep \d+)/i)
     .map((part, index) => (index % 2 ? el("a", { href: linkTo(Number(part.slice(5)) - skipped) }, part) : part));
-  const paragraphs = [explanation, cause ? `The cause: ${cause.text}` : "", ...remarks].filter(Boolean);
+  const paragraphs = [explanation, cause ? `Cause: ${cause.text}` : "", ...remarks].filter(Boolean);
   document.title = `${title} · raftproof`;
   fill("verdict", el("h1", {}, linked(title)), paragraphs.map((text) => el("p", {}, linked(text))));
   byId("diagram").style.setProperty("--lane-count", `${lanes.length}`);
@@ -30,9 +34,9 @@ export function showSteps(page, linkTo) {
     const symbol = el("span", { "aria-hidden": true });
     symbol.innerHTML = `<svg>${markup}</svg>`;
     return el("li", {}, symbol, meaning);
-  }), !page.start[0]?.fields && el("li", {}, "Each term has a colour. In a log, a number is a term, and a filled entry is committed."));
+  }), !page.start[0]?.fields && el("li", {}, "Each term has its own colour. A log entry shows its term, and is filled once it is committed."));
   byId("drawing").innerHTML = page.drawing;
-  fill("footer", footer.includes("\n") ? el("details", {}, el("summary", {}, "The full report"), footer) : footer);
+  fill("footer", footer.includes("\n") ? el("details", {}, el("summary", {}, "Full report"), footer) : footer);
 }
 
 /** @param {Page} page @param {NarratedStep} step */
@@ -54,7 +58,7 @@ function takenRow(page, step, number, href) {
 }
 
 /** Return the button of a step that could be next.
- * @param {Page} page @param {NarratedStep} step */
+ * @param {Page} page @param {NextStep} step */
 export function possibleRow(page, step) {
   return el("button", { class: "row possible", "data-id": step.id },
     el("span", { class: "number", "aria-hidden": true }, "+"),
@@ -64,7 +68,7 @@ export function possibleRow(page, step) {
 }
 
 /** Return the lanes of a row below the last step.
- * @param {Page} page @param {NarratedStep} [step] */
+ * @param {Page} page @param {NextStep} [step] */
 export function possibleDrawing(page, step) {
   const cell = el("span", { class: "drawing", "aria-hidden": true });
   cell.innerHTML = `<svg class="idle">${page.idle_lanes}</svg><svg class="option">${step?.drawing ?? ""}</svg>`;

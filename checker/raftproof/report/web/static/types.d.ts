@@ -19,7 +19,7 @@ interface Note { property: string; title: string; text: string; places: Place[] 
 
 interface NarratedStep {
   lane: number;
-  kind: "input" | "receive" | "crash" | "loss";
+  kind: "input" | "receive" | "crash" | "loss" | "outage";
   text: string;
   input: string;
   state: ShownState;
@@ -29,14 +29,15 @@ interface NarratedStep {
   is_key?: boolean;
   is_minor?: boolean;
   committed?: ShownEntry[];
+  committed_offset?: number;
   actions?: string[];
   notes?: Note[];
   heading?: string;
   repeats?: boolean;
-  // On a live page
-  id?: string;
-  drawing?: string;
 }
+
+// A possible next step on a live page
+interface NextStep extends NarratedStep { id: string; weight: number; drawing: string }
 
 interface Page {
   title: string;
@@ -55,7 +56,12 @@ interface Page {
   drawing: string;
   legend: [meaning: string, markup: string][];
   // On a live page
-  options?: NarratedStep[];
+  ids?: string[];
+  options?: NextStep[];
+  notices?: string[];
+  down?: number[];
+  cut?: [number, number][];
+  in_flight?: number[];
   idle_lanes?: string;
   goals?: string[];
   start_id?: string;
