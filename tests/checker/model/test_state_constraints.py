@@ -29,6 +29,8 @@ from raftproof import (
     state_graph,
 )
 from raftproof.engine import MODES
+from raftproof.report.web.goals import find
+from raftproof.report.web.system_explorer import Explorer
 from tests.conftest import cases
 
 ANYTHING = [always("Anything", lambda state: True)]
@@ -138,6 +140,13 @@ def test_a_walk_ends_at_the_constraint() -> None:
     assert "behaviours beyond the state constraint is_small were not explored" in text_of(result)
     assert simulate(counter([0, 1]), [always("Small", is_small)], seed=1).verdict == "violated"
     assert simulate(counter(10), ANYTHING, seed=1).verdict == "inconclusive"
+
+
+def test_the_explorer_names_the_constraint_that_stops_it() -> None:
+    explorer = Explorer(counter(), ANYTHING)
+    assert not explorer.page("0i0.0i0").notices
+    assert "violates the state constraint is_small" in explorer.page("0i0.0i0.0i0").notices[0]
+    assert "it stopped at the state constraint is_small" in find(explorer, "", "state.state == 4").text
 
 
 class TwoSteps:

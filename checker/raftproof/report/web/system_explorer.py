@@ -11,7 +11,7 @@ from raftproof.engine import Counterexample, Event
 from raftproof.engine.semantics import Semantics
 from raftproof.errors import UsageError
 from raftproof.model import Property, PropertyKind, Step, System
-from raftproof.model.actions import starting_in, variables_of
+from raftproof.model.actions import starting_in, state_constraint_name, variables_of
 from raftproof.report.labels import labels_for
 from raftproof.report.narration.behaviour import ExecutedEvent
 from raftproof.report.narration.narrator import Narrator
@@ -120,6 +120,12 @@ class Explorer:
             return "The last step raised an exception, so the behaviour ends here. Go back to try another step."
         if any(cursor.outage):
             return f"Nothing can change while {cursor.outage.describe(self.names)}. Undo that to continue."
+        variables = variables_of(self._system)
+        if variables and variables.is_cut_off(cursor.behaviour.state.processes[0]):
+            return (
+                f"This state violates the state constraint {state_constraint_name(self._system)}, so its successors "
+                "are not explored. It is not a deadlock. Go back to try another step."
+            )
         if self._system.constraint is not None:
             return "The model ends here: within its constraint, no step changes its state. Go back to try another."
         return "The model ends here: no step changes its state. Go back to try another step."
@@ -145,7 +151,8 @@ class Explorer:
 
     def search_space(self, cursor: Cursor) -> tuple[System, str]:
         """Return the system in which to search from the cursor's state, and its bounds in words, if it has any."""
-        return cursor.semantics.system, ""
+        name = state_constraint_name(self._system)
+        return cursor.semantics.system, f"it stopped at the state constraint {name}" if name else ""
 
     def goals(self) -> dict[str, Property]:
         """Return the named conditions, each as the invariant that it never occurs."""
