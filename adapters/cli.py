@@ -12,26 +12,28 @@ from raftproof.cli.exits import USAGE_ERROR
 from raftproof.cli.main import main as raftproof
 from raftproof.errors import RaftproofError, UsageError
 
-USAGE = "python -m adapters [NAME] [--build] [--fault FAULT] [JUDGE OPTIONS] [-- ADAPTER OPTIONS]"
+USAGE = "python -m adapters [NAME] [--build] [--fault FAULT] [JUDGE OPTIONS]\n       [-- ADAPTER OPTIONS]"
 
 DESCRIPTION = """\
-Build the adapter of a Raft library, and judge the library. Without NAME, list the libraries.
+Build the adapter for a Raft library, and test the library.
+Without NAME, list the libraries.
 
-Judge options go to `raftproof judge adapter`; see its --help. For a library with threads,
-they go to `raftproof judge threads`. Adapter options replace the `options` in NAME/adapter.toml;
-NAME/README.md lists them.
+JUDGE OPTIONS are passed to `raftproof judge adapter` (see its --help), or to
+`raftproof judge threads` for a library that uses goroutines. ADAPTER OPTIONS
+replace the `options` in NAME/adapter.toml; NAME/README.md lists them.
 """
 
 EPILOG = """\
 examples:
   python -m adapters etcd_raft
-  python -m adapters etcd_raft --servers 5 --effort 0.1 -- -check-quorum -step-down-on-removal
+  python -m adapters etcd_raft --servers 5 --effort 0.1 -- -check-quorum
   python -m adapters etcd_raft --terms 2 --writes 1 --crashes 1
   python -m adapters etcd_raft --fault forget-vote --fail-fast
   python -m adapters liferaft --only scripts
   python -m adapters templates/go --only self-check
 
-exit codes: 0 accept, 1 reject, 2 invalid arguments or a failed build, 3 inconclusive, 4 vacuous, 5 deviates
+exit codes: 0 accept, 1 reject, 2 invalid arguments or a failed build,
+  3 inconclusive, 4 vacuous, 5 deviates
 """
 
 
@@ -44,13 +46,13 @@ def argument_parser() -> argparse.ArgumentParser:
         formatter_class=argparse.RawDescriptionHelpFormatter,
         allow_abbrev=False,  # an abbreviation could be an option of the judge
     )
-    parser.add_argument("name", nargs="?", metavar="NAME", help="a directory of adapters/")
-    parser.add_argument("--build", action="store_true", help="only build; print the command that starts the adapter")
+    parser.add_argument("name", nargs="?", metavar="NAME", help="the library's directory in adapters/")
+    parser.add_argument("--build", action="store_true", help="build the adapter, and print the command that starts it")
     parser.add_argument(
         "--fault",
         choices=faulty.FAULTS,
         metavar="FAULT",
-        help=f"falsify the adapter's responses, to see that the judge notices: {', '.join(faulty.FAULTS)}",
+        help=f"inject a fault into the adapter's responses, to check that it is detected: {', '.join(faulty.FAULTS)}",
     )
     return parser
 
@@ -73,7 +75,7 @@ def main(arguments: Sequence[str]) -> int:
         if describe(chosen.name).mode == "threads":
             if chosen.build or chosen.fault or adapter_options is not None:
                 raise UsageError(
-                    f"{chosen.name} has no adapter to build or to give options: the judge runs its threads"
+                    f"{chosen.name} has no adapter to build or configure: `raftproof judge threads` runs it directly"
                 )
             return judge("threads", os.path.relpath(ADAPTERS / chosen.name), judge_options)
         command = adapter_command(chosen.name, adapter_options, chosen.fault)
@@ -92,7 +94,7 @@ def print_libraries() -> None:
     for name in library_names():
         description = describe(name)
         rows.append(row(name, description.name, description.version, description.toolchain, description.mode))
-    rows.append("\nTo build and judge one: python -m adapters NAME. More: python -m adapters --help")
+    rows.append("\nTo build and judge one: python -m adapters NAME\nFor all options: python -m adapters --help")
     print("\n".join(rows))
 
 

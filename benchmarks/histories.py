@@ -64,7 +64,8 @@ def measure(command: Sequence[str | Path], max_seconds: int = resource.RLIM_INFI
 
     before = sum(os.times()[2:4])
     output = subprocess.run(command, capture_output=True, text=True, check=False, preexec_fn=limit).stdout
-    return Measurement(re.findall(r"(?m)^([A-Z]+): ", output), sum(os.times()[2:4]) - before)
+    report = output.partition("\n\n")[0]  # the summary after the blank line repeats the verdict
+    return Measurement(re.findall(r"(?m)^([A-Z]+): ", report), sum(os.times()[2:4]) - before)
 
 
 def compare_on_test_data(porcupine: Path) -> None:

@@ -12,7 +12,8 @@ from raftproof.verdict import Verdict
 from raftproof.wording import counted, printable
 
 UNSAFE_MEANS = (
-    "unsafe: the proof needs the guard, so a longer run may violate a property; --allow accepts only its own name"
+    "unsafe means that the safety proof relies on the guard, so a longer run may violate a property; "
+    "--allow accepts such a guard only by its own name"
 )
 
 
@@ -35,14 +36,6 @@ class Violation:
     reason: str
     before: Mapping[str, Any] = field(default_factory=dict)
     after: Mapping[str, Any] = field(default_factory=dict)
-
-    def lines(self) -> Iterator[str]:
-        """Yield its part of a report."""
-        yield f"  {self.event}"
-        yield f"  breaks {self.rule}: {self.reason}"
-        for title, values in (("before", self.before), ("reported", self.after)):
-            if values:
-                yield f"  {title}: " + ", ".join(f"{name} {value}" for name, value in values.items())
 
 
 @dataclass(frozen=True)
@@ -75,11 +68,19 @@ class Deviation:
 class Details:
     """Further facts of a judgement. Each judge has a subclass, whose fields are the keys of `details` in JSON.
 
-    Programs read the fields. The sentences are made only in `lines`, so rewording one changes no behaviour.
+    Programs read the fields. The sentences are made only in the methods, so rewording one changes no behaviour.
     """
 
+    def evidence(self) -> Iterator[str]:
+        """Yield the report lines that explain a violation."""
+        yield from ()
+
+    def overview(self) -> Iterator[str]:
+        """Yield a line or two about the size of the input, which replace `lines` in a short report."""
+        yield from ()
+
     def lines(self) -> Iterator[str]:
-        """Yield its part of a report."""
+        """Yield the statistics at the end of a full report."""
         yield from ()
 
 
@@ -144,6 +145,24 @@ class Judgement:
         """The deviations that violate a guard which the safety proof needs, even if `allow` accepted them."""
         return tuple(deviation for deviation in self.deviations if deviation.is_unsafe)
 
+    @property
+    def summary(self) -> str:
+        """The reason for the verdict, or the place of the violation."""
+        if self.violation:
+            return self.violation.where
+        summary = self.inconclusive_reason or with_gaps(self._passed(self._checked_text), self.gaps)
+        names = [f"{one.guard} (allowed)" if one.is_allowed else one.guard for one in self.unsafe]
+        return f"unsafe: {', '.join(names)}; {summary}" if names else summary
+
+    @property
+    def headline(self) -> str:
+        """The first line of the report: the verdict, the subject, the summary and the duration."""
+        return f"{self.verdict.upper()}: {self.subject}: {self.summary} ({self.seconds:.1f} s)"
+
+    @property
+    def _checked_text(self) -> str:
+        return counted(self.checked, self.unit.removesuffix("s"))
+
     def __str__(self) -> str:
         return "\n".join(self._lines())
 
@@ -155,34 +174,47 @@ class Judgement:
             return f"no violation in {checked}"
         return f"{checked} is allowed" if self.checked == 1 else f"all {checked} are allowed"
 
-    def _summary(self, checked: str) -> str:
-        if self.violation:
-            return self.violation.where
-        summary = self.inconclusive_reason or with_gaps(self._passed(checked), self.gaps)
-        names = [f"{one.guard} (allowed)" if one.is_allowed else one.guard for one in self.unsafe]
-        return f"unsafe: {', '.join(names)}; {summary}" if names else summary
-
     def _lines(self) -> Iterator[str]:
-        """Yield the report line by line; the first line has the answer."""
-        checked = counted(self.checked, self.unit.removesuffix("s"))
+        yield self.headline
+        yield from self.body_lines()
+
+    def body_lines(self, is_brief: bool = False) -> Iterator[str]:
+        """Yield the lines of the report below the headline. A brief report summarizes the statistics."""
+        checked = self._checked_text
         is_one = self.checked == 1
-        yield f"{self.verdict.upper()}: {self.subject}: {self._summary(checked)} ({self.seconds:.1f} s)"
         if self.violation:
-            yield from self.violation.lines()
+            yield f"  {self.violation.event}"
+            yield f"  violates {self.violation.rule}: {self.violation.reason}"
+            yield from self._state_lines(self.violation)
             if self.checked and self.deviations:
                 yield f"  the {checked} before it {'violates' if is_one else 'violate'} no property"
             elif self.checked:
                 yield f"  the {checked} before it {'is' if is_one else 'are'} allowed"
         elif self.inconclusive_reason:
             yield f"  {checked} {'was' if is_one else 'were'} checked before that"
-        if self.deviations:
-            yield "deviations from the specification:"
-            yield from (f"  {deviation}" for deviation in self.deviations)
+        yield from self.details.evidence()
+        if self.deviations and is_brief and self.is_accepted:
+            yield f"allowed deviations: {', '.join(deviation.guard for deviation in self.deviations)}"
+        elif self.deviations:
+            yield from titled("deviations from the specification", map(str, self.deviations))
         if self.unsafe and not self.violation:
             yield UNSAFE_MEANS
         yield f"checked against {self.against}"
         yield from (f"assuming {assumption}" for assumption in self.assumptions)
-        yield from self.details.lines()
+        yield from self.details.overview() if is_brief else self.details.lines()
+
+    def _state_lines(self, violation: Violation) -> Iterator[str]:
+        for title, values in (("state before it", violation.before), ("reported state", violation.after)):
+            if values:
+                yield f"  {title}: " + ", ".join(f"{name} {value}" for name, value in values.items())
+
+
+class JudgeInterrupt(KeyboardInterrupt):
+    """Ctrl-C during a check. It carries the `judgement` so far, and still stops any caller that does not catch it."""
+
+    def __init__(self, judgement: Judgement) -> None:
+        super().__init__()
+        self.judgement = judgement
 
 
 def document_of(judgement: Judgement) -> dict[str, Any]:

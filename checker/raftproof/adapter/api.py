@@ -235,7 +235,7 @@ def replay_schedule(
     judgement = judgement_of_replay(run, entries)
     impossible = len({event.number for event in saved.events} - {event.number for event in run.cluster.events})
     if impossible and judgement.verdict == "accept":
-        reason = f"{impossible} of its {len(saved.events)} requests were not possible"
+        reason = f"{impossible} of the schedule's {len(saved.events)} requests were not possible"
         judgement = replace(judgement, inconclusive_reason=reason)
     return replace(judgement, command=adapter.name, seconds=time.monotonic() - started)
 

@@ -56,7 +56,7 @@ class CheckedCluster(AdapterCluster):
         if self.violation is not None:
             last = self.executed[-1]
             where = describe_event(last.event, last.message)
-            raise WrongAnswerError(f"{where}: breaks {self.violation.rule}: {self.violation.reason}")
+            raise WrongAnswerError(f"{where}: violates {self.violation.rule}: {self.violation.reason}")
         if event.do in self.unsupported:
             raise InconclusiveError(f"{event.do} is not supported: {self.unsupported[event.do]}")
         return is_executed

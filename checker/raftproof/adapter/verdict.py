@@ -15,7 +15,7 @@ from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.self_check import QuestionResult
 from raftproof.adapter.suite.activity import NEEDED_REQUESTS
 from raftproof.adapter.suite.batches import BatchResult
-from raftproof.adapter.suite.parts import ExplorationPart, RandomPart
+from raftproof.adapter.suite.parts import ExplorationPart, RandomPart, ScriptPart
 from raftproof.adapter.suite.rounds import METHODS, AdapterSuite
 from raftproof.findings.judgement import SkippedPart, SuiteJudgement
 from raftproof.findings.symptoms import VIOLATIONS, DeviationKind
@@ -38,7 +38,9 @@ MAIN_FEATURES = {
 }
 """The statistics that the first line of a report mentions if they are 0, with their names in that line."""
 
-ALWAYS_LEFT_OUT = SkippedPart("as for every library", "the real disk and network code, and races within a server")
+ALWAYS_LEFT_OUT = SkippedPart(
+    "real disk and network code, and races within a server", "an adapter cannot exercise them"
+)
 
 
 class SampledPart(NamedTuple):
@@ -59,6 +61,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         questions: The results of the adapter's self-check.
         explorations: The explorations that ran, including incomplete ones.
         sampled: Summaries of the scripts and the random runs.
+        cluster_sizes: The numbers of initial members in the scripts and the random runs.
         sent_inputs: How often each kind of input was sent in the scripts, the random runs and their recovery attempts.
         unseen_inputs: The kinds of input that were never sent or always refused, each with the reason.
         code_coverage: The library's functions and branches that never ran. None for a replay, or if only the self-check
@@ -76,6 +79,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     questions: tuple[QuestionResult, ...] = ()
     explorations: tuple[ExplorationSummary, ...] = ()
     sampled: tuple[SampledPart, ...] = ()
+    cluster_sizes: frozenset[int] = frozenset()
     sent_inputs: Mapping[str, int] = field(default_factory=dict)
     unseen_inputs: tuple[UnseenInput, ...] = ()
     code_coverage: CodeCoverage | None = None
@@ -119,6 +123,7 @@ def judgement_of(suite: AdapterSuite, command: str, seconds: float) -> AdapterJu
         questions=tuple(suite.questions),
         explorations=tuple(result.exploration for result in results if result.exploration),
         sampled=sampled_parts(results),
+        cluster_sizes=frozenset(cluster_sizes(results)),
         sent_inputs={kind: inputs[kind, True] + inputs[kind, False] for kind, _ in sorted(inputs)},
         unseen_inputs=unseen_inputs(suite, inputs),
         skipped=tuple(dict.fromkeys(left_out(suite))),
@@ -157,7 +162,7 @@ def coverage_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[
     if judgement.unseen_inputs:
         yield f"{counted(len(judgement.unseen_inputs), 'kind of input was', 'kinds of input were')} not tested"
     if unfinished := {str(result.part) for result in suite.results if result.left_out}:
-        yield f"the adapter could not follow {counted(len(unfinished), 'part')}"
+        yield f"the adapter could not run {counted(len(unfinished), 'part')} of the suite"
     complete = {summary.name for summary in judgement.explorations if summary.ending == "complete"}
     if "explorations" in plan.methods and not complete:
         yield "no exploration finished"
@@ -189,6 +194,12 @@ def sampled_parts(results: Sequence[BatchResult]) -> tuple[SampledPart, ...]:
     )
 
 
+def cluster_sizes(results: Sequence[BatchResult]) -> Iterator[int]:
+    for result in results:
+        if result.runs and isinstance(result.part, ScriptPart | RandomPart):
+            yield len(result.part.setup.members)
+
+
 def unseen_inputs(suite: AdapterSuite, inputs: InputCounts) -> tuple[UnseenInput, ...]:
     unsupported = {do: reason for result in suite.results for do, reason in result.unsupported.items()}
     unseen = find_unseen_inputs(inputs, suite.capabilities, unsupported)
@@ -204,20 +215,22 @@ def doubts(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
     yield from judgement.adapter_errors
     for each in judgement.questions:
         if each.answer in ("no", "not_asked"):
-            yield f'the adapter has not passed the question "{each.question}"'
+            yield f'the adapter did not pass the self-check question "{each.question}"'
     for exploration in judgement.explorations:
         if exploration.ending == "unsound hash" or (suite.plan.single and exploration.ending == "limit"):
             yield exploration.reason
     for result in suite.results:
         yield from lacking_requests(result.unsupported)
     if sampled_steps(suite.results) >= ENOUGH_STEPS:
-        yield from (f"{name}: 0 in all runs, although the adapter takes the requests" for name in never_happened(suite))
+        yield from (
+            f"{name}: 0 in all runs, although the adapter accepts the requests" for name in never_happened(suite)
+        )
     usual = [each for each in suite.results if isinstance(each.part, RandomPart) and len(each.part.setup.members) >= 3]
     if usual and not any(result.runs for result in usual):
         yield f"{usual[0].part}: {usual[0].left_out}"
     is_tested = judgement.explorations or any(result.runs and not result.left_out for result in suite.results)
     if not is_tested and suite.plan.methods != ("self-check",):
-        yield next((f"{result.part}: {result.left_out}" for result in suite.results), "the adapter can follow no part")
+        yield next((f"{result.part}: {result.left_out}" for result in suite.results), "the adapter can run no part")
 
 
 def lacking_requests(unsupported: Collection[str]) -> Iterator[str]:
@@ -255,9 +268,10 @@ def left_out(suite: AdapterSuite) -> Iterator[SkippedPart]:
     explored = {result.part.exploration.name for result in suite.results if isinstance(result.part, ExplorationPart)}
     unexplored = [each.name for each in suite.explorations if each.name not in explored]
     if unexplored and not suite.early_end:
-        yield SkippedPart("explorations that need more --effort, or --exploration NAME", ", ".join(unexplored))
+        advice = "raise --effort, or use --exploration NAME"
+        yield SkippedPart("explorations beyond the budget", f"{', '.join(unexplored)} ({advice})")
     if any(isinstance(result.part, RandomPart) for result in suite.results) and (missing := never_happened(suite)):
-        yield SkippedPart("never happened", ", ".join(missing))
+        yield SkippedPart("events that never happened", ", ".join(missing))
     yield ALWAYS_LEFT_OUT
 
 
@@ -266,8 +280,8 @@ def left_out_by_options(suite: AdapterSuite) -> Iterator[SkippedPart]:
     if suite.early_end:
         yield SkippedPart("the rest of the suite", suite.early_end)
     if plan.single is not None:
-        yield SkippedPart("scripts, random runs and all other explorations", "bounds select one exploration")
+        yield SkippedPart("scripts, random runs and all other explorations", "only one exploration was selected")
     elif skipped := [method for method in METHODS if method not in plan.methods]:
-        yield SkippedPart(listed(skipped), "not among --only")
+        yield SkippedPart(listed(skipped), "not selected by --only")
     if plan.servers is not None:
         yield SkippedPart(f"clusters that do not begin with {counted(plan.servers, 'server')}")

@@ -22,8 +22,8 @@ from raftproof.prove import TheoremResult, prove_quorums, prove_raft, verdict_of
 from raftproof.raft import Bounds, raft_properties, raft_system
 from raftproof.raft.rules import needs_full_audit, variant_named
 from raftproof.raft.terms import by_terms
-from raftproof.report.wrapping import wrapped
 from raftproof.tasks import tasks_on
+from raftproof.wrapping import wrapped
 from raftspec import properties
 
 CLUSTERS = (Bounds(servers=5, terms=2, writes=0, crashes=1), Bounds(servers=3, terms=2, writes=1, crashes=1))

@@ -9,16 +9,17 @@ import typer
 from raftproof.bundle.projects import LANGUAGES, write_project
 from raftproof.cli import options as o
 from raftproof.cli.exits import SUCCESS
+from raftproof.wrapping import wrapped
 
 DIRECTORY = typer.Argument(metavar="DIR", help="A new or empty directory for the project.")
 LANGUAGE = o.OUTPUT.option("NAME", f"The library's language: {', '.join(LANGUAGES)}. For C++, use c.")
 
 
 def adapter(directory: Annotated[Path, DIRECTORY], language: Annotated[str, LANGUAGE]) -> int:
-    """Write an adapter project, through which `judge adapter` can drive your Raft library.
+    """Create an adapter project, which lets `raftproof judge adapter` test your Raft library.
 
-    The project contains a tiny Raft, so it builds and is accepted as it is. It comes with the kit that implements the
-    adapter protocol, a sample CI job, and a README that explains how to put your library in.
+    The project contains a tiny Raft, so it builds and is accepted before you change anything. It includes a kit that
+    implements the adapter protocol, a sample CI job, and a README that explains how to plug in your library.
 
     Examples:
       raftproof new adapter --language go my_adapter
@@ -26,9 +27,10 @@ def adapter(directory: Annotated[Path, DIRECTORY], language: Annotated[str, LANG
     name = o.one_of("language", language.lower(), LANGUAGES)
     write_project(name, directory)
     project = LANGUAGES[name]
+    introduction = "\n".join(wrapped(f"To try it, you need {project.needs}:"))
     typer.echo(
-        f"Wrote an adapter project to {directory}. To try it, you need {project.needs}:\n\n"
+        f"Wrote an adapter project to {directory}.\n{introduction}\n\n"
         f"  cd {shlex.quote(str(directory))}\n  {project.build}\n  {project.judge} --only self-check\n\n"
-        "README.md explains how to put your library in."
+        "README.md explains how to plug in your library."
     )
     return SUCCESS

@@ -5,9 +5,7 @@ from typing import Any, Protocol
 
 import typer
 
-from raftproof.cli.exits import EXIT_CODES
 from raftproof.files import write_file
-from raftproof.judgement import Judgement, document_of
 from raftproof.report import SCHEMA
 from raftproof.report.json_text import json_text
 from raftproof.version import __version__
@@ -36,13 +34,6 @@ def print_report(report: CommandReport, json_target: str | None) -> None:
     """Print a report, and write it as --json says."""
     write_json(report.document, json_target)
     print_text(report.text, json_target)
-
-
-def print_judgement(judgement: Judgement, json_target: str | None) -> int:
-    """Print a judgement, and write it as --json says; return the exit code."""
-    write_document("judge", document_of(judgement), json_target)
-    print_text(str(judgement), json_target)
-    return EXIT_CODES[judgement.verdict]
 
 
 def write_json(document: dict[str, Any], target: str | None) -> None:

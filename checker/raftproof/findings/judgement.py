@@ -6,8 +6,16 @@ from dataclasses import dataclass, field
 from typing import Generic, NamedTuple
 
 from raftproof.findings.merging import Finding, R
+from raftproof.findings.symptoms import FaultClass
 from raftproof.judgement import Judgement, with_gaps
 from raftproof.wording import counted, listed
+
+FINDING_NOUNS: Mapping[FaultClass, str] = {
+    "safety": "safety violation",
+    "panic": "failure",
+    "standstill": "liveness violation",
+    "deviation": "deviation",
+}
 
 
 class SkippedPart(NamedTuple):
@@ -43,8 +51,7 @@ class SuiteJudgement(Judgement, Generic[R]):
     def summary(self) -> str:
         """The reason for the verdict."""
         kinds = Counter(finding.kind for finding in self.findings)
-        nouns = {"safety": "safety violation", "panic": "failure", "standstill": "standstill", "deviation": "deviation"}
-        found = listed([counted(kinds[kind], noun) for kind, noun in nouns.items() if kinds[kind]])  # type: ignore[index]
+        found = listed([counted(kinds[kind], noun) for kind, noun in FINDING_NOUNS.items() if kinds[kind]])
         unsafe = ", ".join(deviation.guard for deviation in self.unsafe)
         gaps = [f"unsafe deviations are accepted: {unsafe}", *self.gaps] if unsafe else self.gaps
         return {
@@ -54,14 +61,9 @@ class SuiteJudgement(Judgement, Generic[R]):
             "vacuous": "a situation that should occur never did",
         }.get(self.verdict, with_gaps("no finding", gaps))
 
-    @property
-    def headline(self) -> str:
-        """The first line of a report."""
-        return f"{self.verdict.upper()}: {self.subject}: {self.summary} ({self.seconds:.1f} s)"
-
     def _lines(self) -> Iterator[str]:
         yield self.headline
         for number, finding in enumerate(self.findings, 1):
-            # The title of a standstill is the beginning of its reason.
-            title = finding.kind if finding.kind == "standstill" else finding.title
+            # The title of a liveness violation would repeat the beginning of its reason.
+            title = FINDING_NOUNS[finding.kind] if finding.kind == "standstill" else finding.title
             yield f"  {number}. {title}: {finding.main.violation.reason}"

@@ -72,7 +72,7 @@ class Finding(Generic[R]):
         if self.kind == "adapter":
             return "no response in time" if self.rule == TIMELY_RESPONSES else "a response does not fit the protocol"
         if self.kind == "standstill":
-            return f"standstill: {self.main.unmet_goal}"
+            return f"liveness violation: {self.main.unmet_goal}"
         return "the library fails" if self.kind == "panic" else f"{self.rule} is violated"
 
 

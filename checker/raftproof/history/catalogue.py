@@ -39,7 +39,7 @@ FORMATS: dict[str, HistoryFormat] = {
     "text": HistoryFormat("history.txt or jepsen.log", jepsen.read_text_history, "register"),
     "jepsen-json": HistoryFormat("Jepsen's events in JSON", jepsen.read_jepsen_json, "register", json_value, json_text),
     "json": HistoryFormat(
-        "lines of JSON, see `raftproof docs reference/histories`", read_json_history, "etcd", json_value, json_text
+        "JSON lines, see `raftproof docs reference/histories`", read_json_history, "etcd", json_value, json_text
     ),
     "etcd-robustness": HistoryFormat(
         "the folder of a report of etcd's robustness tests", robustness.refuse_one_file, "etcd", json_value, json_text

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from raftproof.history.events import (
     ClientCall,
@@ -10,10 +11,10 @@ from raftproof.history.events import (
 from raftproof.history.explanation import (
     HistoryExplanation,
 )
-from raftproof.history.models.base import INVARIANTS, LINEARIZABLE, Anomaly, Model
+from raftproof.history.models.base import INVARIANTS, LINEARIZABLE, Anomaly, Model, SingleValueModel
 from raftproof.history.parts import HistoryPart
 from raftproof.history.result import HistoryJudgement, PartVerdict
-from raftproof.history.values import short_text, text_of
+from raftproof.history.values import distinct, short_text, text_of
 from raftproof.judgement import Details, Violation, titled
 from raftproof.wording import counted
 
@@ -24,13 +25,15 @@ MAX_OPERATIONS = 20
 
 NOT_MINIMAL = "the contradiction is certain, but the search for a smaller one stopped at its limit"
 
+NO_ORDER = "no order of the operations that respects real time explains this outcome"
+
 
 def search_violation(explanation: HistoryExplanation, model: Model, advice: str) -> Violation:
     """Return the violation of a history that has no linearization."""
     call = explanation.call
     keys = keys_text(explanation.part)
     place = f"line {call.completion_line}, {keys}" if keys else f"line {call.completion_line}"
-    reason = "no order of the operations that respects real time explains this outcome"
+    reason = describe_stale_read(explanation, model) or NO_ORDER
     states = [model.show(state) for state in explanation.found.states(model)]
     if len(states) > MAX_STATES:
         states = [*states[:MAX_STATES], "others"]
@@ -42,6 +45,33 @@ def search_violation(explanation: HistoryExplanation, model: Model, advice: str)
         before={"state": " or ".join(states)},
         after={"result": "done" if call.is_silent else short_text(call.result)},
     )
+
+
+def describe_stale_read(explanation: HistoryExplanation, model: Model) -> str:
+    """Describe a read whose value was certainly overwritten before the read began. Return "" for other violations."""
+    read = explanation.call
+    if not isinstance(model, SingleValueModel) or read.operation.function != model.reads:
+        return ""
+    writes: list[tuple[ClientCall, Any]] = []
+    for call in explanation.part.calls:
+        function = call.operation.function
+        value: Any = call.operation.value
+        if function not in (model.reads, "write", "put", "cas"):  # an append or a delete may also produce the value
+            return ""
+        if call.operation.key != read.operation.key or call.invoked > read.end:
+            continue
+        if function in ("write", "put"):
+            writes.append((call, value))
+        elif function == "cas" and (call.result is True or call.completed is None):
+            writes.append((call, value[1]))
+    sources = [call for call, value in writes if distinct(value) == distinct(read.result)]
+    earlier = [(call, value) for call, value in writes if call.completed is not None and call.end < read.invoked]
+    if not sources or not earlier:
+        return ""
+    latest, value = max(earlier, key=lambda write: write[0].invoked)
+    if any(source.completed is None or source.end > latest.invoked for source in sources):
+        return ""
+    return f"stale read: {short_text(read.result)} had been overwritten by {short_text(value)}"
 
 
 def anomaly_violation(anomaly: Anomaly, consistency: str) -> Violation:
@@ -112,20 +142,24 @@ class ContradictionDetails:
     longest_order: tuple[str, ...]
 
     def lines(self) -> Iterator[str]:
+        """Yield the counterexample."""
+        if not self.is_first:
+            yield "an earlier event may already be impossible: the search for the first one stopped at its limit"
+        if self.outcomes:
+            title = "minimal counterexample" if self.is_minimal else "counterexample"
+            yield from titled(f"{title} (these outcomes contradict each other)", self.outcomes)
+            if not self.is_minimal:
+                yield f"it may not be minimal: {NOT_MINIMAL}"
+
+    def search_lines(self) -> Iterator[str]:
+        """Yield how far the search for a linearization got."""
         if self.is_first:
             tried = "the writes and their reads cannot be ordered"
             if self.configurations is not None:
-                tried = f"every configuration was tried ({self.configurations:,})"
-            before = "the history up to the event before it has a linearization"
-            yield f"first impossible event: {before}; with it, {tried}"
-        else:
-            yield "impossible at the latest here: a limit was reached before an earlier event could be excluded"
-        if self.outcomes:
-            title = "outcomes that contradict each other, for any outcomes of the other operations"
-            yield from titled(title, self.outcomes)
-            yield "can one of these be left out: " + ("no" if self.is_minimal else f"perhaps: {NOT_MINIMAL}")
+                tried = f"the search failed after {counted(self.configurations, 'configuration')}"
+            yield f"first impossible event: the history is linearizable before this event; with it, {tried}"
         earlier = ["..."] if self.longest_order_length > len(self.longest_order) else []
-        title = f"longest order before it ({counted(self.longest_order_length, 'operation')})"
+        title = f"longest valid order before the event ({counted(self.longest_order_length, 'operation')})"
         yield from titled(title, [*earlier, *self.longest_order])
 
 
@@ -175,33 +209,50 @@ class HistoryDetails(Details):
     other_lines: int
     other_processes: Mapping[str, int]
 
-    def lines(self) -> Iterator[str]:
+    def evidence(self) -> Iterator[str]:
         if self.anomaly:
             yield from self.anomaly.lines()
         if self.contradiction:
             yield from self.contradiction.lines()
+
+    def overview(self) -> Iterator[str]:
+        keys = f" on {counted(self.keys, 'key')}" if self.keys else ""
+        counts = {
+            "succeeded": self.succeeded,
+            "refused": self.refused,
+            "failed": self.failed,
+            "with unknown outcome": self.unknown,
+            "allowed to be stale": self.stale_reads,
+        }
+        outcomes = ", ".join(f"{count:,} {outcome}" for outcome, count in counts.items() if count)
+        yield f"history: {counted(self.operations, 'operation')}{keys}" + (f" ({outcomes})" if outcomes else "")
+
+    def lines(self) -> Iterator[str]:
+        if self.contradiction:
+            yield from self.contradiction.search_lines()
         yield f"operations: {self.operations}"
         if self.keys:
             yield f"keys: {self.keys}"
         if self.judged_together:
-            yield f"judged together: {self.judged_together}"
+            yield f"all keys were checked together: {self.judged_together}"
         elif self.groups > 1:
-            yield f"judged apart: {self.groups} groups of keys, of at most {counted(self.largest_group, 'operation')}"
+            largest = counted(self.largest_group, "operation")
+            yield f"checked separately: {self.groups} groups of keys, with at most {largest} each"
         unfinished = f", {self.unfinished} of them without a completion" if self.unfinished else ""
         yield f"unknown outcome: {self.unknown}{unfinished}"
         yield f"failed (no effect): {self.failed}"
         unless_zero = {
-            "refused for a reason that shows the state, so judged as a result": self.refused,
+            "refusals that reveal the state, and were checked like results": self.refused,
             "reads that may return any earlier state": self.stale_reads,
             "watches": self.watches,
             "watch events": self.watch_events,
-            "lines that are not events of clients": self.other_lines,
+            "lines that are not client events": self.other_lines,
             **{f"events of {name}, which is not a client": count for name, count in self.other_processes.items()},
             "keys that are inconclusive": self.inconclusive_groups if self.contradiction else 0,
         }
         yield from (f"{title}: {count}" for title, count in unless_zero.items() if count)
         if self.groups:
-            yield f"configurations: {self.configurations}"
+            yield f"configurations searched: {self.configurations}"
 
 
 def details(judgement: HistoryJudgement) -> HistoryDetails:

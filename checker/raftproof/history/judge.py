@@ -41,6 +41,7 @@ from raftproof.history.result import HistoryJudgement, PartVerdict
 from raftproof.history.sequential import SequentialSearch
 from raftproof.history.shrinking import explain
 from raftproof.history.watches.search import WatchSearch
+from raftproof.judgement import JudgeInterrupt
 
 MAX_CONFIGURATIONS = 2_000_000
 """Limit for a search. Most histories need thousands."""
@@ -122,11 +123,26 @@ def judge_history(
         raise UsageError(f"max_configurations must be at least 1, not {max_configurations}")
     loaded = load(source, format, model, initial, independent)
     judge = HistoryJudge(Budget(limits, progress), max_configurations, loaded.format.text)
-    judgement = judge.decide(blank_judgement(loaded.history, loaded.model, consistency), shrink)
+    blank = blank_judgement(loaded.history, loaded.model, consistency)
+    try:
+        judgement = judge.decide(blank, shrink)
+    except KeyboardInterrupt as interrupt:
+        judgement = judgement_so_far(blank, interrupt)
+        judgement = replace(judgement, details=details(judgement), seconds=time.monotonic() - start)
+        raise JudgeInterrupt(judgement) from interrupt
     if judgement.is_accepted:
         gaps = find_gaps(loaded.history, loaded.model, judgement.consistency)
         judgement = replace(judgement, gaps=(*gaps, *judgement.gaps))
     return replace(judgement, details=details(judgement), seconds=time.monotonic() - start)
+
+
+def judgement_so_far(blank: HistoryJudgement, interrupt: KeyboardInterrupt) -> HistoryJudgement:
+    """Return the violation that was being explained at Ctrl-C, or else an inconclusive judgement."""
+    # If the times contradict the order of the lines, a violation in one of the two orders is not yet a verdict.
+    if isinstance(interrupt, JudgeInterrupt) and in_order_of_time(blank.history) is None:
+        assert isinstance(interrupt.judgement, HistoryJudgement)
+        return interrupt.judgement
+    return replace(blank, checked=0, inconclusive_reason="interrupted")
 
 
 def blank_judgement(history: ClientHistory, model: Model, consistency: str | None) -> HistoryJudgement:
@@ -266,19 +282,18 @@ class HistoryJudge:
         searcher = LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS)
         impossible = [first_impossible(part, found, searcher) for part, found in rejected]
         first = min(impossible, key=lambda explanation: explanation.position)
-        if shrink:
-            first = explain(
-                first, model, LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS // model.search_cost)
-            )
+        checked = count(call for call in decided if call.completed is not None and call.completed < first.position)
+        judgement = replace(judgement, parts=judged, checked=checked)
         limit = min(self.max_configurations or MAX_EXPLANATION_STEPS, MAX_EXPLANATION_STEPS)
-        advice = initial_value_advice(first, parts, model, self.value_text, self.budget, limit)
-        return replace(
-            judgement,
-            parts=judged,
-            checked=count(call for call in decided if call.completed is not None and call.completed < first.position),
-            violation=search_violation(first, model, advice),
-            explanation=first,
-        )
+        try:
+            if shrink:
+                searcher = LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS // model.search_cost)
+                first = explain(first, model, searcher)
+            advice = initial_value_advice(first, parts, model, self.value_text, self.budget, limit)
+        except KeyboardInterrupt as interrupt:
+            unexplained = replace(judgement, violation=search_violation(first, model, ""), explanation=first)
+            raise JudgeInterrupt(unexplained) from interrupt
+        return replace(judgement, violation=search_violation(first, model, advice), explanation=first)
 
     def _search(self, parts: Sequence[HistoryPart], steps: ModelSteps, guide: Model | None) -> list[SearchResult]:
         """Search all parts. A guide allows fewer steps than the model, so it is faster, but it can only accept."""

@@ -99,7 +99,7 @@ def read_file(
         history = ClientHistory(lines.name, independent=independent)
         format = given_format or format_of(lines)
         if not given_format:
-            history.assumptions.append(f"the format {format}, because of the first line")
+            history.assumptions.append(f"the format is {format}, as detected from the first line")
         try:
             return with_model(history, FORMATS[format].read(lines, history), format, given_model)
         except FormatError as error:
@@ -128,7 +128,7 @@ def with_model(
         blank.assumptions.append(f"the model {name}, because these transactions write {values} values")
         return with_model(blank, events, format, name)
     if len(names) == 1:
-        blank.assumptions.append(f"the model {names[0]}, because no other one knows these operations")
+        blank.assumptions.append(f"the model {names[0]}, because no other model supports these operations")
         return with_model(blank, events, format, names[0])
     return LoadedHistory(history, FORMATS[format], model)
 
@@ -190,7 +190,11 @@ def fitted(model: Model, history: ClientHistory, line_of_initial: int, is_chosen
         if not is_chosen:
             raise unknown_workload(history, model)
         others = fitting_models(history)
-        advice = f"these models know its operations: {', '.join(others)}" if others else "no model knows all of it"
+        advice = (
+            f"these models support its operations: {', '.join(others)}"
+            if others
+            else "no model supports all its operations"
+        )
         raise FormatError(history.name, line, f"unreadable for model {model.name}: {problem}; {advice}")
     try:
         return model.fitted(history)

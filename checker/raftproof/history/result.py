@@ -1,5 +1,6 @@
 """The result of `judge_history`."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -14,7 +15,7 @@ from raftproof.history.gaps import hardly_succeeded
 from raftproof.history.linearizability import SearchResult
 from raftproof.history.models.base import LINEARIZABLE, Anomaly, Model
 from raftproof.history.parts import HistoryPart
-from raftproof.judgement import Judgement
+from raftproof.judgement import Judgement, Violation
 from raftproof.wording import counted
 
 
@@ -53,6 +54,10 @@ class HistoryJudgement(Judgement):
         if self.explanation:
             return self.explanation.call
         return self.anomaly.last_call if self.anomaly else None
+
+    def _state_lines(self, violation: Violation) -> Iterator[str]:
+        if violation.before:  # the result is already part of the operation's line
+            yield f"  possible state before it: {violation.before['state']}"
 
     def _passed(self, checked: str) -> str:
         attempted, succeeded = self.history.attempted.total(), self.history.succeeded.total()

@@ -81,7 +81,7 @@ class SequentialSearch:
         if furthest.known == self._known:
             return None
         most = counted(furthest.known, "operation")
-        reason = f"no order keeps that of each process; after {most} at most, none of these fits"
+        reason = f"no order respects each process's own order: after at most {most}, none of these can follow"
         blocked = tuple(call for call, _ in self._waiting(furthest) if call.completed is not None)
         return Anomaly("no-sequential-order", reason, blocked)
 

@@ -319,7 +319,7 @@ EVENTS: dict[StepEvent, str] = {
     "check_quorum": "has not heard from a quorum",
     "receive": "receives",
     "other": "takes a step without an input",
-    "sync": "has a write that reaches its disk, and does not know yet",
+    "sync": "has a write reach its disk, but is not notified yet",
     "complete": "learns that its oldest write is on its disk",
     "fail": "learns that its pending writes have failed",
 }

@@ -8,8 +8,8 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage.situations import REASONS, SituationCount
 from raftproof.raft.coverage.source import DIFFERS, Coverage
 from raftproof.report.text import row
-from raftproof.report.wrapping import wrapped, wrapped_list
 from raftproof.wording import counted
+from raftproof.wrapping import wrapped, wrapped_list
 
 MAX_HOLES = 4
 

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 from raftproof.engine import Counterexample
 from raftproof.report.narration.records import NarratedStep, Narration, Note, ShownState
-from raftproof.report.wrapping import MAX_COLUMNS, text_columns, wrapped, wrapped_list
 from raftproof.wording import counted
+from raftproof.wrapping import MAX_COLUMNS, text_columns, wrapped, wrapped_list
 
 DETAIL_INDENT = " " * 7
 

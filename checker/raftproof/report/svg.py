@@ -6,8 +6,8 @@ from html import escape
 
 from raftproof.report.drawing import PALETTE, Diagram, Theme, definitions, term_class
 from raftproof.report.narration.records import NarratedStep, Narration, Place, ShownState
-from raftproof.report.wrapping import wrapped
 from raftproof.wording import printable
+from raftproof.wrapping import wrapped
 
 # Sizes in pixels
 LANE_WIDTH = 56

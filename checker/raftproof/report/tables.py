@@ -3,7 +3,7 @@
 from rich.console import Console
 from rich.table import Column, Table
 
-from raftproof.report.wrapping import terminal_columns
+from raftproof.wrapping import terminal_columns
 
 
 def plain_table(*columns: Column | str) -> Table:

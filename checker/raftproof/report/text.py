@@ -7,8 +7,8 @@ from raftproof.budget import INTERRUPTED
 from raftproof.engine import Counterexample, PropertyResult, Result, SimulatedProperty, Simulation, Unused
 from raftproof.model import PropertyKind
 from raftproof.model.actions import SharedVariables
-from raftproof.report.wrapping import abridged, wrapped, wrapped_list
 from raftproof.wording import counted
+from raftproof.wrapping import abridged, wrapped, wrapped_list
 
 Checked = TypeVar("Checked", PropertyResult, SimulatedProperty)
 

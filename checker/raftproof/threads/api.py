@@ -123,7 +123,7 @@ def judge_program(
     if "snapshots" in lacking and "snapshots" not in (*without, *(part.name for part in left_out)):
         left_out.append(SkippedPart("snapshots", "the simulation does not offer them"))
     if without:
-        left_out.append(SkippedPart(listed(sorted(without)), "by the options"))
+        left_out.append(SkippedPart(listed(sorted(without)), "excluded by the options"))
     if servers is not None:
         left_out.append(SkippedPart(f"clusters that do not have {servers} servers"))
     return judgement_of(suite, library.text or str(folder), left_out, time.monotonic() - started)
@@ -141,7 +141,7 @@ def require_valid_suite(effort: float, runs: int | None, seed: int, seconds: flo
 @contextmanager
 def built(folder: Path, build: Builder, progress: Progress) -> Iterator[Program]:
     with TemporaryDirectory(prefix="raftproof-program-") as directory:
-        progress(SuiteProgress("building; the first time, Go also compiles its runtime, in about 30 s"))
+        progress(SuiteProgress("building (the first build also compiles Go's runtime: about 30 s)"))
         yield build(folder, Path(directory))
 
 
@@ -177,12 +177,12 @@ def replay_program(build: Builder, folder: str | Path, schedule: str | Path, pro
     with built(Path(folder), build, progress) as program:
         started = time.monotonic()
         run = detailed_run(program, saved.schedule)
-    skipped = (SkippedPart("all other schedules", "after a change of the code, judge it without --replay"),)
+    skipped = (SkippedPart("all other schedules", "after changing the code, run without --replay"),)
     judgement = ThreadsJudgement(f"{folder}, replayed", 1, "runs", AGAINST, ASSUMPTIONS, skipped=skipped)
     if run is None:
         return replace(judgement, inconclusive_reason=NOT_REPEATED)
     findings = tuple(merge_findings(reproduction_of(run, each, REPLAY) for each in violations_in(run)))
-    reason = f"this run does not violate {saved.rule}; the bug is gone, or a change of the code has led to another run"
+    reason = f"this run does not violate {saved.rule}; either the bug is fixed, or the changed code ran differently"
     return replace(
         judgement,
         violation=findings[0].main.violation if findings else None,

@@ -231,7 +231,7 @@ class RunMonitor:
     def _check_restore(self, position: int, event: RunEvent) -> Iterator[RunViolation]:
         server, name = self._servers[event.server], server_name(event.server)
         if event.index != event.content and max(event.index, event.content) > 0:
-            content = f"those up to {event.content}" if event.content else "data that no state machine has made"
+            content = f"those up to {event.content}" if event.content else "data that no state machine produced"
             reason = f"{name} restores a snapshot of the entries up to {event.index}, but it has {content}"
             yield unsafe(properties.SNAPSHOTS_MATCH_THEIR_ENTRIES, reason, position)
         elif 0 < event.index < server.applied:
@@ -260,7 +260,7 @@ class RunMonitor:
         was_led = any(each.kind == "propose" and each.server in live for each in during)
         names = listed(list(map(server_name, locked or behind)))
         if locked:
-            goal, text = DEADLOCK, f"goroutines of {names} do not get a mutex"
+            goal, text = DEADLOCK, f"goroutines of {names} wait forever for a mutex"
         elif len(behind) < len(live):
             goal, text = BEHIND, f"{names} {'does' if len(behind) == 1 else 'do'} not catch up"
         elif has_leader or was_led:

@@ -140,5 +140,5 @@ def build_simulation(folder: Path, directory: Path) -> Program:
     program = directory / "simulation"
     simulation_overlay().go(folder, "build", "-buildmode=exe", "-ldflags=-w", "-o", str(program))
     if not program.stat().st_mode & 0o100:
-        raise UsageError(f"{folder} is no program: expected the package main")
+        raise UsageError(f"{folder} is not a program: expected package main")
     return Program((str(program),), folders=folders_in(folder))

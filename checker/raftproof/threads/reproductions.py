@@ -56,7 +56,9 @@ def read_saved_run(path: Path) -> SavedRun:
     saved = read_saved(path, FileKind.THREADS_SCHEDULE, SavedRun)
     for step in saved.schedule.steps:
         if max(step.servers, default=0) >= saved.schedule.servers:
-            raise FormatError(str(path), 0, f"step {step.id} names a server beyond the {saved.schedule.servers} ones")
+            raise FormatError(
+                str(path), 0, f"step {step.id} names a server outside the cluster of {saved.schedule.servers}"
+            )
         if step.do in ("elect", "transfer") and len(step.servers) != 1:
             raise FormatError(str(path), 0, f"step {step.id} is {step.do!r}: expected one server")
         is_fair = step.duration >= RECOVERY_TIME and 2 * len(step.servers) < saved.schedule.servers

@@ -97,7 +97,7 @@ class RunTotals:
         self.doubts |= other.doubts
 
 
-NOT_REPEATED = "the run does not repeat; does the code use real time, files, sockets or the addresses of pointers?"
+NOT_REPEATED = "the run is not reproducible; does the code use real time, files, sockets or the addresses of pointers?"
 
 
 def run_batch(program: Program, plan: ThreadsPlan, known: frozenset[Symptom], seeds: range) -> RunTotals:
@@ -236,7 +236,7 @@ class ThreadsSuite:
                 if self._done() > 2:  # the runs are far more expensive than expected, as with an endless loop
                     break
             if plan.is_late:
-                self.early_end = "--max-seconds is reached"
+                self.early_end = "--max-seconds was reached"
             elif plan.fail_fast and totals.candidates:
                 self.early_end = "--fail-fast"
 

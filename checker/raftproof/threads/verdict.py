@@ -14,7 +14,7 @@ from raftproof.threads.suite import NOT_REPEATED, SHORT_TIMELINE, ThreadsSuite
 from raftproof.wording import counted, listed_briefly
 from raftspec import properties
 
-AGAINST = "the properties of Raft that show at its interface"
+AGAINST = "the properties of Raft that are visible at its interface"
 
 ASSUMPTIONS = (
     "messages may be lost, delayed and reordered, but never arrive twice",
@@ -22,7 +22,7 @@ ASSUMPTIONS = (
 )
 
 ALWAYS_LEFT_OUT = SkippedPart(
-    "races between plain reads and writes, with no lock, channel or sleep between them", "use `go test -race`"
+    "data races", "goroutines are interleaved only at locks, channels and sleeps; use `go test -race`"
 )
 
 
@@ -100,7 +100,7 @@ def doubts(suite: ThreadsSuite) -> Iterator[SkippedPart]:
             yield SkippedPart(f"{symptom.rule} was violated, but {NOT_REPEATED}")
     seen = suite.totals.statistics
     if suite.plan.tells_indexes and seen["commits"] and not seen["accepted commands"]:
-        yield SkippedPart("commands were applied, but no server has ever said that it accepts one")
+        yield SkippedPart("commands were applied, but no server ever reported accepting one")
     seeds: dict[str, list[int]] = {}
     for seed, reason in sorted(suite.totals.doubts.items()):
         seeds.setdefault(reason, []).append(seed)
@@ -115,8 +115,8 @@ def not_observed(suite: ThreadsSuite) -> Iterator[SkippedPart]:
     if seen["elections"] and not seen["votes"]:
         yield SkippedPart("One Vote per Term", "no reply was recognized as a vote")
     if seen["commits"] and "crashes" not in suite.plan.ingredients:
-        yield SkippedPart("Acknowledged Writes Are Never Lost", "without crashes, the disks do not count")
+        yield SkippedPart("Acknowledged Writes Are Never Lost", "it is checked only in runs with crashes")
     elif seen["commits"] and not seen["commits found on disks"]:
         yield SkippedPart("Acknowledged Writes Are Never Lost", "no command was recognized on a disk")
     if "snapshots" in suite.plan.ingredients and not seen["restored snapshots"]:
-        yield SkippedPart("the transfer of snapshots", "no server has restored one from another")
+        yield SkippedPart("the transfer of snapshots", "no server restored another server's snapshot")

@@ -168,7 +168,7 @@ def test_the_suite_has_one_finding_for_each_bug(bugs: tuple[str, ...]) -> None:
 
 def test_the_title_of_a_liveness_violation_does_not_depend_on_its_reason() -> None:
     (finding,) = merge_findings([replace(found("standstill", "Liveness"), unmet_goal="1 stays in joint consensus")])
-    assert finding.title == "standstill: 1 stays in joint consensus"
+    assert finding.title == "liveness violation: 1 stays in joint consensus"
 
 
 def test_a_rare_bug_does_not_shrink_into_a_known_one() -> None:

@@ -194,7 +194,7 @@ def test_the_correct_server_is_accepted_and_the_verdict_says_by_what(effort: flo
     judgement = judge_adapter(queued_adapter(), effort=effort, only=["random"])
     assert judgement.is_accepted, str(judgement)
     assert judgement.queue_steps[True] > judgement.queue_steps[False] > 0
-    assert "Pending writes were judged" in [section.title for section in coverage_sections(judgement)]
+    assert "Pending writes" in [section.title for section in coverage_sections(judgement)]
 
 
 def test_a_trace_with_pending_writes_can_be_judged_as_a_file(tmp_path: Path) -> None:
@@ -203,7 +203,7 @@ def test_a_trace_with_pending_writes_can_be_judged_as_a_file(tmp_path: Path) -> 
     file.write_text("\n".join(json.dumps(msgspec.to_builtins(each)) for each in (cluster.header, *cluster.steps)))
     judgement = judge_trace(file)
     assert [each.guard for each in judgement.deviations] == ["vote-before-the-write"]
-    assert "by the queue model" in str(judgement)
+    assert "checked against the proved queue model" in str(judgement)
 
 
 def test_a_write_cannot_complete_twice_or_fail_on_the_disk() -> None:

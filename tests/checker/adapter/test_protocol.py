@@ -171,7 +171,7 @@ def test_a_rejection_stands_when_the_adapter_fails_afterwards() -> None:
     judgement = sampled(Changed(change))
     assert judgement.verdict == "reject"
     assert not judgement.findings[0].main.is_repeated
-    assert "a replay did not show this again" in report_text(adapter_report(judgement))
+    assert "a replay did not reproduce this" in report_text(adapter_report(judgement))
 
 
 def test_an_adapter_that_has_failed_is_started_anew() -> None:

@@ -154,7 +154,7 @@ def test_the_suite_tries_recoveries_without_a_minority() -> None:
     judgement = sampled(ReferenceAdapter(WaitsForAll), 20_000, fail_fast=True)
     assert judgement.findings[0].kind == "standstill"
     assert len(judgement.findings[0].main.saved.down) == 1
-    assert f"1. standstill: {judgement.findings[0].main.violation.reason}" in str(judgement)
+    assert f"1. liveness violation: {judgement.findings[0].main.violation.reason}" in str(judgement)
 
 
 @pytest.mark.parametrize(("servers", "down"), [(3, "12"), (4, "12"), (2, "1"), (1, "1")])

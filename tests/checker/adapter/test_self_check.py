@@ -138,7 +138,7 @@ def test_the_first_advice_is_about_the_mistake(mistake: str) -> None:
     judgement = checked(Mistaken(mistake))
     question = BY_SCRIPT[FOUND_BY[mistake]]
     assert judgement.verdict == "inconclusive"
-    first = next(row.text for row in adapter_facts(judgement) if row.label == "no")
+    first = next(row.text for row in adapter_facts(judgement) if row.label == "failed")
     assert first.startswith(question.text)
     assert first.endswith(question.advice)
 

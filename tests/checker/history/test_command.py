@@ -1,6 +1,7 @@
 """`raftproof judge history` and the pytest fixture, as users meet them."""
 
 import json
+import re
 import signal
 import subprocess
 import sys
@@ -43,7 +44,7 @@ def test_help(capsys: pytest.CaptureFixture[str]) -> None:
 def test_accept(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, err = run([GOOD, "--format", "jepsen"], capsys)
     assert (code, err) == (0, "")
-    assert out.startswith(f"ACCEPT: {GOOD}: all 4 operations are allowed")
+    assert " ".join(out.split()).startswith(f"ACCEPT: {GOOD}: all 4 operations are allowed")
 
 
 def test_reject_with_pictures_and_json(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -159,12 +160,12 @@ def test_control_c_ends_a_search(tmp_path: Path, capsys: pytest.CaptureFixture[s
     signal.setitimer(signal.ITIMER_REAL, 2.0, 0.05)
     try:
         start = time.process_time()
-        code, out, err = run([str(written(tmp_path)), "--format", "json", "--model", "keyvalue"], capsys)
+        code, out, _ = run([str(written(tmp_path)), "--format", "json", "--model", "keyvalue"], capsys)
     finally:
         signal.setitimer(signal.ITIMER_REAL, 0)
         signal.signal(signal.SIGALRM, before)
-    assert (code, out) == (3, "")
-    assert err.splitlines()[-1] == "raftproof: interrupted"
+    assert code == 3
+    assert re.match(r"INCONCLUSIVE:\s+\S+\s+interrupted", out)
     assert time.process_time() - start < 20
 
 

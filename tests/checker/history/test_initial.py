@@ -30,7 +30,8 @@ def write(key: Any, value: Any) -> list[ClientEvent]:
 def reason(events: list[ClientEvent], **options: Any) -> str:
     judgement = judge_history(events, model="register", **options)
     assert judgement.violation is not None
-    return judgement.violation.reason.partition("this outcome")[2]
+    _, separator, advice = judgement.violation.reason.partition("; ")
+    return separator + advice
 
 
 def test_the_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -38,8 +39,8 @@ def test_the_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None
     file.write_text(BEGAN_WITH_0, encoding="utf-8")
     command = ["judge", "history", str(file), "--format", "edn"]
     assert main(command) == 1
-    out = capsys.readouterr().out
-    assert "; the history would be linearizable with the initial value 0: if that is correct, use --initial 0\n" in out
+    out = " ".join(capsys.readouterr().out.split())
+    assert "; the history would be linearizable with the initial value 0: if that is correct, use --initial 0 " in out
     assert "assuming a register that was never written holds nil" in out
     assert main([*command, "--initial", "0"]) == 0
     assert "assuming a register that was never written holds 0" in capsys.readouterr().out
@@ -81,7 +82,7 @@ def test_each_format_has_its_own_values(
     model = [] if form != "json" else ["--model", "keyvalue"]
     command = ["judge", "history", str(file), "--format", form, *model]
     assert main(command) == 1
-    assert f"the initial value {value}:" in capsys.readouterr().out
+    assert f"the initial value {value}:" in " ".join(capsys.readouterr().out.split())
     assert main([*command, "--initial", value]) == 0
 
 

@@ -19,7 +19,7 @@ from raftproof.raft.properties.stuck_runs import TakenStep, explain_stuck_run, s
 from raftproof.report.counterexample_file import narrated
 from raftproof.report.steps_text import counterexample_text
 from raftproof.report.web.page import to_json
-from raftproof.report.wrapping import wrapped
+from raftproof.wrapping import wrapped
 
 
 class NeverVotes(Raft):

@@ -64,7 +64,7 @@ def test_unreadable_fields_lose_the_cause_but_not_the_story() -> None:
     text = report_text(report_of([events[0], RunEvent("unreadable", text="no vote field"), *events[1:]]))
     assert "no vote field" in text
     assert "s0 gets an acknowledgement of entry 1 from s2" in text
-    assert "not named" in text
+    assert "unknown: the violation could not be traced" in text
     assert "deviates" not in text
     for event in ("s1 becomes leader of term 2", "s0 accepts x1 as entry 1 in term 1", "s1 applies x2 at index 1"):
         assert event in text

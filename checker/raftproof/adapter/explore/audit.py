@@ -123,7 +123,7 @@ def require_repeatable(library: Library, server: str, history: Sequence[LibraryI
     """Run a history twice. Raises UnsoundHashError unless the results are the same."""
     first, second = (next(library.replies(server, history[:-1], history[-1:]), None) for _ in range(2))
     if first is not None and not is_same(first, second):
-        lines = history_lines(f"Server {server} has this history twice, with different results:", history)
+        lines = history_lines(f"Server {server} ran this history twice, with different results:", history)
         fields = field_lines(library.dump(server, history), library.dump(server, history))
         lines += fields or [f"  first: {result_text(first)}", f"  second: {result_text(second)}"]
         lines.append("Seed the library's random numbers and stop its clock, or leave such a field out of the dump.")

@@ -52,7 +52,7 @@ def require_capable(capabilities: Capabilities, bounds: Bounds) -> None:
         )
     for bound in OF_OUR_CORE:
         if getattr(bounds, bound) != getattr(Bounds(), bound):
-            raise UsageError(f"--{bound.replace('_', '-')} is about our own core: it cannot be used with an adapter")
+            raise UsageError(f"--{bound.replace('_', '-')} applies only to raftproof's own Raft, not to an adapter")
 
 
 def fitted(exploration: Exploration, capabilities: Capabilities) -> Exploration | None:

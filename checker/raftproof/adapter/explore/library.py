@@ -264,8 +264,8 @@ def too_coarse(
     """Return the error for two histories with the same hash, which are different states."""
     lines = [f"After each of these two histories, server {server} has the same hash."]
     lines += history_lines("First history:", one) + history_lines("Second history:", other)
-    advice = "So the hash leaves out a field that matters. Add it to the adapter's dump."
-    return UnsoundHashError("equal hashes have different futures", [*lines, *findings, advice])
+    advice = "So the hash omits a field that affects behaviour. Add it to the adapter's dump."
+    return UnsoundHashError("states with equal hashes behave differently", [*lines, *findings, advice])
 
 
 def history_lines(title: str, history: Sequence[LibraryInput]) -> list[str]:

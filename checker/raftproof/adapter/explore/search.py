@@ -191,9 +191,11 @@ class LibraryExploration:
             self._begin()
             return ""
         if cluster.violation is None and not (unsafe and found.error):
-            lines = [f"The exploration has found a violation of {found.error or found.violated}."]
-            lines.append('But the same requests to a whole cluster violate nothing. Expected the steps of "run".')
-            raise UnsoundHashError("a counterexample cannot be repeated", lines)
+            lines = [f"The exploration found a violation of {found.error or found.violated}."]
+            lines.append(
+                'But the same requests violate nothing in a whole cluster, which should take the same steps as "run".'
+            )
+            raise UnsoundHashError("a counterexample cannot be reproduced", lines)
         self.runs.append(run)
         if cluster.violation is not None:
             return f"{cluster.violation.rule} is violated"

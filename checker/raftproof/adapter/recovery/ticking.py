@@ -69,7 +69,11 @@ class RunningTimers(FairSchedule):
         if server != leader:
             has_followed = (term, leader, server) in self._contacts and term == cluster.states[leader].term
             is_needless = has_followed and server in lasting_voters(cluster, leader)
-            return f"server {server} has followed it, but campaigns although no message is lost" if is_needless else ""
+            return (
+                f"server {server} was following it, but starts an election although no message is lost"
+                if is_needless
+                else ""
+            )
         followers = members_of(cluster.configurations(cluster.logs[leader])[-1]).intersection(self.live) - {leader}
         has_heard_all = all((term, follower, leader) in self._contacts for follower in followers)
         return "it steps down although all live members have answered it" if has_heard_all else ""

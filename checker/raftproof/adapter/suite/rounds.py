@@ -169,7 +169,7 @@ class AdapterSuite:
                 for answer in check_adapter(self._adapter, self.plan.setup, has_spares):
                     self.questions.append(answer)
                     if answer.answer == "no":
-                        self._progress(SuiteProgress(f"adapter: {answer.question} no", is_news=True))
+                        self._progress(SuiteProgress(f"self-check failed: {answer.question}", is_news=True))
             for parts in self._rounds():
                 self._run_round(tasks, parts)
                 self._shrink_faults(tasks)
@@ -314,7 +314,7 @@ class AdapterSuite:
         if is_parallel and isinstance(adapter, AdapterProcess):
             run = partial(run_in_worker, adapter.name, adapter.timeout, adapter.recording)
             for batch, result in tasks.completed(run, batches, tasks.width, in_new_process=False):
-                yield batch, result or BatchResult(batch.part, error="its worker has died")
+                yield batch, result or BatchResult(batch.part, error="its worker process died")
             return
         for batch in batches:
             runner = BatchRunner(adapter, batch, self._show_search if self.plan.single else None)
@@ -338,10 +338,10 @@ class AdapterSuite:
         requests = sum(each.requests for each in self.results)
         explored = sum(each.exploration is not None for each in self.results)
         self._progress(
-            SuiteProgress(f"{requests:,} of {REQUESTS * self.plan.effort:,.0f} requests, {explored} explored")
+            SuiteProgress(f"{requests:,} of {REQUESTS * self.plan.effort:,.0f} requests, {explored} explorations done")
         )
         if result.is_silent:
-            self.early_end = self.early_end or result.error or "the adapter has not responded in time"
+            self.early_end = self.early_end or result.error or "the adapter did not respond in time"
         elif self.plan.fail_fast and any(finding.kind in VIOLATIONS for finding in findings):
             self.early_end = self.early_end or FAIL_FAST
         elif self.plan.deadline is not None and time.time() > self.plan.deadline:

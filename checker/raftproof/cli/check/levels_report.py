@@ -15,8 +15,8 @@ from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.properties.continuations import lifted_restrictions
 from raftproof.raft.rules import variant_options, variant_text
 from raftproof.report.text import MARKS
-from raftproof.report.wrapping import wrapped, wrapped_list
 from raftproof.wording import counted
+from raftproof.wrapping import wrapped, wrapped_list
 
 LEVEL_MARKS = MARKS | {"vacuous": "-"}
 

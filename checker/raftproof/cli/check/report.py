@@ -41,9 +41,9 @@ from raftproof.report.steps_text import counterexample_text, mermaid
 from raftproof.report.svg import svg
 from raftproof.report.text import result_rows, row, verdict_text
 from raftproof.report.web.page import Page, html
-from raftproof.report.wrapping import abridged, wrapped, wrapped_list
 from raftproof.version import __version__
 from raftproof.wording import counted
+from raftproof.wrapping import abridged, wrapped, wrapped_list
 
 FIXED_MEMBERS = "fixed: these rules refuse membership changes, so none was explored"
 

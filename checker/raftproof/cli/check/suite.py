@@ -14,8 +14,8 @@ from raftproof.raft.suite import SUITE, Exploration
 from raftproof.raft.suite.results import SuiteResults, without_difference_property
 from raftproof.report.document import result_document
 from raftproof.report.text import row, row_prefix
-from raftproof.report.wrapping import text_columns, wrapped, wrapped_list
 from raftproof.wording import counted
+from raftproof.wrapping import text_columns, wrapped, wrapped_list
 
 NAME_WIDTH = max(len(exploration.name) for exploration in SUITE)
 

@@ -27,8 +27,8 @@ from raftproof.raft.recovery.forecast import (
 )
 from raftproof.raft.rules import describe_variant, variant_named
 from raftproof.report.tables import plain_table, table_text
-from raftproof.report.wrapping import wrapped
 from raftproof.wording import counted, listed, sentence
+from raftproof.wrapping import wrapped
 
 TIMEOUT_S = Timing().election_timeout
 

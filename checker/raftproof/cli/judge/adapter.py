@@ -31,28 +31,36 @@ from raftproof.wording import counted
 REFERENCE_ADAPTER = "raftproof.adapter.reference"
 
 
-SINGLE = o.OptionGroup("One exploration instead (so does any bound below)")
+SINGLE = o.OptionGroup("A single exploration instead of the suite (any bound below also selects one)")
 
 COMMAND = typer.Argument(
     metavar="COMMAND",
     help="The command that starts the adapter; see `raftproof new adapter` and `raftproof docs guides/adapter`.",
 )
-RULES = SUITE.option("MODULE:CLASS", "Instead of COMMAND: judge your subclass of Raft, such as my_rules:MyRaft.")
-EFFORT = SUITE.option("FACTOR", "Multiply the budget, such as by 0.1 or 10. It counts requests, not seconds.")
-ONLY = SUITE.option("METHOD", f"Use only this method (repeatable): {', '.join(METHODS)}.")
-SERVERS = SUITE.option("N", "Use only clusters that begin with N servers. [default: 1 to 7; with a bound, 3]")
-SEED = SUITE.option("N", "Seed of the random choices.")
-BASELINE = JUDGING.option("FILE", "Accept the deviations in this file. Violations are never accepted.")
-WRITE_BASELINE = JUDGING.option(
-    "FILE", "Add all deviations of this run to this file, to review them.", "--write-baseline"
+RULES = SUITE.option(
+    "MODULE:CLASS", "Test this subclass of Raft, such as my_rules:MyRaft, instead of an adapter COMMAND."
 )
+EFFORT = SUITE.option(
+    "FACTOR", "Scale the test budget, for example by 0.1 or 10. The budget counts requests, not seconds."
+)
+ONLY = SUITE.option("METHOD", f"Run only this test method (repeatable): {', '.join(METHODS)}.")
+SERVERS = SUITE.option(
+    "N", "Test only clusters that start with N servers. [default: 1 to 7, or 3 in a single exploration]"
+)
+SEED = SUITE.option("N", "The random seed. The same seed produces the same requests.")
+BASELINE = JUDGING.option("FILE", "Accept the deviations listed in this file. Violations are never accepted.")
+WRITE_BASELINE = JUDGING.option("FILE", "Add this run's deviations to a baseline file, for review.", "--write-baseline")
 COVERAGE = o.OUTPUT.option(
     "PACKAGE", "Report the code of this Python package that never ran (repeatable). For Go, build with -cover."
 )
-EXPLORATION = SINGLE.option("NAME", "Run this exploration of the suite to its end; the report has the names.")
-MAX_STATES = SINGLE.option("N", "Stop after this number of states.")
+EXPLORATION = SINGLE.option(
+    "NAME", "Run one of the suite's explorations to completion. A report with --verbose lists their names."
+)
+MAX_STATES = SINGLE.option("N", "Stop the exploration after this many states.")
 CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other, such as 1-2.")
-TIMEOUT = o.LIMITS.option("SECONDS", "Timeout for one response of the adapter. Time without a CPU does not count.")
+TIMEOUT = o.LIMITS.option(
+    "SECONDS", "How long to wait for each response from the adapter, not counting time that it waits for a CPU."
+)
 
 
 @with_bounds({"writes": 2, "crashes": 2}, without=("servers", "network", *OF_OUR_CORE), is_last=True)
@@ -73,6 +81,7 @@ def adapter(
     save: f.SaveReportOption = None,
     json: o.JsonOption = None,
     junit: f.JunitOption = None,
+    verbose: o.VerboseOption = False,
     coverage: Annotated[list[str] | None, COVERAGE] = None,
     max_seconds: o.MaxSecondsOption = None,
     timeout: Annotated[float, TIMEOUT] = RESPONSE_TIMEOUT_S,
@@ -84,20 +93,22 @@ def adapter(
     cut: Annotated[str | None, CUT] = None,
     **bound_options: Any,
 ) -> int:
-    """Drive another implementation through faults, and list its bugs.
+    """Test another Raft library under faults, through an adapter, and list its bugs.
 
-    An adapter is a small program that runs your servers, and takes requests on stdin. raftproof tests the adapter. Then
-    it runs classic schedules, random ones and, if the adapter hashes its states, exhaustive explorations. From the most
-    unusual states, a majority must recover: elect, commit, and bring its members up to date.
+    An adapter is a small program that runs your servers and reads requests from stdin. raftproof first checks the
+    adapter itself. It then runs classic scenarios, random schedules and, if the adapter can hash its states, exhaustive
+    explorations. From the most unusual states, a majority must be able to recover: elect a leader, commit an entry,
+    and bring all its members up to date.
 
-    Each finding has its cause and a shrunk schedule. The report ends with what was explored completely, sampled and
-    left out. With a fast adapter, this takes about three minutes on two cores. Ctrl-C keeps the findings so far.
+    Each finding comes with its cause and a minimized schedule. The report also says what was explored completely, what
+    was sampled, and what was not covered. With a fast adapter, the suite takes about three minutes on two cores.
+    Ctrl-C stops it and keeps the findings so far.
 
     Exit codes:
       0  accept
       1  reject: a property is violated, the library fails, or a majority does not recover
       2  invalid options, or an adapter that breaks the protocol
-      3  inconclusive: Ctrl-C, a limit, or a mistake of the adapter
+      3  inconclusive: Ctrl-C, a limit, or an adapter that fails its self-check
       4  vacuous: within the bounds, a situation that should occur never did
       5  deviates: some steps are not in the specification, but no property is violated
 
@@ -138,7 +149,7 @@ def adapter(
                 ray=ray,
                 progress=lambda progress: (status.announce if progress.is_news else status.show)(progress.text),
             )
-    f.print_reports(adapter_report(judgement), save, json, junit)
+    f.print_reports(adapter_report(judgement), save, json, junit, verbose)
     return finish(judgement, new_baseline, json)
 
 
@@ -159,7 +170,7 @@ def finish(judgement: AdapterJudgement, baseline: Path | None, json: str | None)
     """Write the baseline. Return the exit code."""
     if baseline:
         added = extend_baseline(baseline, judgement.deviation_counts)
-        print_text(f"\n{baseline} has {counted(added, 'new entry', 'new entries')} to review.", json)
+        print_text(f"{baseline} has {counted(added, 'new entry', 'new entries')} to review.", json)
     is_faulty = judgement.adapter_errors and judgement.verdict != "reject"
     return USAGE_ERROR if is_faulty else EXIT_CODES[judgement.verdict]
 
@@ -177,7 +188,7 @@ def require_compatible(context: typer.Context, all_bounds: tuple[str, ...]) -> b
     }
     f.require_no_conflicts(given, conflicts)
     if "max_states" in given and not single:
-        raise UsageError("--max-states is for one exploration: give a bound, such as --terms 2")
+        raise UsageError("--max-states is for one exploration: add a bound, such as --terms 2")
     return bool(bounds)
 
 

@@ -18,9 +18,12 @@ from raftproof.report.findings.text import report_text
 SUITE = o.OptionGroup("The suite")
 
 FailFastOption = Annotated[bool, SUITE.flag("Stop at the first violation.", "--fail-fast")]
-ReplayOption = Annotated[Path | None, SUITE.option("FILE", "Only repeat this schedule, written by --save.")]
+ReplayOption = Annotated[
+    Path | None, SUITE.option("FILE", "Replay one schedule that --save wrote, instead of running the suite.")
+]
 SaveReportOption = Annotated[
-    Path | None, o.OUTPUT.option("DIR", "Save report.html here, with pictures, and the schedule of each finding.")
+    Path | None,
+    o.OUTPUT.option("DIR", "Save an HTML report with pictures, and each finding's schedule, in this folder."),
 ]
 JunitOption = Annotated[Path | None, o.OUTPUT.option("FILE", "Write the result as JUnit XML.")]
 
@@ -50,15 +53,17 @@ def require_outputs(save: Path | None, replay: Path | None, files: dict[str, Pat
     targets = [*files.values(), save and save / PAGE_NAME]
     paths = [Path(each).resolve() for each in targets if each]
     if len(set(paths)) < len(paths):
-        raise UsageError(f"{', '.join(files)} and --save name the same file: expected one for each")
+        raise UsageError(f"{', '.join(files)} and --save name the same file: expected a different file for each")
     if save and replay and replay.resolve().parent == save.resolve():
-        raise UsageError(f"--save {save} would replace the report of the replayed schedule: give another directory")
+        raise UsageError(f"--save {save} would replace the report of the replayed schedule: choose another directory")
     require_writable(*targets)
 
 
-def print_reports(report: FindingsReport, save: Path | None, json: str | None, junit: Path | None) -> None:
+def print_reports(
+    report: FindingsReport, save: Path | None, json: str | None, junit: Path | None, verbose: bool
+) -> None:
     """Print the text first: if a file cannot be written, the findings are not lost."""
-    print_text(report_text(report, save), json)
+    print_text(report_text(report, save, is_brief=not verbose), json)
     write_document("judge", report_document(report), json)
     if junit:
         write_file(junit, junit_report(report))

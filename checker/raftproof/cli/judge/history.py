@@ -1,9 +1,9 @@
-"""`raftproof judge history`: judge the histories of a store's clients."""
+"""`raftproof judge history`: check the histories that a store's clients recorded."""
 
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, Any, cast
 
 import typer
 
@@ -11,7 +11,8 @@ from raftproof.budget import SearchProgress, default_memory
 from raftproof.cli import options as o
 from raftproof.cli.exits import EXIT_CODES, USAGE_ERROR
 from raftproof.cli.judge import history_report
-from raftproof.cli.output import print_judgement, print_text, write_document
+from raftproof.cli.judge.output import print_judgement
+from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import progress_on_stderr
 from raftproof.errors import FormatError, UsageError
 from raftproof.files import require_writable, write_file
@@ -21,33 +22,42 @@ from raftproof.history.formats.folders import find_runs
 from raftproof.history.judge import MAX_CONFIGURATIONS, judge_history
 from raftproof.history.loading import ValueText
 from raftproof.history.models.transactions import ISOLATION_LEVELS
+from raftproof.judgement import JudgeInterrupt
 from raftproof.report.history_picture import page, picture, require_picture
 from raftproof.tasks import Tasks, tasks_on
 
 HISTORY = o.OptionGroup("The history")
-STORE = o.OptionGroup("A correct store")
+STORE = o.OptionGroup("The expected behaviour")
 
 FILES = typer.Argument(
     metavar="FILE...",
-    help='Histories, plain or gzipped, or folders with runs of Jepsen, Maelstrom or etcd\'s tests; "-" is stdin.',
+    help='History files, optionally gzipped, or result folders of Jepsen, Maelstrom or etcd\'s tests; "-" reads stdin.',
 )
 FORMAT = HISTORY.option(
-    "FORMAT", "; ".join(f"{name}: {form.title}" for name, form in FORMATS.items()) + ". [default: by the first line]"
+    "FORMAT",
+    f"The file format: {'; '.join(f'{name} ({form.title})' for name, form in FORMATS.items())}. [default: detected]",
 )
-INDEPENDENT = HISTORY.flag("Values are pairs [key value]. [default: as the history shows]")
+INDEPENDENT = HISTORY.flag("Treat values as [key value] pairs, as in Jepsen's independent tests. [default: detected]")
 MODEL = STORE.option(
-    "MODEL", f"Its behaviour: {', '.join(MODELS)}. [default: that of the format, or the only one that fits]"
+    "MODEL", f"The store's data type: {', '.join(MODELS)}. [default: detected from the format and the operations]"
 )
 CONSISTENCY = STORE.option(
     "LEVEL",
-    "linearizable; sequential; invariants (weaker checks of a counter, queue, set or bank, similar to Jepsen's); "
+    "The consistency level to check: linearizable; sequential; "
+    "invariants (weaker checks of a counter, queue, set or bank, similar to Jepsen's); "
     "final-reads (of a counter or set, as in Maelstrom); for transactions: "
     f"{', '.join(ISOLATION_LEVELS)}. [default: the strongest]",
 )
-INITIAL = STORE.option("VALUE", "Its initial value, or that of each key, written like the values in the history.")
-CONFIGURATIONS = o.LIMITS.option("N", "Stop when the search has this many configurations in memory.")
-PICTURE = o.OUTPUT.option("FILE", "Draw the operations: FILE.svg, or FILE.html with the report.", "--picture")
+INITIAL = STORE.option("VALUE", "The initial value of the store, or of every key, in the history's own syntax.")
+CONFIGURATIONS = o.LIMITS.option(
+    "N", "Stop when the search holds this many configurations (partial orderings) in memory."
+)
+PICTURE = o.OUTPUT.option(
+    "FILE", "Draw the operations in an .svg file, or in an .html file with the report.", "--picture"
+)
 JUNIT = o.OUTPUT.option("FILE", "Write JUnit XML, with a test for each history.")
+
+NOT_COVERED = "any behaviour of the store that this history does not record"
 
 FileJudge = Callable[..., HistoryJudgement]
 """`judge_with_progress` with the options of the command line."""
@@ -62,24 +72,28 @@ def history(
     initial: Annotated[str | None, INITIAL] = None,
     max_configurations: Annotated[int, CONFIGURATIONS] = MAX_CONFIGURATIONS,
     max_seconds: o.MaxSecondsOption = None,
-    max_memory: Annotated[str | None, o.LIMITS.option("SIZE", "Stop at this memory use, such as 500M.")] = None,
+    max_memory: Annotated[
+        str | None, o.LIMITS.option("SIZE", "Stop when memory use reaches this size, such as 500M.")
+    ] = None,
     workers: o.WorkersOption = None,
     picture_file: Annotated[str | None, PICTURE] = None,
     junit: Annotated[Path | None, JUNIT] = None,
     json: o.JsonOption = None,
+    verbose: o.VerboseOption = False,
 ) -> int:
-    """Check whether histories of a store's clients are linearizable or serializable.
+    """Check whether a recorded history of client operations is linearizable or serializable.
 
-    A violation names the operations that contradict each other. Several files get one line each, and a summary; the
-    exit code is then the first of 1, 2 and 3 that applies to any.
+    If the history is rejected, the report lists the operations that contradict each other. With several files, each
+    gets one line, followed by a summary. The exit code is then the first of 1, 2 and 3 that applies to any file.
 
     Exit codes:
       0  accept
       1  reject
       2  invalid options or history
-      3  inconclusive: a limit was reached, or the history has no evidence
+      3  inconclusive: Ctrl-C, a limit, or a history that contains no evidence
 
     Examples:
+      raftproof judge history history.edn
       raftproof judge history history.edn --initial 0 --picture history.html
       raftproof judge history store/latest --model list-append --consistency snapshot-isolation
       raftproof judge history runs/*.edn.gz --model set --junit report.xml
@@ -103,8 +117,8 @@ def history(
     memory = o.parse_memory(max_memory) or default_memory()
     with tasks_on(workers) as tasks:
         if len(files) == 1:
-            return judge_one(files[0], partial(judge, max_memory=memory), picture_file, junit, json)
-        return judge_several(files, judge, memory, tasks, junit, json)
+            return judge_one(files[0], partial(judge, max_memory=memory), picture_file, junit, json, verbose)
+        return judge_several(files, judge, memory, tasks, junit, json, verbose)
 
 
 def judge_with_progress(file: str, /, may_redraw: bool = True, **options: Any) -> HistoryJudgement:
@@ -116,17 +130,21 @@ def search_progress(now: SearchProgress) -> str:
     return f"{now.states:,} configurations so far, operation {now.depth:,} of {now.frontier:,}, {now.seconds:.0f} s"
 
 
-def judge_one(file: str, judge: FileJudge, picture_file: str | None, junit: Path | None, json: str | None) -> int:
+def judge_one(
+    file: str, judge: FileJudge, picture_file: str | None, junit: Path | None, json: str | None, verbose: bool
+) -> int:
     try:
         judgement = judge(file)
     except FormatError as error:
         write_junit([history_report.unreadable_file(file, error)], junit)
         raise
+    except JudgeInterrupt as interrupt:
+        judgement = cast(HistoryJudgement, interrupt.judgement)
     if picture_file:
         path = Path(picture_file)
         write_file(path, picture(judgement) if path.suffix.lower() == ".svg" else page(judgement))
     write_junit([history_report.judged_file(judgement)], junit)
-    return print_judgement(judgement, json)
+    return print_judgement(judgement, NOT_COVERED, json, verbose)
 
 
 def report_of_file(judge: FileJudge, file: str) -> history_report.FileReport:
@@ -142,7 +160,13 @@ def is_ordinary(file: str) -> bool:
 
 
 def judge_several(
-    files: Sequence[str], judge: FileJudge, memory: int | None, tasks: Tasks, junit: Path | None, json: str | None
+    files: Sequence[str],
+    judge: FileJudge,
+    memory: int | None,
+    tasks: Tasks,
+    junit: Path | None,
+    json: str | None,
+    verbose: bool,
 ) -> int:
     """Judge each file as a task. The workers share the memory."""
     if not all(is_ordinary(file) for file in files):
@@ -150,9 +174,14 @@ def judge_several(
     width = min(tasks.width, len(files))
     judge = partial(judge, max_memory=memory and max(1, memory // width), may_redraw=width == 1)
     reports = []
-    for report in tasks.map(partial(report_of_file, judge), files):
-        print_text(report.headline, json)
-        reports.append(report)
+    try:
+        for report in tasks.map(partial(report_of_file, judge), files):
+            reports.append(report)
+            print_text(f"{report.text}\n" if verbose else report.headline, json)
+    except KeyboardInterrupt:
+        unfinished = files[len(reports) :]
+        reports += map(history_report.interrupted_file, unfinished)
+        print_text(f"Interrupted: {len(unfinished):,} of the histories were not judged.", json)
     verdict = history_report.worst_verdict(reports)
     write_junit(reports, junit)
     write_document("histories", {"verdict": verdict, "histories": [report.document for report in reports]}, json)

@@ -10,15 +10,15 @@ NetworkOption = Annotated[
     str | None,
     JUDGING.option(
         "NAME",
-        "duplicating (may lose, repeat and reorder messages), unordered (may lose and reorder them), or fifo (may "
-        "lose them). [default: the one that the trace or the adapter names, or duplicating]",
+        "The message faults to allow: duplicating (loss, duplication and reordering), unordered (loss and "
+        "reordering) or fifo (loss only). [default: as the trace or the adapter declares, or else duplicating]",
     ),
 ]
 AllowOption = Annotated[
     list[str] | None,
     JUDGING.option(
         "GUARD",
-        "Accept deviations from one guard, by its name in the report (repeatable). The name of an action, such "
-        "as Timeout, stands for its harmless guards.",
+        "Accept deviations from this guard of the specification, named as in the report (repeatable). An action's "
+        "name, such as Timeout, accepts all its harmless guards.",
     ),
 ]

@@ -28,26 +28,36 @@ from raftproof.threads.lab.course import run_course_tests
 from raftproof.threads.program import build_simulation
 from raftproof.wording import printable
 
-COURSE = o.OptionGroup("The course's own tests instead")
+COURSE = o.OptionGroup("The course's own tests instead of the suite")
 
 
-LAB_FOLDER = typer.Argument(metavar="FOLDER", help="The folder with raft.go, or the root of the course.")
+LAB_FOLDER = typer.Argument(
+    metavar="FOLDER", help="The folder that contains raft.go, or the root of the course's repository."
+)
 MAIN_FOLDER = typer.Argument(
-    metavar="FOLDER", help="A main package that calls simulation.Main; see `raftproof docs guides/threads`."
+    metavar="FOLDER",
+    help="The folder of a Go main package that calls simulation.Main; see `raftproof docs guides/threads`.",
 )
 PART = SUITE.option("A|B|C|D", "Test only up to this part: A elections, B log, C persistence, D snapshots.")
-FIELD = o.OUTPUT.option("VAR=NAME", "Your field for term, vote, commit or log, if a report asks for it (repeatable).")
-RUN_COURSE = COURSE.flag("Run them in virtual time, with many seeds.", "--course")
-TEST = COURSE.option("REGEX", "Only the tests with a matching name, such as Figure8 or 3C.")
+FIELD = o.OUTPUT.option(
+    "VAR=NAME", "Name the struct field that holds your term, vote, commit or log, if a report asks for it (repeatable)."
+)
+RUN_COURSE = COURSE.flag("Run the course's own tests in virtual time, with many seeds.", "--course")
+TEST = COURSE.option("REGEX", "With --course, run only the tests whose names match, such as Figure8 or 3C.")
 
 EffortOption = Annotated[
-    float, SUITE.option("FACTOR", "Multiply the budget, such as by 10. It counts work, not seconds.")
+    float,
+    SUITE.option("FACTOR", "Scale the test budget, for example by 10. The budget counts simulated work, not seconds."),
 ]
-RunsOption = Annotated[int | None, SUITE.option("N", "Run exactly N seeds, in place of the budget.")]
-SeedOption = Annotated[int, SUITE.option("N", "The first seed.")]
-ServersOption = Annotated[int | None, SUITE.option("N", "Use only clusters of N servers. [default: 3, 4 and 5]")]
-WithoutOption = Annotated[list[str] | None, SUITE.option("KIND", f"Leave out (repeatable): {', '.join(INGREDIENTS)}.")]
-LogOption = Annotated[bool, o.OUTPUT.flag("For a single run: print its events, and your own debug output.", "--log")]
+RunsOption = Annotated[int | None, SUITE.option("N", "Run exactly N seeds, regardless of the budget.")]
+SeedOption = Annotated[int, SUITE.option("N", "The seed of the first run; later runs count up from it.")]
+ServersOption = Annotated[int | None, SUITE.option("N", "Test only clusters of N servers. [default: 3, 4 and 5]")]
+WithoutOption = Annotated[
+    list[str] | None, SUITE.option("KIND", f"Skip this kind of fault or input (repeatable): {', '.join(INGREDIENTS)}.")
+]
+LogOption = Annotated[
+    bool, o.OUTPUT.flag("Print all events of a single run, such as a replay, with your own debug output.", "--log")
+]
 
 OF_THE_SEARCH = ["effort", "runs", "seed", "servers", "without", "part", "fail_fast", "max_seconds"]
 CONFLICTS = {
@@ -75,22 +85,24 @@ def lab(
     log: LogOption = False,
     json: o.JsonOption = None,
     junit: f.JunitOption = None,
+    verbose: o.VerboseOption = False,
     max_seconds: o.MaxSecondsOption = None,
     workers: o.WorkersOption = None,
 ) -> int:
-    """Find the bugs in a solution of the Raft lab of MIT 6.824 / 6.5840, from 2018 to 2026.
+    """Find the bugs in a solution to the MIT 6.824 / 6.5840 Raft lab (2018 to 2026).
 
-    Your code runs unchanged, in virtual time, and a seed repeats each run. raftproof injects partitions, late and lost
-    messages, crashes and snapshots, and pauses goroutines at their locks. It writes nothing into the folder.
+    Your code runs unchanged in virtual time, and every run is reproducible from its seed. raftproof injects partitions,
+    delayed and lost messages, crashes and snapshots, and pauses goroutines at their locks. It does not modify the
+    folder.
 
-    Each finding is repeated, shrunk to a few faults, and told with files and lines. This takes about a minute on two
-    cores, and needs Go 1.26 or 1.27. `raftproof docs tutorials/lab` explains the findings.
+    Each finding is reproduced, shrunk to a few faults, and reported with file names and line numbers. The suite takes
+    about a minute on two cores, and needs Go 1.26 or 1.27. `raftproof docs tutorials/lab` explains the findings.
 
     Exit codes:
       0  accept: no finding in these runs
       1  reject: a property is violated, a server fails, or a majority does not recover
-      2  invalid options, or a folder that is no lab or does not build
-      3  inconclusive: Ctrl-C, a limit, or a run that does not repeat
+      2  invalid options, or a folder that is not a lab or does not build
+      3  inconclusive: Ctrl-C, a limit, or a run that is not reproducible
 
     Examples:
       raftproof judge lab src/raft1 --save found
@@ -101,7 +113,7 @@ def lab(
     is_single = replay is not None or (course and runs == 1 and test is not None)
     prepare(context, save, replay, json, junit, is_log_valid=is_single or not log)
     if test is not None and not course:
-        raise UsageError("--test selects among the course's tests: give --course")
+        raise UsageError("--test selects among the course's tests: add --course")
     omitted = [*faults_beyond(part), *(without or ())]
     search: dict[str, Any] = {"effort": effort, "runs": runs, "seed": seed, "fail_fast": fail_fast}
     search |= {"max_seconds": max_seconds, "workers": workers}
@@ -109,12 +121,12 @@ def lab(
         build = partial(build_lab, fields=dict(map(parse_field, field or ())))
         report = simulate("lab", folder, build, replay, log, json, servers=servers, without=omitted, **search)
         command = [*report.command, *(f"--field={text}" for text in field or ())]
-        return finish(replace(report, command=command), save, json, junit)
+        return finish(replace(report, command=command), save, json, junit, verbose)
     with progress_line("lab") as progress:
         judgement = run_course_tests(folder, tests=test or "", progress=progress, **search)
     if log:
         print_log(judgement.log.decode(errors="replace").splitlines(), json)
-    return finish(course_report(judgement, ["raftproof", "judge", "lab", str(folder)]), save, json, junit)
+    return finish(course_report(judgement, ["raftproof", "judge", "lab", str(folder)]), save, json, junit, verbose)
 
 
 def threads(
@@ -131,23 +143,24 @@ def threads(
     log: LogOption = False,
     json: o.JsonOption = None,
     junit: f.JunitOption = None,
+    verbose: o.VerboseOption = False,
     max_seconds: o.MaxSecondsOption = None,
     workers: o.WorkersOption = None,
 ) -> int:
-    """Find the races in any Go Raft with goroutines, locks and sleeps.
+    """Find the races in any Go Raft library that uses goroutines, locks and sleeps.
 
-    The library runs unchanged, in virtual time, and a seed repeats each run. You write its transport, its disk and its
-    state machine. raftproof injects partitions, late and lost messages, crashes and snapshots, and pauses goroutines
-    at their locks and channels.
+    The library runs unchanged in virtual time, and every run is reproducible from its seed. You provide its transport,
+    disk and state machine. raftproof injects partitions, delayed and lost messages, crashes and snapshots, and pauses
+    goroutines at their locks and channels.
 
-    Each finding is repeated, shrunk to a few faults, and told with files and lines. This takes about a minute on two
-    cores, and needs Go 1.26 or 1.27.
+    Each finding is reproduced, shrunk to a few faults, and reported with file names and line numbers. The suite takes
+    about a minute on two cores, and needs Go 1.26 or 1.27.
 
     Exit codes:
       0  accept: no finding in these runs
       1  reject: a property is violated, a server fails, or a majority does not recover
       2  invalid options, or a folder that does not build
-      3  inconclusive: Ctrl-C, a limit, or a run that does not repeat
+      3  inconclusive: Ctrl-C, a limit, or a run that is not reproducible
 
     Examples:
       raftproof judge threads my_raft
@@ -157,7 +170,8 @@ def threads(
     prepare(context, save, replay, json, junit, is_log_valid=replay is not None or not log)
     search: dict[str, Any] = {"effort": effort, "runs": runs, "seed": seed, "fail_fast": fail_fast}
     search |= {"max_seconds": max_seconds, "workers": workers, "servers": servers, "without": without or ()}
-    return finish(simulate("threads", folder, build_simulation, replay, log, json, **search), save, json, junit)
+    report = simulate("threads", folder, build_simulation, replay, log, json, **search)
+    return finish(report, save, json, junit, verbose)
 
 
 def parse_field(text: str) -> tuple[str, str]:
@@ -177,7 +191,7 @@ def prepare(
 ) -> None:
     f.require_no_conflicts(f.given_options(context), CONFLICTS)
     if not is_log_valid:
-        raise UsageError("--log is for a single run: give --replay FILE, or --course --test NAME --runs 1")
+        raise UsageError("--log is for a single run: add --replay FILE, or --course --test NAME --runs 1")
     f.require_outputs(save, replay, {"--json": json, "--junit": junit})
     f.keep_findings_on_sigterm()
 
@@ -205,6 +219,6 @@ def print_log(lines: Iterable[str], json: str | None) -> None:
     print_text("".join(f"{printable(line.expandtabs())}\n" for line in lines), json)
 
 
-def finish(report: FindingsReport, save: Path | None, json: str | None, junit: Path | None) -> int:
-    f.print_reports(report, save, json, junit)
+def finish(report: FindingsReport, save: Path | None, json: str | None, junit: Path | None, verbose: bool) -> int:
+    f.print_reports(report, save, json, junit, verbose)
     return EXIT_CODES[report.judgement.verdict]

@@ -7,18 +7,23 @@ import typer
 from raftproof.cli import options as o
 from raftproof.cli.bounds import parse_network
 from raftproof.cli.judge.options import JUDGING, AllowOption, NetworkOption
-from raftproof.cli.output import print_judgement
+from raftproof.cli.judge.output import print_judgement
 from raftproof.cli.progress import counter_on_stderr
 from raftproof.files import require_writable
+from raftproof.judgement import JudgeInterrupt
 from raftproof.oracle.trace.api import judge_trace
 from raftproof.oracle.trace.formats import FORMATS
 from raftproof.oracle.trace.guards import allowed_guards
 
-FILE = typer.Argument(metavar="FILE", help='The trace, plain or gzipped; "-" reads stdin.')
+FILE = typer.Argument(metavar="FILE", help='The trace file, optionally gzipped; "-" reads stdin.')
 FORMAT = JUDGING.option(
-    "FORMAT", "raftproof (see `raftproof docs reference/traces`), or etcd (etcd's raft). Default: detected."
+    "FORMAT",
+    "The trace format: raftproof (see `raftproof docs reference/traces`), or etcd for etcd's raft library. "
+    "[default: detected]",
 )
-STRICT = JUDGING.flag("Reject the first deviation that --allow does not name.", "--strict")
+STRICT = JUDGING.flag("Reject the trace at the first deviation that --allow does not accept.", "--strict")
+
+NOT_COVERED = "liveness, and any behaviour that this trace does not record"
 
 
 def trace(
@@ -28,21 +33,23 @@ def trace(
     allow: AllowOption = None,
     strict: Annotated[bool, STRICT] = False,
     json: o.JsonOption = None,
+    verbose: o.VerboseOption = False,
 ) -> int:
-    """Check whether Raft allows the recorded trace of a cluster.
+    """Check a cluster's recorded trace against the Raft specification.
 
-    Every event should be an action of the specification. State that the trace does not contain is inferred. A violated
-    property, such as two leaders in a term, is rejected. The report names the event, the property, and the known
-    state of the server before it.
+    Every event should match an action of the specification; raftproof infers any state that the trace omits. A trace
+    that violates a safety property, for example with two leaders in one term, is rejected. The report names the
+    event, the property, and the server's state before the event.
 
-    Other steps that are not in the specification are listed as deviations. If the proof needs the guard from which
-    a step deviates, the first line says "unsafe". In the format etcd, the first deviation is rejected.
+    Steps that the specification does not allow, but that violate no property, are listed as deviations. A deviation
+    is "unsafe" if the safety proof relies on the guard that it ignores. A trace in the etcd format is rejected at its
+    first deviation.
 
     Exit codes:
       0  accept
       1  reject
       2  invalid options, or an unreadable file
-      3  inconclusive: the trace has too little data
+      3  inconclusive: Ctrl-C, or the trace contains too little data
       5  deviates: some steps are not in the specification, but no property is violated
 
     Examples:
@@ -54,6 +61,9 @@ def trace(
     allowed = allowed_guards(allow or ())
     trace_format = o.one_of("format", format, FORMATS) if format is not None else None
     chosen_network = parse_network(network) if network else None
-    with counter_on_stderr("judge trace", "events") as progress:
-        judgement = judge_trace(file, trace_format, chosen_network, progress, allow=allowed, strict=strict)
-    return print_judgement(judgement, json)
+    try:
+        with counter_on_stderr("judge trace", "events") as progress:
+            judgement = judge_trace(file, trace_format, chosen_network, progress, allow=allowed, strict=strict)
+    except JudgeInterrupt as interrupt:
+        judgement = interrupt.judgement
+    return print_judgement(judgement, NOT_COVERED, json, verbose)

@@ -12,7 +12,7 @@ from raftproof.report.counterexample_file import narrated
 from raftproof.report.document import result_document
 from raftproof.report.steps_text import counterexample_text
 from raftproof.report.tables import plain_table, table_text
-from raftproof.report.wrapping import wrapped
+from raftproof.wrapping import wrapped
 
 HARMLESS = "nothing: harmless"
 

@@ -21,9 +21,9 @@ from raftproof.prove.liveness.assumptions import ASSUMPTIONS as LIVENESS_ASSUMPT
 from raftproof.prove.liveness.assumptions import SCOPE as LIVENESS_SCOPE
 from raftproof.raft.rules import variant_options
 from raftproof.report.tables import number_column, plain_table, table_text
-from raftproof.report.wrapping import wrapped
 from raftproof.verdict import Verdict
 from raftproof.wording import counted
+from raftproof.wrapping import wrapped
 
 SYMBOLS = {"proved": "✓", "refuted": "✗", "deviates": "≠", "inconclusive": "?"}
 

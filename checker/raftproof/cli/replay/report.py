@@ -9,9 +9,9 @@ from raftproof.raft.rules import describe_variant
 from raftproof.report import counterexample_file
 from raftproof.report.steps_text import counterexample_text
 from raftproof.report.text import violation_words
-from raftproof.report.wrapping import wrapped, wrapped_list
 from raftproof.verdict import Verdict
 from raftproof.wording import counted
+from raftproof.wrapping import wrapped, wrapped_list
 
 
 def replay_report(file: Path, rules: str | None) -> tuple[Verdict, str]:

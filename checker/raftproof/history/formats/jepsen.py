@@ -150,7 +150,7 @@ def json_items(lines: Lines, history: ClientHistory) -> Iterator[Located]:
         text = text[:-1]
     is_one_line = "\n" not in text
     if is_one_line:
-        history.assumptions.append("a line for each event: the file has only one, so this report counts events")
+        history.assumptions.append("line numbers count events, because the whole file is one line")
     count = 0
     while found := START_OF_ITEM.search(text, end):
         line += text.count("\n", start, found.start())
@@ -213,7 +213,9 @@ def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) ->
     events = list(client_events(lines, history, items))
     require_processes(lines, history, events)
     if events and all(event.type != "invoke" for event in events):
-        history.assumptions.append("there are only completions, so an operation began when its process was free")
+        history.assumptions.append(
+            "each operation began as soon as its process was idle, because only completions are recorded"
+        )
         events = list(with_invocations(lines, events))
     rename_transactions(events)
     has_keys = are_independent(events) if history.independent is None else history.independent
@@ -268,7 +270,7 @@ def require_processes(lines: Lines, history: ClientHistory, events: Sequence[Cli
     if len(events) > len(nameless) > 0:
         raise lines.error("this event has no :process, but others have one", nameless[0].line)
     if nameless:
-        history.assumptions.append("no event has a :process, so all are of one client")
+        history.assumptions.append("no event has a :process, so all belong to one client")
     for event in nameless:
         event.process = 0
 

@@ -147,7 +147,7 @@ class WatchSearch:
             reason += "; no other order of the writes of unknown outcome agrees with the watches either"
         rule = f'the watch guarantee "{violation.guarantee}"'
         anomaly = Anomaly(f"watch-{violation.guarantee}", reason, tuple(calls), culprit=calls[-1], rule=rule)
-        where = f"{delivery.watch.client}, line {delivery.watch.line}: the {delivery.watch} breaks {rule}"
+        where = f"{delivery.watch.client}, line {delivery.watch.line}: the {delivery.watch} violates {rule}"
         return self._with_anomaly(anomaly, where=where)
 
     def _with_anomaly(self, anomaly: Anomaly, **texts: Any) -> HistoryJudgement:

@@ -5,8 +5,8 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 
 from raftproof.errors import FormatError, UsageError, unknown_name
-from raftproof.judgement import Judgement
-from raftproof.lines import open_lines
+from raftproof.judgement import JudgeInterrupt, Judgement
+from raftproof.lines import Lines, open_lines
 from raftproof.model import Network
 from raftproof.oracle.errors import InconclusiveError
 from raftproof.oracle.trace.etcd.validator import EtcdTraceValidator
@@ -81,14 +81,9 @@ def judge_trace(
     started = time.monotonic()
     violation = None
     why = ""
+    is_interrupted = False
     with explain_wrong_kind(file, FileKind.TRACE), open_lines(str(file)) as lines:
-        validator: Validator
-        if (format or detect_format(lines)) == "etcd":
-            if allow:
-                raise UsageError("the format etcd does not support --allow")
-            validator = EtcdTraceValidator(network or Network.DUPLICATING)
-        else:
-            validator = TraceValidator(read_header(lines), network, allow=allow, strict=strict)
+        validator = create_validator(lines, format, network, allow, strict)
         try:
             for text in lines:
                 violation = validator.line(lines, text)
@@ -100,9 +95,12 @@ def judge_trace(
                     progress(validator.checked, time.monotonic() - started)
         except InconclusiveError as inconclusive:
             why = f"{inconclusive} (line {lines.number})"
+        except KeyboardInterrupt:
+            is_interrupted = True
+            why = f"interrupted at line {lines.number:,}"
     if not (violation or why or validator.checked):
         raise FormatError(lines.name, 0, f"the trace has no {validator.unit}")
-    return Judgement(
+    judgement = Judgement(
         subject=lines.name,
         checked=validator.checked,
         unit=validator.unit,
@@ -115,3 +113,16 @@ def judge_trace(
         deviations=tuple(validator.deviations.values()),
         gaps=() if violation or why else validator.gaps,
     )
+    if is_interrupted:
+        raise JudgeInterrupt(judgement)
+    return judgement
+
+
+def create_validator(
+    lines: Lines, format: FormatName | None, network: Network | None, allow: Collection[str], strict: bool
+) -> Validator:
+    if (format or detect_format(lines)) != "etcd":
+        return TraceValidator(read_header(lines), network, allow=allow, strict=strict)
+    if allow:
+        raise UsageError("--allow cannot be used with traces in the etcd format")
+    return EtcdTraceValidator(network or Network.DUPLICATING)

@@ -19,6 +19,11 @@ class TraceDetails(Details):
     steps_within_queue_model: int = 0
     steps_beyond_queue_model: int = 0
 
+    def overview(self) -> Iterator[str]:
+        yield f"servers: {self.servers}"
+        if self.steps_beyond_queue_model:
+            yield f"pending writes: {beyond_queue_model_text(self.steps_beyond_queue_model)}"
+
     def lines(self) -> Iterator[str]:
         yield f"servers: {self.servers}"
         yield f"actions: {counts_text(self.actions) or 'none'}"
@@ -33,19 +38,29 @@ class EtcdTraceDetails(Details):
     servers: int
     events: Mapping[str, int]
 
+    def overview(self) -> Iterator[str]:
+        yield f"servers: {self.servers}"
+
     def lines(self) -> Iterator[str]:
         yield f"servers: {self.servers}"
         yield f"events: {counts_text(self.events)}"
 
 
+def beyond_queue_model_text(steps: int) -> str:
+    return f"only the safety properties were checked in {counted(steps, 'step')} beyond the proved queue model"
+
+
 def queue_model_rows(within: int, beyond: int) -> Iterator[tuple[str, str]]:
     """Name the model or the properties that judged the steps with pending writes."""
     if within or beyond:
-        yield "by the queue model, which is proved", f"{counted(within, 'step')} in which only entries may be pending"
         yield (
-            "by the safety properties",
+            "checked against the proved queue model",
+            f"{counted(within, 'step')} in which only entries may be pending",
+        )
+        yield (
+            "checked against the safety properties",
             f"{counted(beyond, 'step')} with a pending term or vote, "
-            "with a message that has waited since an earlier term, or after a failed write",
+            "with a message queued since an earlier term, or after a failed write",
         )
 
 

@@ -155,7 +155,7 @@ class SafetyProperties:
         term = after.current_term
         commit = after.commit_index
         if term < before.current_term:
-            raise violation(properties.TERMS_NEVER_GO_BACK, f"the term was {before.current_term}, but is {term}")
+            raise violation(properties.TERMS_NEVER_GO_BACK, f"its term went back from {before.current_term} to {term}")
         vote = self._votes.get(server)
         if vote is not None and vote.term == term and vote.candidate != after.voted_for:
             self._check_vote(server, term, after.voted_for)
@@ -163,7 +163,8 @@ class SafetyProperties:
             self._check_entries_kept(server, before, after, starts)
             self._check_log_matching(server, after.log)
         if commit < before.commit_index and not starts:
-            raise violation(properties.COMMIT_INDEX_NEVER_GOES_BACK, f"it was {before.commit_index}, but is {commit}")
+            reason = f"its commit index went back from {before.commit_index} to {commit}"
+            raise violation(properties.COMMIT_INDEX_NEVER_GOES_BACK, reason)
         if after.leader:
             led = self._led_terms.get(server)
             if led is None or led.term != term:
@@ -226,10 +227,10 @@ class SafetyProperties:
         if latest is not None and term == latest.term and candidate == latest.candidate:
             return
         if latest is not None and term < latest.term:
-            reason = f"it has voted in term {latest.term}, and now in term {term}"
+            reason = f"it voted in term {latest.term}, and now votes in the earlier term {term}"
             raise violation(properties.TERMS_NEVER_GO_BACK, reason)
         if latest is not None and term == latest.term:
-            reason = f"it has voted for {latest.candidate} in term {term}, but now its vote is {candidate or 'none'}"
+            reason = f"it voted for server {latest.candidate} in term {term}, but now its vote is {candidate or 'none'}"
             raise violation(properties.ONE_VOTE_PER_TERM, reason)
         if candidate is not None:
             self._votes[server] = Vote(term, candidate)
@@ -237,7 +238,7 @@ class SafetyProperties:
     def _check_leader(self, server: str, term: int) -> None:
         first = self._leaders.setdefault(term, server)
         if first != server:
-            raise violation(properties.ELECTION_SAFETY, f"{first} and {server} both lead term {term}")
+            raise violation(properties.ELECTION_SAFETY, f"servers {first} and {server} both lead term {term}")
 
     # Logs
 
@@ -247,25 +248,25 @@ class SafetyProperties:
         kept = log.common_with(before.log)
         committed = self._must_keep.get(server, 0)
         if kept < committed:
-            reason = f"the log was {before.log} and committed up to {committed}"
+            reason = f"it lost a committed entry: its log was {before.log}, committed up to index {committed}"
             raise violation(properties.APPLIED_ENTRIES_STAY, reason)
         leads_on = before.leader and after.leader and before.current_term == after.current_term
         if leads_on and kept < before.log.last:
-            raise violation(properties.LEADER_APPEND_ONLY, f"the leader's log was {before.log}, and is {log}")
+            raise violation(properties.LEADER_APPEND_ONLY, f"the leader's log changed from {before.log} to {log}")
 
         acknowledged = self._acknowledged.get(server, NOTHING_ACKNOWLEDGED)
         kept = log.common_with(acknowledged.log)
         if kept < acknowledged.log.last:
             # Only a later leader may replace acknowledged entries: neither a crash, nor the leader that counts on them.
             if starts or (acknowledged.term == after.current_term and kept < acknowledged.last):
-                reason = f"it has acknowledged {acknowledged.log}, but its log is {log}"
+                reason = f"it acknowledged {acknowledged.log}, but its log is now {log}"
                 raise violation(properties.ACKNOWLEDGED_ENTRIES_STAY, reason)
             self._acknowledged[server] = replace(acknowledged, log=acknowledged.log.cut(kept))
 
     def _check_log_matching(self, server: str, log: SpecLog) -> None:
         for other, theirs in self._logs.items():
             if other != server and (index := log.match_after_difference(theirs)):
-                reason = f"entry {index} is the same as that of {other}, but those before it are not"
+                reason = f"its log and that of server {other} agree at index {index}, but differ at an earlier index"
                 raise violation(properties.LOG_MATCHING, reason)
         self._logs[server] = log
 
@@ -294,7 +295,7 @@ class SafetyProperties:
         different = log.first_difference(self._committed, old_commit, common)
         if different <= common:
             reason = (
-                f"the entry at {different} has term {log.term_at(different)}, but one of term "
+                f"the entry at {different} has term {log.term_at(different)}, but an entry of term "
                 f"{self._committed.term_at(different)} was committed there"
             )
             raise violation(properties.STATE_MACHINE_SAFETY, reason)
@@ -313,8 +314,8 @@ class SafetyProperties:
             commit = self._commits[server]
             if commit.term < led.term and led.log.common_with(self._committed.cut(commit.index)) < commit.index:
                 reason = (
-                    f"{server} has committed {counted(commit.index, 'entry', 'entries')} in term {commit.term}, "
-                    f"but {leader} leads term {led.term} with {led.log}"
+                    f"server {server} committed entry {commit.index} in term {commit.term}, "
+                    f"but server {leader}, the leader of term {led.term}, is missing it"
                 )
                 raise violation(properties.LEADER_COMPLETENESS, reason)
 
@@ -343,11 +344,12 @@ class SafetyProperties:
         for index, entry in enumerate(step.applied.entries, keep + 1):
             if entry.term != after.log.term_at(index) or entry.configuration != after.log.change_at(index):
                 logged = after.log.entry(index)
-                reason = f"at {index}, it applies {LogEntry(entry.term, entry.configuration)}, but its log has {logged}"
+                applied = LogEntry(entry.term, entry.configuration)
+                reason = f"at index {index}, it applies {applied}, but its log has {logged}"
                 raise violation(properties.STATE_MACHINE_SAFETY, reason)
             data = self._data_of(EntryId(index, entry.term))
             if entry.data != data:
-                reason = f"at {index}, it applies {entry.data!r}, but its log has {data!r}"
+                reason = f"at index {index}, it applies {entry.data!r}, but its log has {data!r}"
                 raise violation(properties.STATE_MACHINE_SAFETY, reason)
         self._applied[step.server] = last
 
@@ -360,7 +362,7 @@ class SafetyProperties:
         """
         for index, entry in enumerate(entries, prev + 1):
             if not entry.term:  # judging cannot continue, because term 0 stands for a missing entry
-                reason = f"entry {index} has term 0, which has no election: its leader is unelected, or set no term"
+                reason = f"entry {index} has term 0: its leader was never elected, or did not set the entry's term"
                 raise violation(properties.REFINES_THE_SPECIFICATION, reason)
             entry_id = EntryId(index, entry.term)
             if self._members.get(entry_id) != entry.configuration:

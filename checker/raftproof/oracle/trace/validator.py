@@ -311,7 +311,7 @@ def read_header(lines: Lines) -> msg.TraceHeader:
         header = HEADER.decode(text)
     except (msgspec.DecodeError, RecursionError) as error:
         if parse_signature(text).file_kind is FileKind.ETCD_TRACE:
-            raise lines.error("this is a trace of etcd's raft: leave out --format raftproof") from error
+            raise lines.error("this is a trace of etcd's raft: omit --format raftproof") from error
         require_no_history(lines, text)
         raise lines.error(f"invalid header in format {msg.FORMAT}: {error}") from error
     if header.format != msg.FORMAT:

@@ -14,7 +14,7 @@ from raftproof.findings.merging import Finding
 from raftproof.findings.symptoms import REPLAY, VIOLATIONS
 from raftproof.junit import JunitCase
 from raftproof.oracle.errors import MalformedStepError
-from raftproof.oracle.trace.details import queue_model_rows
+from raftproof.oracle.trace.details import beyond_queue_model_text, queue_model_rows
 from raftproof.oracle.trace.guards import GUARDS
 from raftproof.report.findings.content import (
     CoverageSection,
@@ -23,15 +23,18 @@ from raftproof.report.findings.content import (
     ReportRow,
     ShownReproduction,
     left_out_sections,
+    not_covered_summary,
     shown_findings,
     statistics_remark,
 )
-from raftproof.report.findings.unseen import unseen_code_section, unseen_input_sections
+from raftproof.report.findings.unseen import unseen_code_section, unseen_code_summary, unseen_input_sections
 from raftproof.report.narration.recordings import narrate_schedule
 from raftproof.report.narration.records import Narration
-from raftproof.wording import counted, listed
+from raftproof.wording import counted, listed, listed_briefly, span
 
 MAX_SHOWN_KINDS = 4
+
+EQUAL_HASHES = "states with equal hashes behave alike"
 
 
 def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
@@ -52,6 +55,7 @@ def adapter_report(judgement: AdapterJudgement) -> FindingsReport:
         command=["raftproof", "judge", "adapter", judgement.command],
         findings=shown_findings(judgement.findings, partial(shown_reproduction, judgement=judgement)),
         sections=list(coverage_sections(judgement)),
+        overview=list(overview_sentences(judgement)),
         listing=" to the adapter",
         preface=(self_check_summary(judgement), list(adapter_facts(judgement))) if judgement.questions else None,
         checks=list(checks_of(judgement)),
@@ -147,7 +151,7 @@ def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iter
         shrunk = f"; shrunk from {found.original_length:,} requests"
     yield ReportRow("found by", found.found_by + shrunk)
     if not found.is_repeated:
-        yield ReportRow("warning", "a replay did not show this again; is the adapter deterministic?")
+        yield ReportRow("warning", "a replay did not reproduce this; is the adapter deterministic?")
 
 
 def deviation_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterator[ReportRow]:
@@ -172,7 +176,7 @@ def deviation_facts(found: Reproduction, judgement: AdapterJudgement) -> Iterato
             if effects
             else "no reported violation follows from the deviation"
         )
-        yield ReportRow("unsafe", f"the proof needs this guard; {harm}")
+        yield ReportRow("unsafe", f"the safety proof relies on this guard; {harm}")
     yield ReportRow("accept", f"with --write-baseline FILE, or everywhere with --allow {guard}")
 
 
@@ -199,7 +203,7 @@ def schedule_headings(found: Reproduction) -> dict[int, str]:
     down = found.saved.down
     stay = f", and {listed(down)} {'stays' if len(down) == 1 else 'stay'} down" if down else ""
     timers = "" if found.symptom.detail == "transfer" else " and all timers fire"
-    headings = {start: f"Waiting messages are lost{stay}. From here on, all messages arrive{timers}."}
+    headings = {start: f"Messages in flight are lost{stay}. From here on, all messages arrive{timers}."}
     if loop_start < len(found.requests):
         headings[loop_start] = f"{headings.get(loop_start, '')} This repeats:".strip()
     return headings
@@ -209,15 +213,15 @@ def adapter_facts(judgement: AdapterJudgement) -> Iterator[ReportRow]:
     """Yield the questions of the self-check that the adapter has not passed, with their advice."""
     for each in judgement.questions:
         if each.answer == "no":
-            yield ReportRow("no", f"{each.question} {each.reason}\nAdvice, unless a finding explains it: {each.advice}")
+            yield ReportRow("failed", f"{each.question} {each.reason}\nUnless a finding explains this: {each.advice}")
         elif each.answer == "not_asked":
-            yield ReportRow("not asked", f"{each.question} {each.reason}")
+            yield ReportRow("skipped", f"{each.question} {each.reason}")
 
 
 def self_check_summary(judgement: AdapterJudgement) -> str:
     answers = [each.answer for each in judgement.questions]
     applicable = len(answers) - answers.count("not_applicable")
-    return f"The adapter has passed {answers.count('yes')} of {counted(applicable, 'question')}."
+    return f"The adapter passed {answers.count('yes')} of {counted(applicable, 'self-check question')}."
 
 
 def exploration_fact(summary: ExplorationSummary, judgement: AdapterJudgement) -> ReportRow:
@@ -228,7 +232,7 @@ def exploration_fact(summary: ExplorationSummary, judgement: AdapterJudgement) -
     if summary.growing_fields is not None:
         fields = listed(summary.growing_fields, "or") or "a field"
         remarks.append(
-            f"at most {MAX_HIDDEN_STEPS} steps per server that change only hidden state: {fields} has no end"
+            f"at most {MAX_HIDDEN_STEPS} steps per server that change only hidden state: {fields} is unbounded"
         )
     if summary.multiplying_fields:
         remarks.append(f"states that look alike differ mostly in {listed(summary.multiplying_fields)}")
@@ -237,13 +241,56 @@ def exploration_fact(summary: ExplorationSummary, judgement: AdapterJudgement) -
     return ReportRow(summary.name, "\n".join(["; ".join(filter(None, remarks)), *summary.explanation]))
 
 
+def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
+    """Summarize each of the `coverage_sections` in a sentence, so that an accepted run fits on one screen."""
+    yield from exploration_sentences(judgement)
+    if parts := judgement.sampled:
+        runs = counted(sum(part.runs for part in parts), "run")
+        recoveries = counted(sum(part.recoveries for part in parts), "recovery", "recoveries")
+        sizes = judgement.cluster_sizes
+        scope = "from the explorations"
+        if sizes:
+            scope = f"with {span(min(sizes), max(sizes))} {'servers' if max(sizes) > 1 else 'server'}"
+        yield f"Sampled: {runs} {scope}, {recoveries}, {sum(part.requests for part in parts):,} requests."
+    if steps := judgement.queue_steps[False]:
+        yield f"Pending writes: {beyond_queue_model_text(steps)}."
+    if accepted := [deviation.guard for deviation in judgement.deviations if deviation.is_allowed]:
+        yield f"Accepted deviations: {listed_briefly(accepted, most=3)}."
+    if judgement.code_coverage is not None:
+        yield unseen_code_summary(judgement.code_coverage)
+    inputs = [counted(len(judgement.unseen_inputs), "kind of input", "kinds of input")]
+    yield from not_covered_summary(judgement, *(inputs if judgement.unseen_inputs else ()))
+
+
+def exploration_sentences(judgement: AdapterJudgement) -> Iterator[str]:
+    explorations = judgement.explorations
+    complete = [summary for summary in explorations if summary.ending == "complete"]
+    assumption = f" This checks safety, and assumes that {EQUAL_HASHES}." if complete else ""
+    if len(explorations) == 1:
+        bounds = exploration_fact(explorations[0], judgement).text.partition("\n")[0]
+        yield f"Explored {'completely' if complete else 'in part'}: {bounds}.{assumption}"
+    elif explorations:
+        text = f"Explored: {len(explorations)} bounded models, {len(complete)} of them completely"
+        if complete:
+            servers = counted(max(summary.bounds.all_servers for summary in complete), "server")
+            terms = counted(max(summary.bounds.terms for summary in complete), "term")
+            states = counted(sum(summary.states for summary in complete), "state")
+            text += f" ({states}; at most {servers} and {terms})"
+        if any(summary.bounds.candidates or summary.bounds.cut for summary in complete):
+            text += ", some with restricted candidates or cut links"
+        yield f"{text}.{assumption}"
+    for summary in explorations:
+        if summary.explanation:  # how an unsound hash showed, which the user needs to fix the adapter
+            yield "\n".join(summary.explanation)
+
+
 def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
     complete = [each for each in judgement.explorations if each.ending == "complete"]
     if complete:
         audited = counted(sum(each.audited_steps for each in complete), "step")
-        remark = f"This is about safety, and assumes that equal hashes have equal futures; {audited} were audited."
+        remark = f"Explorations check safety, and assume that {EQUAL_HASHES}; {audited} were audited."
         if len(judgement.explorations) > 1:
-            remark += " A * limits who is elected, or cuts links."
+            remark += " A * marks an exploration with restricted candidates or cut links."
         yield CoverageSection("Explored completely", [exploration_fact(each, judgement) for each in complete], remark)
     if incomplete := [each for each in judgement.explorations if each.ending != "complete"]:
         yield CoverageSection("Explored in part", [exploration_fact(each, judgement) for each in incomplete])
@@ -256,7 +303,7 @@ def coverage_sections(judgement: AdapterJudgement) -> Iterator[CoverageSection]:
         ]
         yield CoverageSection("Sampled", facts, statistics_remark(judgement))
     if rows := list(queue_model_rows(judgement.queue_steps[True], judgement.queue_steps[False])):
-        yield CoverageSection("Pending writes were judged", [ReportRow(label, text) for label, text in rows])
+        yield CoverageSection("Pending writes", [ReportRow(label, text) for label, text in rows])
     if judgement.baseline:
         yield CoverageSection("Accepted deviations", list(baseline_facts(judgement)))
     yield from unseen_input_sections(judgement.unseen_inputs)

@@ -10,12 +10,15 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from raftproof.findings.judgement import SuiteJudgement
+from raftproof.findings.judgement import SkippedPart, SuiteJudgement
 from raftproof.findings.merging import AnyReproduction, Finding, R
 from raftproof.junit import JunitCase
 from raftproof.report.narration.records import Narration
 
 PAGE_NAME = "report.html"
+
+MAX_NAMED_PARTS = 4
+MAX_BRIEF_REASON_LENGTH = 26
 
 SCHEDULE_NAME = re.compile(r"finding-\d+[a-z]?-[a-z0-9-]+\.json")
 
@@ -133,6 +136,7 @@ class FindingsReport:
 
     Attributes:
         command: The command line that has given it, without options.
+        overview: A few sentences that replace the `sections` in a brief report.
         listing: Completes "The 12 requests", above a schedule in the page.
         preface: A sentence and rows before the findings.
         checks: The tests for JUnit XML, besides the verdict, the findings and the things left out.
@@ -143,6 +147,7 @@ class FindingsReport:
     command: Sequence[str]
     findings: Sequence[ShownFinding]
     sections: Sequence[CoverageSection]
+    overview: Sequence[str] = ()
     listing: str = ""
     preface: tuple[str, Sequence[ReportRow]] | None = None
     checks: Sequence[JunitCase] = ()
@@ -157,6 +162,20 @@ def statistics_remark(judgement: SuiteJudgement[Any]) -> str:
     return statistics and f"In these runs: {statistics}."
 
 
+def brief_name(part: SkippedPart) -> str:
+    """Return the name of a skipped part, with its reason if that is short, such as "interrupted"."""
+    return f"{part.name} ({part.detail})" if 0 < len(part.detail) <= MAX_BRIEF_REASON_LENGTH else part.name
+
+
+def not_covered_summary(judgement: SuiteJudgement[Any], *others: str) -> list[str]:
+    """Return a sentence that names the first few skipped parts and the `others`; none if nothing was skipped."""
+    names = list(dict.fromkeys(map(brief_name, judgement.skipped)))
+    if len(names) > MAX_NAMED_PARTS:
+        names[MAX_NAMED_PARTS - 1 :] = [f"{len(names) - MAX_NAMED_PARTS + 1} other parts"]
+    names += others
+    return [f"Not covered: {'; '.join(names)}."] if names else []
+
+
 def left_out_sections(judgement: SuiteJudgement[Any]) -> list[CoverageSection]:
     rows = [ReportRow("", text) for text in judgement.left_out]
-    return [CoverageSection("Left out", rows)] if rows else []
+    return [CoverageSection("Not covered", rows)] if rows else []

@@ -11,6 +11,7 @@ from raftproof.report.findings.content import (
     ReportRow,
     ShownReproduction,
     left_out_sections,
+    not_covered_summary,
     shown_findings,
 )
 from raftproof.threads.lab.course import CourseFailure, CourseJudgement, CourseRun
@@ -29,6 +30,11 @@ def course_report(judgement: CourseJudgement, command: Sequence[str]) -> Finding
         command,
         findings=shown_findings(judgement.findings, partial(shown_failure, judgement=judgement, command=command)),
         sections=[CoverageSection("Sampled", rows, f"{seconds:,} s of virtual time."), *left_out_sections(judgement)],
+        overview=[
+            f"Sampled: {counted(judgement.checked, 'run')} of {counted(len(rows), 'test')}, of which "
+            f"{sum(map(passed, judgement.runs.values())):,} passed; {seconds:,} s of virtual time.",
+            *not_covered_summary(judgement, "other seeds", "faults that the course's tests do not inject"),
+        ],
         checks=[JunitCase("sampled", test) for test, runs in judgement.runs.items() if passed(runs) == len(runs)],
         details={
             "sampled": [{"name": t, "runs": len(runs), "passed": passed(runs)} for t, runs in judgement.runs.items()]
@@ -41,10 +47,9 @@ def passed(runs: Sequence[CourseRun]) -> int:
 
 
 def result_text(runs: Sequence[CourseRun]) -> str:
+    text = f"passes with {passed(runs):,} of {counted(len(runs), 'seed')}"
     undecided = sum(bool(run.doubt) for run in runs)
-    return f"passes with {passed(runs):,} of {counted(len(runs), 'seed')}" + f"; {undecided:,} undecided" * bool(
-        undecided
-    )
+    return f"{text}; {undecided:,} inconclusive" if undecided else text
 
 
 def shown_failure(failure: CourseFailure, judgement: CourseJudgement, command: Sequence[str]) -> ShownReproduction:

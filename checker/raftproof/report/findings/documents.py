@@ -7,6 +7,7 @@ from raftproof.judgement import document_of
 from raftproof.junit import JunitCase, junit_xml
 from raftproof.report.findings.content import FindingsReport, ShownReproduction
 from raftproof.report.findings.text import finding_lines
+from raftproof.wrapping import MAX_COLUMNS
 
 
 def report_document(report: FindingsReport) -> dict[str, Any]:
@@ -52,7 +53,8 @@ def cases_of(report: FindingsReport) -> Iterator[JunitCase]:
     for finding in report.findings:
         name = f"{finding.number}. {finding.main.title}"
         outcome = "error" if finding.kind == "adapter" else "failure"
-        yield JunitCase("findings", name, outcome, finding.main.reason, "\n".join(finding_lines(finding)))
+        text = "\n".join(finding_lines(finding, MAX_COLUMNS))  # a file must not depend on the terminal
+        yield JunitCase("findings", name, outcome, finding.main.reason, text)
     yield from report.checks
     yield from (JunitCase("left_out", part.name, "skipped", str(part)) for part in judgement.skipped)
 

@@ -13,6 +13,7 @@ from raftproof.report.findings.content import (
     ReportRow,
     ShownReproduction,
     left_out_sections,
+    not_covered_summary,
     shown_findings,
     statistics_remark,
 )
@@ -27,13 +28,16 @@ from raftspec.properties import CATALOGUE
 def threads_report(judgement: ThreadsJudgement, command: Sequence[str], is_lab: bool) -> FindingsReport:
     """`command` is the command line without options. For a lab, each finding says whether the course could show it."""
     rows = [ReportRow(part, counted(runs, "run")) for part, runs in judgement.sampled.items()]
-    extent = f"{judgement.simulated_seconds:,.0f} s of virtual time; {judgement.repeated_runs:,} runs were repeated."
+    virtual_time = f"{judgement.simulated_seconds:,.0f} s of virtual time"
+    extent = f"{virtual_time}; {judgement.repeated_runs:,} runs were repeated to check that they are reproducible."
+    overview = [f"Sampled: {counted(judgement.checked, 'run')}, {virtual_time}. {statistics_remark(judgement)}"]
     sampled = [CoverageSection("Sampled", rows, f"{extent} {statistics_remark(judgement)}")] if rows else []
     return FindingsReport(
         judgement,
         command,
         findings=shown_findings(judgement.findings, partial(shown_reproduction, judgement=judgement, is_lab=is_lab)),
         sections=[*sampled, *left_out_sections(judgement)],
+        overview=[*(overview if rows else ()), *not_covered_summary(judgement)],
         listing=" as text",
         checks=[JunitCase("sampled", part) for part in judgement.sampled if not judgement.findings],
         details={
@@ -83,7 +87,7 @@ def title_of(found: RunReproduction) -> str:
     if symptom.kind == "panic":
         return f"a server fails at {found.found.place}" if found.found.place else "a server fails"
     return (
-        f"standstill: {symptom.detail}"
+        f"liveness violation: {symptom.detail}"
         if symptom.kind == "standstill"
         else Finding(found).title + (symptom.detail and f": {symptom.detail}")
     )
@@ -100,7 +104,7 @@ def cause_rows(found: RunReproduction, narrator: TimelineNarrator) -> Iterator[R
         where = f"in event {narrator.numbers[number]}{place}"
         yield ReportRow("cause" if is_safety else "after", f"{deviation.guard}, {where}: {deviation.first.reason}")
     if is_safety and not found.causes:
-        yield ReportRow("cause", "not named: the violation could not be traced to a single event")
+        yield ReportRow("cause", "unknown: the violation could not be traced to a single event")
     for event in found.events:
         if event.kind == "unreadable":
             yield ReportRow("state", f"unknown, so the events omit logs and commits: {event.text}")
@@ -127,9 +131,9 @@ def advice_rows(found: RunReproduction, judgement: ThreadsJudgement) -> Iterator
     """Most solutions are judged before they are complete."""
     seen = judgement.statistics
     if seen.get("elections") and not seen.get("commits"):
-        yield ReportRow("advice", "no run has applied a command; if you have done only the elections, give --part A")
+        yield ReportRow("advice", "no run has applied a command; if you have done only the elections, use --part A")
     elif seen.get("commits") and not seen.get("commits found on disks") and FEATURES["crash"] in found.needs:
-        yield ReportRow("advice", "no command was found in the persister; if you do not persist yet, give --part B")
+        yield ReportRow("advice", "no command was found in the persister; if you do not persist yet, use --part B")
 
 
 def server_text(found: RunReproduction, server: int) -> str:

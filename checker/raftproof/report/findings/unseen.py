@@ -30,15 +30,26 @@ def unseen_input_sections(unseen: Sequence[UnseenInput]) -> Iterator[CoverageSec
         yield CoverageSection("Inputs never sent", rows, remark if groups["not drawn"] else "")
 
 
+def unseen_code_summary(coverage: CodeCoverage) -> str:
+    """Return `unseen_code_section` as one sentence."""
+    if coverage.not_measured:
+        return f"{CODE_TITLE}: not measured."
+    caveat = " (the measurement is incomplete)" if coverage.is_only_main or coverage.lost_processes else ""
+    return f"{CODE_TITLE}: {describe_totals(coverage)}{caveat}."
+
+
+def describe_totals(coverage: CodeCoverage) -> str:
+    return (
+        f"{coverage.functions - coverage.functions_run:,} of {counted(coverage.functions, 'function')} and "
+        f"{coverage.statements - coverage.statements_run:,} of {counted(coverage.statements, 'statement')}"
+    )
+
+
 def unseen_code_section(coverage: CodeCoverage) -> CoverageSection:
     """Summarize the gaps in a few rows. The listings, which only the HTML page shows, contain all of them."""
     if coverage.not_measured:
         return CoverageSection(CODE_TITLE, [ReportRow("not measured", coverage.not_measured)])
-    totals = (
-        f"{coverage.functions - coverage.functions_run:,} of {counted(coverage.functions, 'function')} and "
-        f"{coverage.statements - coverage.statements_run:,} of {counted(coverage.statements, 'statement')} "
-        f"in {coverage.root} ({coverage.tool})"
-    )
+    totals = f"{describe_totals(coverage)} in {coverage.root} ({coverage.tool})"
     by_file = {file: list(gaps) for file, gaps in groupby(coverage.gaps, key=lambda gap: gap.file)}
     # Branches come first: an uncalled function is often just a part of the API that the adapter does not need.
     files = sorted(by_file, key=lambda file: (-len(of_kind(by_file[file], *BRANCHES)), -len(by_file[file])))

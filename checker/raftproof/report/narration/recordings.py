@@ -299,6 +299,6 @@ def add_standstill(narration: Narration, saved: SavedSchedule) -> None:
     for number, step in enumerate(narration.steps, narration.skipped):
         step.heading = headings.get(number, "")
         step.repeats = number >= loop_start
-    narration.title = f"Standstill: {saved.rule} is violated"
+    narration.title = f"The cluster stalls: {saved.rule} is violated"
     ending = f"Steps {loop_start + 1} to {last} repeat" if loop_start < last else "Nothing more happens"
     narration.explanation = f"{ending}: {saved.reason}."

@@ -193,7 +193,7 @@ class TimelineNarrator:
             step = narration.steps[self.numbers[number] - 1]
             step.notes.append(Note("", f"Raft forbids this: {deviation.guard}", deviation.first.reason))
         if found.symptom.kind == "standstill":
-            narration.title = f"Standstill: {found.symptom.rule} is violated"
+            narration.title = f"The cluster stalls: {found.symptom.rule} is violated"
             narration.explanation = f"{found.found.reason}."
         else:
             add_violation(narration, found.symptom.rule, found.found.reason)

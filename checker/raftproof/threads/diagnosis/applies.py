@@ -91,7 +91,7 @@ def explain_gap(run: RunEvidence) -> Iterator[RunCause]:
     if sum(event.kind == "fault" for event in here) > sum(event.kind == "resume" for event in here):
         yield RunCause(last, "unordered-applies", "this goroutine overtakes another that is paused at the same send")
     if applied_index(earlier) >= skipped and is_first:
-        reason = f"it goes on after entry {skipped}, but a restarted state machine contains only the saved snapshot"
+        reason = f"it resumes after entry {skipped}, but a restarted state machine contains only the saved snapshot"
         yield RunCause(start, "restart-skips-entries", reason)
 
 

@@ -59,7 +59,7 @@ def explain_commit(run: RunEvidence) -> Iterator[RunCause]:
         if commit.after.role == "leader":
             yield from check_quorum(run, commit, entry)
         elif run.is_readable and commit.message and commit.before.role != "leader" and commit.event.kind != "return":
-            reason = f"it takes {command_name(entry.command)} at index {entry.index} for committed, unlike any leader"
+            reason = f"it treats {command_name(entry.command)} at index {entry.index} as committed, but no leader did"
             yield RunCause(commit, "HandleAppendEntries.commit-index", reason)
 
 

@@ -68,4 +68,6 @@ def forgotten_vote(run: RunEvidence, first: ServerMoment, second: ServerMoment, 
         elif forgets and moment is second:
             yield RunCause(moment, "vote-twice", f"it still knows {vote}, and overwrites that vote")
         elif forgets:
-            yield RunCause(moment, "vote-changes-without-a-request", f"it drops {vote}, although the term stays")
+            yield RunCause(
+                moment, "vote-changes-without-a-request", f"it drops {vote}, although its term has not changed"
+            )

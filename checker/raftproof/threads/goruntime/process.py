@@ -25,9 +25,9 @@ MAX_WAIT_S = 600
 
 SIGNS_OF_A_LIMIT = {
     b"SIGXCPU: cpu limit exceeded": "the run exceeds its CPU time, perhaps in a loop that never waits",
-    b"fatal error: runtime: out of memory": "the run exceeds its memory",
-    b"fatal error: runtime: cannot allocate memory": "the run exceeds its memory",
-    b"fatal error: out of memory": "the run exceeds its memory",
+    b"fatal error: runtime: out of memory": "the run exceeds its memory limit",
+    b"fatal error: runtime: cannot allocate memory": "the run exceeds its memory limit",
+    b"fatal error: out of memory": "the run exceeds its memory limit",
 }
 
 

@@ -223,7 +223,7 @@ def run_once(program: Program, test: str, seed: int) -> CourseRun:
         return run._replace(message=messages[0][:200] if messages else "the test fails")
     if last.outcome == "hangs":
         return run._replace(message=f"the test has not ended after {last.time // SECOND} s")
-    return run._replace(doubt="the run exceeds its limit of work") if last.outcome == "limit" else run
+    return run._replace(doubt="the run exceeds its work limit") if last.outcome == "limit" else run
 
 
 def repeated_run(program: Program, case: tuple[str, int], keeps_output: bool = False) -> CourseRun:
@@ -259,7 +259,7 @@ class CourseSuite:
                 for case, run in tasks.completed(partial(repeated_run, self.program), cases, tasks.width, False):
                     self._add(run or CourseRun(*case, doubt="its worker was lost"), progress)
                     if self.deadline is not None and time.monotonic() > self.deadline:
-                        return "--max-seconds is reached"
+                        return "--max-seconds was reached"
                     if self.fail_fast and self.results[-1].message:
                         return "--fail-fast"
         except KeyboardInterrupt:

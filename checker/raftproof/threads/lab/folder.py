@@ -108,7 +108,7 @@ def find_lab(folder: Path) -> LabFolder:
     nearby = (found for depth in range(1, 5) for found in islice(root.glob("*/" * depth + "raft.go"), 1))
     advice = next((f"; did you mean {folder / found.parent.relative_to(root)}?" for found in nearby), "")
     raise UsageError(
-        f"{folder} is no Raft lab: expected a Go file with `func Make(peers []*labrpc.ClientEnd, ...)`{advice}"
+        f"{folder} is not a Raft lab: expected a Go file with `func Make(peers []*labrpc.ClientEnd, ...)`{advice}"
     )
 
 
@@ -156,7 +156,7 @@ def build_lab(folder: Path, directory: Path, fields: Mapping[str, str] | None = 
     conditional = re.search(r"\.CondInstallSnapshot\(([^)]*)", tester)
     lack = "" if ".Snapshot(" in tester else "the course's tester in this folder never calls Snapshot"
     if conditional and conditional[1].count(",") != 2:
-        lack = "CondInstallSnapshot has other parameters than in the course"
+        lack = "CondInstallSnapshot does not have the course's parameters"
     entry = SIMULATION.format(
         package=lab.package,
         labrpc=lab.labrpc,

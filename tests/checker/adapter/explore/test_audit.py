@@ -26,7 +26,7 @@ class WithoutCommitIndex(ReferenceServer):
 
 def test_a_reported_field_that_is_left_out_is_noticed_at_once() -> None:
     limit, text = doubt_about(WithoutCommitIndex, Bounds(servers=2, terms=1, writes=0))
-    assert limit == "equal hashes have different futures"
+    assert limit == "states with equal hashes behave differently"
     assert "report other terms, votes, roles, logs or commit indexes" in text
 
 
@@ -47,7 +47,7 @@ class HidesABug(ReferenceServer):
 
 def test_the_audit_shows_two_histories_with_different_futures() -> None:
     limit, text = doubt_about(HidesABug, Bounds(servers=2, terms=1, writes=0))
-    assert limit == "equal hashes have different futures"
+    assert limit == "states with equal hashes behave differently"
     assert all(part in text for part in ("First history:", "Second history:", "second: it fails: AssertionError"))
 
 

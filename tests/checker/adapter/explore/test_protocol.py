@@ -61,7 +61,7 @@ def test_a_counterexample_that_a_whole_cluster_does_not_repeat_is_no_verdict() -
         return {"results": [{"error": "only in run"}]} if fails else ask(request)
 
     result = explored(Changed(change))
-    assert (result.ending, result.reason) == ("unsound hash", "a counterexample cannot be repeated")
+    assert (result.ending, result.reason) == ("unsound hash", "a counterexample cannot be reproduced")
 
 
 PROGRAM = """
@@ -89,6 +89,6 @@ def test_an_adapter_that_crashes_babbles_or_hangs(
     program = tmp_path / "adapter.py"
     program.write_text(PROGRAM.format(misdeed=misdeed))
     assert main(["judge", "adapter", f"{sys.executable} {program}", "--terms", "1", "--timeout", timeout]) == code
-    headline = capsys.readouterr().out.splitlines()[0]
+    headline = " ".join(capsys.readouterr().out.partition("\n\n")[0].split())
     assert headline.startswith("INCONCLUSIVE")
     assert said in headline

@@ -109,7 +109,7 @@ class ResetByRefusedVotes(ReferenceTimers):
 @pytest.mark.parametrize(
     ("adapter", "reason"),
     [
-        (adapter_of(NotResetByHeartbeats), "campaigns although no message is lost"),
+        (adapter_of(NotResetByHeartbeats), "starts an election although no message is lost"),
         (adapter_of(timers_class=CountsNoResponses), "steps down although all live members have answered"),
     ],
 )

@@ -27,7 +27,7 @@ REFUSED = {
     "long-fork of two": (":f :read, :value [[:r 0 nil] [:r 1 nil]]", "", "operation 'txn'"),
     "versioned register": (":f :read, :value [1 [nil nil]]", ":value [1 [3 4]]", r"no model supports read \[nil nil\]"),
     "causal": (":f :read-init", ":value 0", "operation 'read-init'"),
-    "keyvalue": (":f :get, :value nil", ":value 0", "know its operations: keyvalue"),
+    "keyvalue": (":f :get, :value nil", ":value 0", "support its operations: keyvalue"),
 }
 
 
@@ -54,7 +54,7 @@ def test_the_only_model_that_fits_is_taken(name: str, model: str | None, tmp_pat
         with pytest.raises(FormatError, match="choose --model bank or overdraft-bank"):
             judge_history(file)
     else:
-        assert f"assuming the model {model}, because no other one" in str(judge_history(file))
+        assert f"assuming the model {model}, because no other model" in str(judge_history(file))
 
 
 def test_an_inferred_model_judges_the_reasons_of_failures() -> None:

@@ -83,7 +83,7 @@ BROKEN = {
 def test_a_broken_watch_is_rejected(name: str, operations: Any, tmp_path: Path) -> None:
     guarantee, broken = BROKEN[name]
     judgement = judge(tmp_path, broken, operations=operations)
-    assert f'breaks the watch guarantee "{guarantee}"' in str(judgement).splitlines()[0]
+    assert f'violates the watch guarantee "{guarantee}"' in str(judgement).splitlines()[0]
     assert "violates the watch guarantee" in picture(judgement)
 
 
@@ -95,7 +95,7 @@ def test_a_violation_shows_the_event_and_the_write(
     document, drawing = tmp_path / "out.json", tmp_path / "out.svg"
     assert main(["judge", "history", str(report), "--json", str(document), "--picture", str(drawing)]) == 1
     listed = json.loads(document.read_text())["details"]["anomaly"]["operations"]
-    for text in (capsys.readouterr().out, "\n".join(listed), drawing.read_text()):
+    for text in (" ".join(capsys.readouterr().out.split()), "\n".join(listed), drawing.read_text()):
         assert 'event delete "a" at revision 4' in text
         assert 'put "b" "2" -' in text  # followed by its result
     assert "4 of 5 operations are not drawn" in drawing.read_text()

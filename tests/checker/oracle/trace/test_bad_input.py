@@ -76,7 +76,7 @@ def test_the_other_format(format: str, tmp_path: Path, capsys: pytest.CaptureFix
     assert main(["judge", "trace", str(file), "--format", format]) == 2
     told = capsys.readouterr().err
     assert "line 1:" in told
-    assert told.endswith(f"leave out --format {'raftproof' if other == 'etcd' else 'etcd'}\n")
+    assert told.endswith(f"omit --format {'raftproof' if other == 'etcd' else 'etcd'}\n")
 
 
 def test_an_unreadable_file_is_a_usage_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -91,4 +91,4 @@ def test_a_trace_that_begins_late_is_inconclusive(tmp_path: Path, capsys: pytest
     file = tmp_path / "trace"
     file.write_text("\n".join(etcd()[1:]), encoding="utf-8")
     assert main(["judge", "trace", str(file), "--format", "etcd"]) == 3
-    assert "the beginning of the trace is missing" in capsys.readouterr().out
+    assert "the beginning of the trace is missing" in " ".join(capsys.readouterr().out.split())

@@ -119,7 +119,7 @@ def test_an_entry_of_term_0_is_blamed_on_the_library(do):
 
     judgement = sampled(Changed(lead_unelected), 200, servers=1)
     assert (judgement.verdict, judgement.adapter_errors) == ("reject", ())
-    assert judgement.violation.reason.startswith("entry 1 has term 0, which has no election")
+    assert judgement.violation.reason.startswith("entry 1 has term 0: its leader was never elected")
 
 
 class WinsWithTwoEntries(ReferenceServer):

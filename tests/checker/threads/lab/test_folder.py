@@ -19,7 +19,7 @@ def test_the_root_of_the_course_leads_to_the_solution() -> None:
     [
         ([LAB / "nothing"], "expected a directory with Go files"),
         ([LAB / "go.mod"], "expected a directory with Go files"),
-        ([LAB / "labrpc"], "is no Raft lab: expected a Go file with `func Make("),
+        ([LAB / "labrpc"], "is not a Raft lab: expected a Go file with `func Make("),
         ([LAB.parent], f"did you mean {LAB / 'raft'}?"),
         ([LAB, "--part", "E"], "unknown part"),
         ([LAB, "--without", "pause"], "did you mean 'pauses'?"),
@@ -28,7 +28,7 @@ def test_the_root_of_the_course_leads_to_the_solution() -> None:
         ([LAB, "--seed", "-1"], "invalid seed -1"),
         ([LAB, "--runs", "5", "--effort", "2"], "--runs cannot be combined with --effort"),
         ([LAB, "--log"], "--log is for a single run"),
-        ([LAB, "--test", "3A"], "give --course"),
+        ([LAB, "--test", "3A"], "add --course"),
         ([LAB, "--course", "--test", "("], "invalid --test '('"),
         ([LAB, "--course", "--test", "Figure9"], "names such as TestAgreement"),
         ([LAB, "--replay", LAB / "go.mod"], "not a threads schedule"),

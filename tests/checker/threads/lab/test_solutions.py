@@ -168,7 +168,7 @@ def test_a_run_that_does_not_repeat_is_inconclusive(tmp_path: Path) -> None:
     }
     judgement = judge_lab(lab_with(tmp_path, changes | BUGS["vote-is-not-saved"].changes), runs=40)
     assert judgement.verdict == "inconclusive"
-    assert "does not repeat" in judgement.inconclusive_reason
+    assert "is not reproducible" in judgement.inconclusive_reason
 
 
 def test_a_loop_that_never_waits_is_inconclusive_with_its_function(tmp_path: Path) -> None:
@@ -180,8 +180,8 @@ def test_a_loop_that_never_waits_is_inconclusive_with_its_function(tmp_path: Pat
 @pytest.mark.parametrize(
     ("part", "changes", "advice"),
     [
-        ("A", {'\tif r.role != "leader" {\n\t\treturn -1': "\tif true {\n\t\treturn -1"}, "give --part A"),
-        ("B", {"r.persister.Save(state.Bytes(), r.snapshot)": ""}, "give --part B"),
+        ("A", {'\tif r.role != "leader" {\n\t\treturn -1': "\tif true {\n\t\treturn -1"}, "use --part A"),
+        ("B", {"r.persister.Save(state.Bytes(), r.snapshot)": ""}, "use --part B"),
     ],
 )
 def test_an_unfinished_solution_passes_its_part(

@@ -52,7 +52,7 @@ def wrong_revisions(timelines: Timelines) -> Iterator[Anomaly]:
     for revision, calls in timelines.claims.items():
         if calls[1:]:
             twice = sorted(calls, key=lambda call: call.end)[:2]
-            yield anomaly("duplicate-revision", f"two writes have both made revision {revision}", *twice)
+            yield anomaly("duplicate-revision", f"two writes both created revision {revision}", *twice)
     # A deletion may have made its revision, even if its result does not say so.
     made = sorted(
         {after for _, before, after in facts.answered if after is not None and before != after and after > start}

@@ -87,7 +87,7 @@ def wrong_sum(read: Any, possible: Sequence[Interval]) -> Iterator[Anomaly]:
     if not least <= read.result <= most:
         yield Anomaly("out-of-bounds", f"the additions allow only {least} to {most}", (read,))
     elif not any(low <= read.result <= high for low, high in possible):
-        yield Anomaly("unexpected", f"no choice of the open additions gives {read.result}", (read,))
+        yield Anomaly("unexpected", f"no subset of the pending additions gives {read.result}", (read,))
 
 
 def shifted(sums: Sequence[Interval], amount: int) -> list[Interval]:

@@ -90,7 +90,9 @@ class GrowingSet(Workload):
                 elements = dict.fromkeys(map(distinct, read.result))
                 if not known <= elements.keys():
                     reason = (
-                        "each read has an element that the other lacks" if previous_read else "an initial one is absent"
+                        "each read has an element that the other lacks"
+                        if previous_read
+                        else "an initial element is missing"
                     )
                     yield Anomaly("lost", reason, (*previous_read, read))
                 yield from invented(read, known, adds)

@@ -164,7 +164,7 @@ def read_event(lines: Lines, text: str, names: Container[str]) -> EtcdEvent:
         line = DECODER.decode(text)
     except (msgspec.DecodeError, RecursionError) as error:
         if lines.number == 1 and parse_signature(text).file_kind is FileKind.TRACE:
-            raise lines.error("this is a trace in raftproof's own format: leave out --format etcd") from error
+            raise lines.error("this is a trace in raftproof's own format: omit --format etcd") from error
         require_no_history(lines, text)
         raise lines.error(f"invalid event of etcd's raft: {error}") from error
     event = line.event

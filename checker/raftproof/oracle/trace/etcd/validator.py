@@ -194,7 +194,7 @@ class EtcdTraceValidator:
         """Start a server. The event only shows the last index on its disk."""
         self._actions.add_server(event.nid)
         if event.state.term or event.state.vote != NO_VOTE or event.role != FOLLOWER or any(event.conf):
-            raise StepViolation("Restart", "it has a state before it has read its disk")
+            raise StepViolation("Restart", "it reports a state before it has read its disk")
         if event.state.commit > event.log:
             raise StepViolation("Restart", f"entry {event.state.commit} is committed, but the log ends at {event.log}")
         if node is None or node.phase is StartPhase.FROM_SNAPSHOT:

@@ -1,0 +1,43 @@
+"""Render a single judgement, of a history or a trace, for the terminal. Reports of findings share its verdict line."""
+
+import textwrap
+
+from raftproof.judgement import Judgement
+from raftproof.wording import printable
+from raftproof.wrapping import text_columns
+
+VERBOSE_HINT = "For the full report, add --verbose."
+
+DURATION_COLUMNS = len(" (999.9 s)")
+"""A fixed width, so that the layout of a verdict does not depend on the machine's speed."""
+
+
+def judgement_text(judgement: Judgement, not_covered: str, is_brief: bool) -> str:
+    """Return the report, wrapped to the terminal. `not_covered` says what an accepted input cannot show."""
+    lines = verdict_lines(judgement)
+    for line in judgement.body_lines(is_brief):
+        lines += hanging_lines(line)
+    if judgement.is_accepted:
+        lines += hanging_lines(f"Not covered: {not_covered}.")
+    if is_brief:
+        lines.append(VERBOSE_HINT)
+    if not judgement.is_accepted or not is_brief:
+        lines += ["", *verdict_lines(judgement)]
+    return "\n".join(lines)
+
+
+def verdict_lines(judgement: Judgement) -> list[str]:
+    """Return the headline of a judgement, wrapped to the terminal. The duration is not worth a line of its own."""
+    duration = f" ({judgement.seconds:.1f} s)"
+    lines = hanging_lines(judgement.headline.removesuffix(duration))
+    if len(lines[-1]) + DURATION_COLUMNS <= text_columns():
+        lines[-1] += duration
+    return lines
+
+
+def hanging_lines(line: str) -> list[str]:
+    """Wrap a line, and indent its continuation. A long word is never split, because it may be a path."""
+    indentation = " " * (len(line) - len(line.lstrip(" ")) + 2)
+    return textwrap.wrap(
+        printable(line), text_columns(), subsequent_indent=indentation, break_long_words=False, break_on_hyphens=False
+    )
