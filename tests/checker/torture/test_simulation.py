@@ -58,6 +58,13 @@ LIBRARY_CHECKS = {"progress", "replicas"}
 RUNS = 60
 """How many runs a mutant is given; most need one or two, but which ones may change with everything that servers do."""
 
+RARE_SEEDS = {"forgets-interrupted-force": range(106, 406)}
+"""The seeds for mutants that need more runs, starting with one that currently succeeds.
+
+About a quarter of all runs with this mutant fail the check "liveness". But in only 11 of 399 runs did a client see the
+diverged replica, so 60 seeds would miss that harm once in five tries.
+"""
+
 TOO_RARE = {"appends-stale-changes"}
 """60 seeds may miss these. `test_a_delayed_request_is_dropped_after_another_change` has the order that it needs."""
 
@@ -112,7 +119,8 @@ def assert_caught(name: str, directory: Path, monkeypatch: pytest.MonkeyPatch) -
         run = part(TorturePlan(1 + seed, servers, mutant_named(name)), directory)
         return {violation.check for violation in run.violations if not violation.is_inconclusive}
 
-    discover(failed_checks, lambda checks: judge in checks, of=RUNS)
+    seeds = RARE_SEEDS.get(name, range(RUNS))
+    discover(failed_checks, lambda checks: judge in checks, start=seeds.start, of=len(seeds))
 
 
 @pytest.mark.thorough
