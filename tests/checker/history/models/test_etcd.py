@@ -106,6 +106,16 @@ def test_a_transaction_may_delete_a_key_and_create_it_again() -> None:
     assert judge_history(events, model="etcd").verdict == "accept"
 
 
+@pytest.mark.parametrize(("unseen_puts", "verdict"), [(0, "reject"), (1, "reject"), (2, "accept")])
+def test_a_refused_compaction_may_be_the_only_trace_of_later_writes(unseen_puts: int, verdict: str) -> None:
+    """Compacting revision 2 is refused only if the compaction of revision 4 has succeeded, which needs two writes."""
+    events = called("put", "a", 1, None, 2)
+    events += [ClientEvent("invoke", f"late {number}", "put", "a", number) for number in range(unseen_puts)]
+    events += [ClientEvent("invoke", 1, "compact", None, 4), ClientEvent("invoke", 0, "compact", None, 2)]
+    events.append(ClientEvent("ok", 0, "compact", result="compacted"))
+    assert judge_history(events, model="etcd").verdict == verdict
+
+
 UPDATE = {"compare": [{"key": "a", "target": "mod_revision", "value": 43}], "success": []}
 
 

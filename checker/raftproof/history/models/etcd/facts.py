@@ -80,6 +80,7 @@ class Facts:
         malformed: Those whose records are not what their range, limit and count allow.
         answered: The operations with results.
         outcomes: The comparisons of transactions, and whether they were all true.
+        compactions: The revision of every compaction, whatever its outcome.
         loose: The loose writes.
         loose_writers: The same by key, and by the document that they may write; None for a deletion.
         has_loose_results: Whether a loose write has a result, which may depend on where it is.
@@ -94,6 +95,7 @@ class Facts:
         self.outcomes: list[tuple[Answered, Sequence[Comparison], bool]] = []
         self.loose: list[ClientCall] = []
         self.loose_writers: dict[str, dict[spec.Document | None, list[ClientCall]]] = {}
+        self.compactions: list[Any] = [call.operation.value for call in calls if call.operation.function == "compact"]
         self.has_loose_results = False
         self.writes_twice = False
         self._leased: dict[int, set[str]] = defaultdict(set)

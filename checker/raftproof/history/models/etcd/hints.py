@@ -35,8 +35,8 @@ class RevisionHints:
         self._execute = execute
         facts = timelines.facts
         self._revisions = {call.number: after for call, _, after in facts.answered if after is not None}
-        compacted: Any = (call.operation.value for call, *_ in facts.answered if call.operation.function == "compact")
-        self._last_revision = max([*self._revisions.values(), *compacted], default=0)
+        # Compactions of unknown outcome count too: one of them may be the reason why a later compaction was refused.
+        self._last_revision = max([*self._revisions.values(), *facts.compactions], default=0)
         self._all_dated = all(
             call.number in self._revisions or call.operation.function == "compact" for call, *_ in facts.answered
         )
