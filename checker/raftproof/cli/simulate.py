@@ -95,7 +95,7 @@ def simulate(
         print_report(model_report(loaded, walked, save, verbose), json)
         return EXIT_CODES[walked.verdict]
     if settings:
-        raise UsageError("--set is for a model of your own: give its file")
+        raise UsageError("--set needs a user-defined model: give the model's file")
     variant = variant_name(mutant, rules)
     variant_class = variant_named(variant)
     given = {name: value for name, value in bound_options.items() if value is not None}

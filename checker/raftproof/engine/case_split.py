@@ -250,7 +250,7 @@ class CaseSplit:
         loaded = {case: self._checkpoint.load(case, memory) for case in cases}
         saved = {case: result for case, result in loaded.items() if result}
         if saved:
-            self._note(f"{len(saved)} of {len(cases)} cases were explored before")
+            self._note(f"{len(saved)} of {len(cases)} cases were already explored")
         yield from saved.items()
         # A task is made only when it starts, so that it gets the time that is left then.
         tasks = (task_of(case) for case in cases if case not in saved)

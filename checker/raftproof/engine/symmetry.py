@@ -161,7 +161,7 @@ class Symmetry:
         for permutation in [self.permutations[number] for number in self.step_probes]:
             permuted = frozenset(self._system.processes[permutation[pid]].inputs(self.value(local, permutation)))
             if permuted != {self.value(input, permutation) for input in inputs}:
-                self.refuse(f"process {pid} in {local!r} has other inputs than its permutations")
+                self.refuse(f"process {pid} in {local!r} has different inputs once the processes are renamed")
 
     def refuse(self, text: str) -> NoReturn:
         """Raise AsymmetryError: the processes are not interchangeable."""

@@ -22,7 +22,7 @@ INPUT_TEXTS: dict[type, str] = {
     core.ReadRequest: "is asked by a client for linearizable read {0.request_id}",
     core.CheckQuorum: "has heard from no quorum for an election timeout",
     core.Compact: "compacts its log up to index {0.last_included_index}",
-    core.TransferLeadership: "shall hand leadership over to s{0.target}",
+    core.TransferLeadership: "is asked to transfer leadership to s{0.target}",
     Crash: "crashes and restarts from its disk",
     CrashWithin: "will crash in its next step, after its first {0.outputs} outputs",
     HearsLeader: "has recently heard from a leader",

@@ -443,7 +443,7 @@ def answer_faults(before: core.ServerState, request: Request, answer: core.Step,
         return
     for field in ("current_term", "voted_for", "log", "role", "commit_index", "match_index"):
         if getattr(after, field) != getattr(before, field):
-            yield f"it changes its {field} for a request that it must not carry out"
+            yield f"it changes its {field} for a request that it must refuse"
     for _, message in sends_of(answer.outputs):
         if isinstance(message, core.TimeoutNow):
             yield "it starts a leadership transfer that it must refuse"

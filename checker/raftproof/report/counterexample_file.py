@@ -112,7 +112,9 @@ def variant_of(read: Recorded, rules: str | None) -> str | None:
     """
     mutant, saved_rules = split_name(read.mutant)
     if saved_rules and not rules:
-        raise UsageError(f"this counterexample needs own rules: if you trust that code, give --rules {saved_rules}")
+        raise UsageError(
+            f"this counterexample needs user-defined rules: if you trust that code, give --rules {saved_rules}"
+        )
     return variant_name(mutant and mutant_named(mutant).name, rules)
 
 

@@ -266,7 +266,7 @@ def rename(value: Any, permutation: tuple[int, ...]) -> Any:
 
 def test_a_symmetry_that_is_none_is_refused() -> None:
     system = System([Favourite(1)] * 3, permute=rename)
-    with pytest.raises(ModelError, match=r"other than its permutations.*symmetry=False"):
+    with pytest.raises(ModelError, match=r"once the processes are renamed.*symmetry=False"):
         check(system, [], mode="subsumption")
     assert check(system, [], mode="subsumption", symmetry=False).verdict == "holds"
 

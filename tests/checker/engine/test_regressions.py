@@ -141,7 +141,7 @@ def test_a_predicate_may_tell_the_processes_apart(processes: int, pid: int) -> N
 @pytest.mark.parametrize("processes", [3, 4, 5, 6])
 def test_one_process_that_differs_is_no_symmetry(processes: int) -> None:
     for odd in range(processes):
-        with pytest.raises(ModelError, match="other than its permutations"):
+        with pytest.raises(ModelError, match="once the processes are renamed"):
             check(System([Counter(odd)] * processes, permute=rename_names), [], mode="subsumption")
 
 

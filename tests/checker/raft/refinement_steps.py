@@ -205,7 +205,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "entries other than in the log": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0)),
         to_all(AppendEntries(1, 0, 0, (W1,))),
-        "AppendEntries is violated: it sends entries with other commands than its log has",
+        "AppendEntries is violated: it sends entries whose commands differ from those in its log",
     ),
     "a previous term that is not the log's": (
         leader(2, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(2, (NO_OP,), (1, 0, 0)),

@@ -95,7 +95,7 @@ EXPECTED = {
     RetriesWithoutEnd: ["repeats without any timeout", "(it lacks entry 1 of term 1)", "next_index_after_rejection"],
     RaisesOnReads: ["rule: RaisesOnReads.read_index", "with this rule, it raises ValueError: no index"],
     RestartsWithARead: ["can get stuck after step 2", "rule: RestartsWithARead.start", "Earlier, in step 2"],
-    ResignsAtHeartbeats: ["no leader stays", "the term grows by 1 each time"],
+    ResignsAtHeartbeats: ["no leader lasts", "the term grows by 1 each time"],
     AllowsNoEntries: ["rule: AllowsNoEntries.max_append_entries"],
 }
 

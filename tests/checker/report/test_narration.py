@@ -22,7 +22,10 @@ from raftproof.report.web.page import Page, to_json
 from raftproof.report.web.raft_explorer import RaftExplorer
 from tests.checker.report.stories import BOUNDS, WRONG_VOTE, lost_entry
 
-LOST = "Entry 1, the no-op of term 1, was committed in step 5. s1, the leader of term 2, has the no-op of term 2 there."
+LOST = (
+    "Entry 1, the no-op of term 1, was committed in step 5. "
+    "But s1, the leader of term 2, is missing that entry: it has the no-op of term 2 at that index."
+)
 CAUSE = (
     "Raft forbids step 7. "
     "HandleRequestVote requires that the candidate's log is at least as up to date as the server's."

@@ -12,7 +12,7 @@ A file is a text with comments (#), commands (> ...) and, below each command, it
     compact S INDEX          S saves its state machine as it was after the entry at INDEX, and drops the log up to there
     change S T KIND          a client asks S to make T a voter or a learner, or to let it be removed
     exchange S A R           a client asks S to add the voters A and remove R, by joint consensus: s3,s4 s0,s1
-    transfer S T             S, if it leads, shall hand leadership over to T
+    transfer S T             S, if it leads, is asked to transfer leadership to T
     quorum-timeout S         S, if it leads, has heard from no quorum for an election timeout
     deliver A B              the oldest message from A to B arrives
     repeat A B               the same, but it stays in flight

@@ -179,12 +179,14 @@ def check(
     graph_options = GraphOptions(graph, graph_max_states) if graph else None
     if model is not None:
         return check_model(context, model, settings or (), options, graph_options)
-    refuse_given({"--set": settings}, "is for a model of your own: give its file")
+    refuse_given({"--set": settings}, "needs a user-defined model: give the model's file")
     if options.mode == "variables":
         raise UsageError("--mode variables is for a model of `shared_variables`: give its file, or leave out the mode")
     of_one = {"--graph": graph, "--cases": cases, "--checkpoint": checkpoint}
     if (named := named_bounds(context)) and not list_only:
-        refuse_given({"--exploration": exploration}, "cannot be combined with bounds: it has its own")
+        refuse_given(
+            {"--exploration": exploration}, "cannot be combined with bounds, because each exploration has its own"
+        )
         return check_bounds(bounds, named, options, graph_options)
     refuse_given(of_one, "is for one exploration, not for the suite: give a bound, such as --servers 3")
     return check_suite(options, exploration or (), list_only)

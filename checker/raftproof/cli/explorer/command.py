@@ -84,7 +84,7 @@ def explorer(
     if is_model:
         refuse_for_model(context, {"file", "settings", "at", "html_file", "port", "browser"})
     elif settings:
-        raise UsageError("--set is for a model of your own: give its file")
+        raise UsageError("--set needs a user-defined model: give the model's file")
     if adapter is not None and (rules or mutant):
         raise UsageError("--rules and --mutant cannot be combined with --adapter")
     if file is not None and (mutant or bounds != Bounds(**DEFAULT_BOUNDS)):

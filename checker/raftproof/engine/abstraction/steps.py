@@ -360,5 +360,5 @@ class StepTable:
         step = self.semantics.step(pid, before, input)
         image = None if step is None else self._number_label(call, step)
         if image is None:
-            self.symmetry.refuse(f"the constraint tells process {pid} from others after {input!r}")
+            self.symmetry.refuse(f"the constraint distinguishes process {pid} from the others after {input!r}")
         return self.labels.values[image]

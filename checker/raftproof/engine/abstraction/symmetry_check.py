@@ -64,7 +64,9 @@ def _verify_step(steps: StepTable, call: StepCall, permutations: Iterable[int], 
             effects[image] = steps.effect_of(image, step)
             needs_check = tells_names_apart or not _has_permuted_outputs(steps, first_step, permutation, step)
         if effects[image] != expected:
-            steps.symmetry.refuse(f"process {pid} in {state!r} does with {input!r} other than its permutations")
+            steps.symmetry.refuse(
+                f"process {pid} in {state!r} reacts to {input!r} differently once the processes are renamed"
+            )
         if needs_check and steps.is_allowed(effect):
             steps.allow(expected)
             steps.execute(image)
@@ -92,7 +94,9 @@ def _verify_inputs(steps: StepTable) -> None:
                 expected = {steps.events.values[steps.events.permuted(event, permutation)].input for event in inputs}
                 if actual[steps.nodes.permuted(node, generator)] != expected:
                     pid, state = steps.nodes.values[node]
-                    steps.symmetry.refuse(f"process {pid} in {state!r} has other inputs than its permutations")
+                    steps.symmetry.refuse(
+                        f"process {pid} in {state!r} has different inputs once the processes are renamed"
+                    )
 
 
 def _verify_constraint(steps: StepTable) -> None:

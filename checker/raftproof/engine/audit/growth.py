@@ -69,7 +69,7 @@ class GrowthDetector:
 
     def _warn(self, vectors: int) -> None:
         found = counted(vectors, "vector")
-        self.warning = f"{found} of local states, messages still growing: bound your resends"
+        self.warning = f"{found} of local states, but the set of messages keeps growing: bound your resends"
         if self._limits.max_states is None and self._limits.max_depth is None:
             text = "growing network; give max_states or max_depth to explore further"
             raise LimitError(Limit(LimitKind.GROWING_NETWORK, text))

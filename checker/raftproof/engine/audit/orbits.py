@@ -53,7 +53,7 @@ class Orbits:
 
         for (pid, state), inputs, permutation, permuted in self._permuted_calls(calls, inputs_of):
             if permuted != {self._symmetry.value(input, permutation) for input in inputs}:
-                self._symmetry.refuse(f"process {pid} in {state!r} has other inputs than its permutations")
+                self._symmetry.refuse(f"process {pid} in {state!r} has different inputs once the processes are renamed")
 
     def verify_steps(self, calls: Iterable[Call]) -> None:
         # The constraint is shown only one of the steps that share a label, so their permutations must share one too.
@@ -64,9 +64,11 @@ class Orbits:
             if isinstance(step, Exception):
                 continue
             if isinstance(permuted, Exception) or not self._symmetry.is_permuted(step, permutation, permuted):
-                self._symmetry.refuse(f"process {pid} in {before!r} does with {input!r} other than its permutations")
+                self._symmetry.refuse(
+                    f"process {pid} in {before!r} reacts to {input!r} differently once the processes are renamed"
+                )
             if labels.setdefault((label, permutation), permuted_label) != permuted_label:
-                self._symmetry.refuse(f"the constraint tells process {pid} from others after {input!r}")
+                self._symmetry.refuse(f"the constraint distinguishes process {pid} from the others after {input!r}")
 
     def verify_constraint(self, calls: Iterable[Call]) -> None:
         def observe(pid: int, before: Value, input: Value, ghost: Value) -> Value:
@@ -77,7 +79,7 @@ class Orbits:
 
         for (pid, _, input, _), ghost, permutation, permuted in self._permuted_calls(calls, observe):
             if permuted != (None if ghost is None else self._symmetry.value(ghost, permutation)):
-                self._symmetry.refuse(f"the constraint tells process {pid} from others after {input!r}")
+                self._symmetry.refuse(f"the constraint distinguishes process {pid} from the others after {input!r}")
 
     def _step_and_label(self, pid: int, before: Value, input: Value) -> tuple[Step | Exception | None, Value]:
         step = execute_step(self._system.processes[pid], before, input)

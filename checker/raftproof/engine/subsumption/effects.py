@@ -202,7 +202,9 @@ class Effects:
 
     def _refuse(self, delivery: Delivery) -> NoReturn:
         pid, before, input = delivery
-        self._symmetry.refuse(f"process {pid} in {before!r} does with {input!r} other than its permutations")
+        self._symmetry.refuse(
+            f"process {pid} in {before!r} reacts to {input!r} differently once the processes are renamed"
+        )
 
     # Numbering
 

@@ -292,7 +292,7 @@ class SubsumptionSearch(CompiledSearch[SubsumptionSuccessors]):
         """Check the limits while replies cause new replies, perhaps forever. Raises LimitError."""
         self.budget.require_within_limits(self.states + attempt, self.transitions, self.depth, 0)
         if attempt > MAX_ATTEMPTS and self.limits.max_states is None:
-            text = "messages still growing in one vector of local states: bound your resends"
+            text = "the set of messages keeps growing while no process changes: bound your resends"
             raise LimitError(Limit(LimitKind.GROWING_NETWORK, text))
 
     # Violations

@@ -46,7 +46,7 @@ from raftproof.model import Property, System, Value
 T = TypeVar("T")
 R = TypeVar("R")
 
-ANNOUNCEMENT = "compiling {mode} mode; only its first search on this machine waits for that"
+ANNOUNCEMENT = "compiling {mode} mode; this happens only once on each machine"
 
 CHUNKS = 8
 """Chunks per batch, and so the largest useful number of threads."""

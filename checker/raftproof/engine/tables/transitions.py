@@ -352,7 +352,9 @@ class Tables:
         permuted = self._execute(node, input, permutation)
         if isinstance(permuted.step, Exception) or not self.symmetry.is_permuted(result, names, permuted.step):
             pid, state = self.nodes.values[node]
-            self.symmetry.refuse(f"process {pid} in {state!r} does with {input!r} other than its permutations")
+            self.symmetry.refuse(
+                f"process {pid} in {state!r} reacts to {input!r} differently once the processes are renamed"
+            )
         return permuted
 
     def _number_label(self, probed: list[ExecutedStep]) -> int:
@@ -405,7 +407,9 @@ class Tables:
         return ghost_after(self._constraint.observe(ghost, *self.executed(example, self._probes[probe])))
 
     def _refuse_constraint(self, executed: ExecutedStep) -> NoReturn:
-        self.symmetry.refuse(f"the constraint tells process {executed.pid} from others after {executed.input!r}")
+        self.symmetry.refuse(
+            f"the constraint distinguishes process {executed.pid} from the others after {executed.input!r}"
+        )
 
     def allows(self, ghost: int, label: int) -> bool:
         """Return whether the constraint would allow a label under a ghost, without numbering the next ghost.

@@ -88,10 +88,10 @@ def timer_follows_leader(call: CoreCall) -> Iterator[str]:
     is_of_leader = isinstance(call.input, core.AppendEntries | core.InstallSnapshot)
     hears_leader = is_of_leader and call.input.term >= before.current_term
     if hears_leader and after.leader_id != call.sender:
-        yield "it hears its leader, but does not remember which server that is"
+        yield "it hears from its leader, but does not remember which server that is"
     if core.ResetElectionTimer() not in call.outputs:
         if hears_leader:
-            yield "it hears its leader, but does not reset its election timer"
+            yield "it hears from its leader, but does not reset its election timer"
         if call.sender is not None and after.voted_for == call.sender and core.durable(after) != core.durable(before):
             yield "it votes, but does not reset its election timer"
         if after.current_term > before.current_term and call.sent(core.RequestVote):
@@ -100,7 +100,7 @@ def timer_follows_leader(call: CoreCall) -> Iterator[str]:
         # Such an input can come again and again, and so stop the only server that can win.
         is_own_affair = isinstance(call.input, core.ElectionTimeout | core.ReadIndexResponse)
         if not (is_own_affair or any(vote.vote_granted for vote in call.sent(core.RequestVoteResponse))):
-            yield "it resets its election timer, although it neither hears its leader nor votes"
+            yield "it resets its election timer, although it neither hears from its leader nor votes"
 
 
 def no_disruption(call: CoreCall) -> Iterator[str]:
@@ -110,16 +110,16 @@ def no_disruption(call: CoreCall) -> Iterator[str]:
     if call.before.hears_leader and isinstance(call.input, core.VoteRequest) and not is_transfer:
         grants = any(vote.vote_granted for vote in call.sent(core.VoteResponse))
         if grants or allegiance(after) != allegiance(before) or call.sent(core.VoteRequest | core.TimeoutNow):
-            yield "it hears a leader, but does not ignore the candidate"
+            yield "it has recently heard from a leader, but does not ignore the candidate"
     if leads(before) and not leads(after) and not may_depose(call):
         yield "it stops leading, although it has heard of no newer term"
     if after.current_term == before.current_term or isinstance(call.input, core.TimeoutNow):
         return
     for request in call.sent(core.RequestVote):
         if leads(before):
-            yield "it leads, but starts an election"
+            yield "it starts an election although it is the leader"
         if request.is_transfer:
-            yield "it says that the leader has asked for its election"
+            yield "it wrongly claims that the leader asked it to start an election"
         if call.bounds.pre_vote and not has_won_pre_vote(call):
             yield "it starts an election without the pre-votes of a majority"
 
@@ -152,16 +152,16 @@ def does_as_requested(call: CoreCall) -> Iterator[str]:
     after = call.after.server
     match call.input:
         case core.CheckQuorum() if leads(after):
-            yield "it hears no quorum, but still leads"
+            yield "it remains leader although it has not heard from a quorum"
         case core.Compact(index) if after.log.snapshot.last_included_index < index:
-            yield f"it keeps its entry at index {index}"
+            yield f"it does not compact its log up to index {index}"
         case core.ClientRequest(command, change) | core.ForwardedRequest(_, command, change):
             requested = core.Entry(after.current_term, command, changed(call.members, change) if change else None)
             appended = whole(after.log)[call.before.server.log.last_index :]
             if appended and appended != (requested,):
                 yield f"it appends {text_of(appended)} instead of {text_of(requested)}"
             if appended and core.RefuseNoLeader() in call.outputs:
-                yield "it refuses a request that has an effect"
+                yield "it refuses a request, but still acts on it"
         case core.HeartbeatTimeout():
             old = call.members
             new = core.Configuration(old.voters, old.learners, old.removed | (old.all_voters - old.voters))

@@ -101,7 +101,9 @@ def liveness_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
             recovers=lambda other: SynchronousCluster(bounds, other).stuck_reason(nodes) is None,
         )
         is_initial = all(node.server == rules.start(node.server.id) for node in nodes)
-        network = "although no message is lost" if is_initial else "if all messages are lost now, and none later"
+        network = (
+            "although no message is lost" if is_initial else "if all messages in flight are lost, but no later ones"
+        )
         return "\n".join([f"{network}, {reason}", *lines])
 
     return always(
@@ -168,7 +170,7 @@ class SynchronousCluster:
             if number == MAX_HEARTBEATS // 2:
                 halfway = nodes
         if max(node.server.current_term for node in nodes) > max(node.server.current_term for node in halfway):
-            raise StuckError("no leader stays: one election follows another")
+            raise StuckError("no leader lasts: one election follows another")
         raise StuckError(self._missing(nodes) or f"the cluster needs {MAX_HEARTBEATS} rounds of heartbeats to recover")
 
     def _run_round(self, nodes: Nodes) -> Quiet | None:
@@ -307,7 +309,7 @@ class SynchronousCluster:
                 answered.update(reads)
             if not queue:
                 return Quiet(tuple(now), frozenset(answered))
-        raise StuckError("the servers answer each other without end")
+        raise StuckError("the servers keep answering each other forever")
 
     def _execute(self, node: ModelNode, input: Any, hears_leader: bool) -> StepResult:
         pid = node.server.id

@@ -123,7 +123,7 @@ class ReadValidator:
         index = indexes[-1] if indexes else self._after.commit_index
         read = new[0] if new else core.PendingRead(request.request_id, self._sender, self._after.read_round, index)
         if read.read_round <= self._before.read_round:
-            raise StepViolation("AcknowledgeReads", f"round {read.read_round} has started before the read")
+            raise StepViolation("AcknowledgeReads", f"round {read.read_round} started before the read arrived")
         requested = {(request.request_id,): True}
         self._take("ChooseReadIndex", {"requested": requested}, x=read.request_id, i=read.read_index)
         return [read]

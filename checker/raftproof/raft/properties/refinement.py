@@ -322,7 +322,7 @@ def check_commands(
     for sent in sends:
         prev, entries = carried_by(sent.message)
         if log[prev : prev + len(entries)] != entries:
-            raise StepViolation("AppendEntries", "it sends entries with other commands than its log has")
+            raise StepViolation("AppendEntries", "it sends entries whose commands differ from those in its log")
 
 
 def violated_action(found: Counterexample) -> str | None:

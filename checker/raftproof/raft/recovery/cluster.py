@@ -204,7 +204,7 @@ class TimedCluster:
                     if (server, message[0]) in self._links:
                         (waiting if message[0] in delayed else queue).append(message)
             else:
-                raise EndlessExchangeError("the servers answer each other without end")
+                raise EndlessExchangeError("the servers keep answering each other forever")
             phase = (state.phase + 1) % self._period
             yield probability, TimedState(tuple(servers), tuple(timers), tuple(waiting), phase)
 

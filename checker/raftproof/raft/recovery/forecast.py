@@ -289,7 +289,7 @@ class Forecaster:
                 queue += [message for message in reaction.messages if message[0] not in unreachable]
                 if not queue:
                     return
-            raise EndlessExchangeError("the servers answer each other without end")
+            raise EndlessExchangeError("the servers keep answering each other forever")
 
         for _ in range(MAX_FIRST_ELECTIONS):
             give_leader(core.ElectionTimeout())

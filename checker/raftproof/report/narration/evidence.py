@@ -63,9 +63,10 @@ def missing_entry(context: FaultContext) -> Evidence | None:
             log = log_of(node)
             own = log[index - 1] if index <= len(log) else None
             if leader.current_term >= committed.term and own != committed.entry:
+                instead = f": it has {entry_name(own)} at that index" if own else ""
                 text = (
-                    f"{context.committed_text(index)} s{leader.id}, the leader of term {leader.current_term}, "
-                    f"has {entry_name(own) if own else 'nothing'} there."
+                    f"{context.committed_text(index)} But s{leader.id}, the leader of term {leader.current_term}, "
+                    f"is missing that entry{instead}."
                 )
                 return Evidence(text, [Place(COMMITTED_LANE, index), Place(leader.id, index if own else WHOLE_SERVER)])
     return None
@@ -88,7 +89,7 @@ def other_entry_applied(context: FaultContext) -> Evidence | None:
         pid = node.server.id
         for index, (own, committed) in enumerate(zip(node.applied, context.history.committed, strict=False), 1):
             if own != committed.entry:
-                text = f"{context.committed_text(index)} s{pid} applies {entry_name(own)} there."
+                text = f"{context.committed_text(index)} But s{pid} applies {entry_name(own)} at that index."
                 return Evidence(text, [Place(COMMITTED_LANE, index), Place(pid, index)])
     return None
 
@@ -99,7 +100,7 @@ def different_logs(context: FaultContext) -> Evidence | None:
         if not log_matching(logs[one], logs[other]):
             pairs = zip(logs[one], logs[other], strict=False)
             index = next(index for index, (a, b) in enumerate(pairs, 1) if a != b)
-            text = f"s{one} and s{other} differ in entry {index}, although their terms agree there or later."
+            text = f"s{one} and s{other} differ in entry {index}, although that entry or a later one has the same term."
             return Evidence(text, [Place(one, index), Place(other, index)])
     return None
 

@@ -195,7 +195,7 @@ def test_a_message_that_subsumption_mode_ignores_is_verified_too(odd: Any, monke
             return Step(super().step(state, input).state, tuple(Send(pid, "hello") for pid in input[1:]))
 
     monkeypatch.setattr(search, "FIRST_GUESS_AT", 1)
-    with pytest.raises(ModelError, match="other than its permutations"):
+    with pytest.raises(ModelError, match="once the processes are renamed"):
         check(System([Greeter(3, None)] * 3, permute=rename), [], mode="subsumption")
 
 
