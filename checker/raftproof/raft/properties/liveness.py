@@ -203,7 +203,7 @@ class SynchronousCluster:
         """Return why the cluster has not settled yet, None if it has."""
         leader = leader_of(nodes)
         if leader is None:
-            return "no leader stays"
+            return "no leader lasts"
         log = whole(leader.log)
         members = members_in(log, self._bounds)
         for pid in sorted(members.members):
