@@ -1,6 +1,5 @@
 """`raftproof demo`: check, prove and judge, on one screen. `make run` runs it."""
 
-import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from operator import call
@@ -22,21 +21,20 @@ from raftproof.prove import TheoremResult, prove_quorums, prove_raft, verdict_of
 from raftproof.raft import Bounds, raft_properties, raft_system
 from raftproof.raft.rules import needs_full_audit, variant_named
 from raftproof.raft.terms import by_terms
+from raftproof.report.coverage import features_outside
 from raftproof.tasks import tasks_on
-from raftproof.wrapping import wrapped
+from raftproof.wrapping import abridged, wrapped
 from raftspec import properties
 
 CLUSTERS = (Bounds(servers=5, terms=2, writes=0, crashes=1), Bounds(servers=3, terms=2, writes=1, crashes=1))
 """Even without a client's write, each leader replicates and commits an entry."""
 
-EXCLUDED = "excluded here: heartbeats, reads, snapshots, PreVote, transfers, membership changes, liveness"
-
-ABOUT_EXCLUDED = (
+VACUOUS_PROPERTIES = (
     properties.SNAPSHOTS_ONLY_ADVANCE,
     properties.SNAPSHOTS_MATCH_THEIR_ENTRIES,
     properties.ONLY_CURRENT_ANSWERS_CONFIRM_READS,
 )
-"""These properties are true only because their subject never occurs, so they are not counted."""
+"""These properties are about snapshots and reads, which never occur in CLUSTERS, so the demo does not count them."""
 
 FAULTY_RAFT = "commit-old-terms"
 
@@ -47,7 +45,7 @@ PAPER_PROPERTIES = (
     "Leader Completeness",
     "State Machine Safety",
 )
-"""Those of Figure 3."""
+"""The properties in Figure 3 of the Raft paper."""
 
 FAULT_TOLERANCE = (
     "Any two quorums share a server",
@@ -56,22 +54,21 @@ FAULT_TOLERANCE = (
 )
 
 SUBJECTS = {
-    "check": "every behaviour of our code on a faulty network",
+    "check": "every behaviour of our Raft code on a faulty network",
     "prove": "the quorum rules and the specification, for every cluster size",
-    "judge": "a faulty Raft in another process, whose leader commits entries of earlier terms",
+    "judge": "a faulty Raft, whose leader commits entries of earlier terms",
 }
 
 NEXT_COMMANDS = """\
-Next, after `source .venv/bin/activate` in a clone:
-  raftproof check            the whole suite: also reads, snapshots, membership changes and liveness
-  raftproof prove code       the proof that the Python code of the core refines the specification
-  raftproof prove liveness   the proof that it elects a leader and answers all requests"""
+Next (in a clone, after `source .venv/bin/activate`):
+  raftproof check   the whole suite, with all features and liveness
+  raftproof prove   also the proofs that the Python code is safe and live"""
 
 INDENT = "  "
 
 
 class Section(NamedTuple):
-    """The report on one use. Its exit code is 0 only for the expected verdict."""
+    """The report on one of the three uses. Its exit code is 0 only if the verdict is the expected one."""
 
     lines: list[str]
     exit_code: int
@@ -80,15 +77,15 @@ class Section(NamedTuple):
 def demo(workers: o.WorkersOption = None) -> int:
     """Show the three uses in under a minute: check, prove and judge.
 
-    It explores every behaviour of five and of three servers in two terms, with any number of crashes. It proves the
-    quorum rules and the safety of the specification, for every cluster size. And it drives a Raft with the bug of the
-    paper's Figure 8, which the oracle must reject. Nothing is cached: each verdict is computed anew.
+    The demo explores every behaviour of five and of three servers in two terms, with any number of crashes. It then
+    proves the quorum rules and the safety of the specification, for every cluster size. Finally, it drives a Raft that
+    has the bug from Figure 8 of the paper, and expects to reject it. Every verdict is computed when you run the demo.
 
     Exit codes:
-      0  the cluster holds, the theorems are proved, and the faulty Raft is rejected
-      1  one of them is not
+      0  the check holds, the theorems are proved, and the faulty Raft is rejected
+      1  one of the three verdicts is not the expected one
       2  invalid options
-      3  inconclusive: Z3 gave up, or Ctrl-C
+      3  inconclusive: Z3 gave up, or you pressed Ctrl-C
 
     Examples:
       raftproof demo
@@ -102,7 +99,7 @@ def demo(workers: o.WorkersOption = None) -> int:
     with tasks_on(workers) as tasks:
         sections = tasks.map(call, uses.values())
         for use in uses:
-            typer.echo(f"{use}: {SUBJECTS[use]}")
+            typer.echo("\n".join(wrapped(SUBJECTS[use], f"{use}: ")))
             with status_on_stderr(use) as status:
                 status.show("working ...")
                 section = next(sections)
@@ -117,35 +114,36 @@ def check_cluster() -> Section:
     for bounds in CLUSTERS:
         system = replace(raft_system(bounds), audit=needs_full_audit(None))
         result = run_check(system, raft_properties(bounds), relaxed=by_terms(system, bounds))
-        applying = {checked.name for checked in result.properties if checked.kind is PropertyKind.ALWAYS}
-        applying -= {idle.name for idle in ABOUT_EXCLUDED}
-        size = f"{len(applying)} properties, {result.states:,} states ({result.seconds:.1f} s)"
-        lines.append(f"{INDENT}{result.verdict.upper()}: {level_words(LevelResult(bounds, result))}; {size}")
+        text = f"{level_words(LevelResult(bounds, result))} ({result.states:,} states)"
+        lines += wrapped(text, f"{INDENT}{result.verdict.upper()}: ")
         if result.verdict != "holds":
             break
-    lines += verdict_lines(result.properties, [PAPER_PROPERTIES])
-    return Section([*lines, INDENT + EXCLUDED], EXIT_CODES[result.verdict])
+    vacuous = {known.name for known in VACUOUS_PROPERTIES}
+    invariants = [checked.name for checked in result.properties if checked.kind is PropertyKind.ALWAYS]
+    others = [name for name in invariants if name not in {*vacuous, *PAPER_PROPERTIES}]
+    lines += verdict_lines(result.properties, [[*PAPER_PROPERTIES, *others]])
+    lines += abridged(["liveness", *features_outside(bounds)], f"{INDENT}Not covered: ", ".")
+    return Section(lines, EXIT_CODES[result.verdict])
 
 
 def prove_theorems() -> Section:
-    started = time.monotonic()
     quorums = prove_quorums()
     safety = prove_raft().outcomes
     theorems = [*quorums, *safety]
     verdict = verdict_of(theorems)
-    size = f"{len(quorums)} theorems about quorums, {len(safety)} about the specification"
-    lines = [f"{INDENT}{verdict.upper()}: {size} ({time.monotonic() - started:.1f} s)"]
+    size = f"{len(quorums)} theorems about quorums, and {len(safety)} about the specification"
+    lines = wrapped(size, f"{INDENT}{verdict.upper()}: ")
     lines += verdict_lines(theorems, [*([name] for name in FAULT_TOLERANCE), PAPER_PROPERTIES])
     return Section(lines, EXIT_CODES[verdict])
 
 
 def verdict_lines(results: Sequence[PropertyResult | TheoremResult], rows: Sequence[Sequence[str]]) -> list[str]:
     """Return a line for each row of names if all results are true; otherwise one for each result that is not."""
-    failed = [each for each in results if each.verdict not in ("holds", "proved")]
+    failed = [result for result in results if result.verdict not in ("holds", "proved")]
     if failed:
-        return [f"{INDENT}{each.name}: {each.verdict}" for each in failed]
-    assert {name for row in rows for name in row} <= {each.name for each in results}
-    return [f"{INDENT}✓ {', '.join(row)}" for row in rows]
+        return [f"{INDENT}{result.name}: {result.verdict}" for result in failed]
+    assert {name for row in rows for name in row} <= {result.name for result in results}
+    return [line for row in rows for line in abridged(row, f"{INDENT}✓ ")]
 
 
 def judge_faulty_raft() -> Section:
@@ -154,7 +152,7 @@ def judge_faulty_raft() -> Section:
         exit_code = INCONCLUSIVE if judgement.verdict == "inconclusive" else VIOLATED
         return Section(wrapped(f"{judgement.verdict.upper()}: the oracle has not found the bug", INDENT), exit_code)
     found = judgement.findings[0].main
-    lines = [f"{INDENT}REJECT, as expected: in the schedule of the paper's Figure 8, it loses committed entries"]
+    lines = wrapped("REJECT, as expected: it loses a committed entry, as in the paper's Figure 8", INDENT)
     for request, deviation in found.causes:
         lines += wrapped(f"request {request}, {deviation.first.rule}: {deviation.first.reason}", f"{INDENT}cause   ")
     lines += wrapped(f"request {found.length}, {found.violation.rule}: {found.violation.reason}", f"{INDENT}effect  ")

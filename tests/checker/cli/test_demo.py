@@ -1,4 +1,4 @@
-"""`raftproof demo` computes its verdicts. tests/structure/test_examples.py runs it at full size, from the README."""
+"""`raftproof demo` computes its verdicts."""
 
 from functools import partial
 
@@ -7,6 +7,7 @@ import pytest
 from raftproof.cli import demo
 from raftproof.raft import MUTANTS, Bounds, raft_system
 from tests.checker.cli.test_cli import run
+from tests.support.screens import assert_fits_the_screen, run_on_screen
 
 SMALL = Bounds(servers=2, terms=1, writes=1, crashes=1)
 
@@ -28,10 +29,19 @@ def test_a_broken_core_gets_no_check_mark(monkeypatch: pytest.MonkeyPatch) -> No
 
 @pytest.mark.thorough
 def test_the_faulty_raft_is_rejected_with_cause_and_effect() -> None:
-    (verdict, cause, effect, *_), exit_code = demo.judge_faulty_raft()
+    (verdict, *lines), exit_code = demo.judge_faulty_raft()
+    cause, _, effect = " ".join(lines).partition(" effect ")
     assert (exit_code, verdict.split(",")[0]) == (0, "  REJECT")
     assert "AdvanceCommitIndex" in cause
     assert "Leader Completeness" in effect
+
+
+@pytest.mark.thorough
+def test_the_whole_demo_fits_the_screen(capsys: pytest.CaptureFixture[str]) -> None:
+    code, out = run_on_screen("demo", capsys)
+    assert code == 0
+    assert_fits_the_screen(out)
+    assert "  ✓ 2k+1 servers survive k failures\n  ✓ 2k servers survive k-1 failures\n" in out
 
 
 def test_an_oracle_that_rejects_nothing_fails_the_demo(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -47,4 +57,4 @@ def test_the_worst_section_decides_the_exit_code(
         monkeypatch.setattr(demo, name, partial(demo.Section, [name], code))
     code, out, _ = run(["demo", "--workers", "1"], capsys)
     assert code == expected
-    assert out.index("check_cluster") < out.index("prove_theorems") < out.index("raftproof prove code")
+    assert out.index("check_cluster") < out.index("prove_theorems") < out.index("raftproof prove ")
