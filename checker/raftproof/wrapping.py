@@ -1,5 +1,6 @@
 """Wrap text to the width of the terminal."""
 
+import math
 import os
 import re
 import sys
@@ -83,3 +84,13 @@ def abridged(items: Sequence[str], first: str, end: str = "") -> list[str]:
             break
         text = f"{', '.join(items[:shown])} and {len(items) - shown} more"
     return wrapped(text + end, first)
+
+
+def keep_verdict_on_screen(report: str) -> str:
+    """Repeat the verdict, which is the report's first paragraph, at the end if it would otherwise scroll away."""
+    columns = terminal_columns()
+    height = sum(math.ceil(len(line) / columns) or 1 for line in report.splitlines())
+    if height < SCREEN_LINES:
+        return report
+    verdict, _, _ = report.partition("\n\n")
+    return f"{report}\n\n{verdict}"

@@ -84,21 +84,21 @@ def test_json_in_a_file_leaves_the_text(tmp_path: Path, capsys: pytest.CaptureFi
 @pytest.mark.parametrize(
     ("options", "expected", "says"),
     [
-        (["--rule", "n // 2 + 1"], 0, ["PROVED", "It survives (n - 1) // 2 failures, for every n >= 1 (proved)"]),
+        (["--rule", "n // 2 + 1"], 0, ["PROVED", "n servers tolerates (n - 1) // 2 failures (proved)"]),
         (["--rule", "(n + 2) // 2"], 0, ["PROVED", "as many failures as a majority does"]),
         (
             ["--rule", "(2*n)//3 + 1"],
             0,
-            ["PROVED", "It survives (n - 1) // 3 failures", "the smallest n with fewer is 3"],
+            ["PROVED", "tolerates (n - 1) // 3 failures", "first tolerates fewer at n = 3"],
         ),
-        (["--rule", "n // 2"], 1, ["REFUTED", "with 1 server, {} and {}", "With 2 servers, {s0} and {s1}"]),
+        (["--rule", "n // 2"], 1, ["REFUTED", "with 1 server, {} and {}", "has 2 servers: {s0} and {s1}"]),
         (["--rule", "(n + 1) // 2"], 1, ["REFUTED", "with 2 servers, {s0} and {s1} are disjoint"]),
         (["--rule", "n + 1"], 4, ["VACUOUS", "no leader can be elected"]),
-        (["--rule", "n // 2 + 2"], 0, ["PROVED", "no quorum", "with n = 1, 2. From n = 3 on"]),
+        (["--rule", "n // 2 + 2"], 0, ["PROVED", "For n = 1, 2, there is no quorum", "n >= 3 has a quorum"]),
         (
             ["--election-rule", "n", "--commit-rule", "1", "--fixed-members"],
             0,
-            ["PROVED for fixed members only", "commits survive", "Any election quorum and"],
+            ["PROVED for fixed members only", "1 (8 may fail)", "Any election quorum and"],
         ),
         (["--election-rule", "1", "--commit-rule", "n"], 1, ["REFUTED", "✗ Any two election quorums share a server"]),
         (["--commit-rule", "(n+1)//2"], 1, ["REFUTED", "{s0} and {s1} (after s1 has joined) are disjoint"]),
@@ -110,11 +110,11 @@ def test_json_in_a_file_leaves_the_text(tmp_path: Path, capsys: pytest.CaptureFi
     ],
 )
 def test_your_own_rule(options: list[str], expected: int, says: list[str], capsys: pytest.CaptureFixture[str]) -> None:
-    code, out, err = run(["quorum", *options], capsys)
+    code, out, err = run(["quorum", "--verbose", *options], capsys)
     assert (code, err) == (expected, "")
     assert out.startswith(says[0]) or says[0] in out
     for text in says:
-        assert text in out
+        assert " ".join(text.split()) in " ".join(out.split())
     assert document(["quorum", *options], capsys)[0] == expected
 
 

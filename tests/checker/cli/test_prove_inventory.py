@@ -32,7 +32,7 @@ def prove(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Captur
     def run(options: str, *piped: object) -> tuple[int, str]:
         content = b"".join(part if isinstance(part, bytes) else json.dumps(part).encode() for part in piped)
         monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(content)))
-        code = main(["prove", "quorum", *options.split()])
+        code = main(["prove", "quorum", "--verbose", *options.split()])
         out, err = capsys.readouterr()
         assert (out, len(err.splitlines())) == ("", 1) if code == 2 else err == ""
         return code, " ".join((out + err).split())
@@ -68,7 +68,7 @@ def node(name: str, labels: dict[str, str], role: str = "control-plane", ready: 
         ("--servers members-unstarted.json --zones nodes.json", 0, f"zone unknown {CP_D_ID} (learner) (down)"),
         ("--servers members-learner.json --promote 127.0.8.4", 0, "1. add cp-d"),
         ("--servers members.json,nodes.json,health.json --replace cp-c", 0, "2. add s0 in eu-1c"),
-        ("--servers members.json,nodes.json --replace cp-c", 1, "If you require less, the plan 'add first'"),
+        ("--servers members.json,nodes.json --replace cp-c", 1, "With a weaker requirement, the plan 'add first'"),
         ("--servers missing.json", 2, "cannot read missing.json: No such file"),
         ("--servers some/members", 2, "cannot read some/members"),
         ("--zones nodes.yaml", 2, "cannot read nodes.yaml"),
@@ -143,7 +143,7 @@ def test_members_with_an_alarm_still_vote(prove: Prove) -> None:
 
 def test_the_verdict_says_that_a_hexadecimal_list_may_hide_a_learner(prove: Prove) -> None:
     listing = {"members": [{"ID": name, "name": name} for name in "abc"]}
-    assert prove("--servers -", listing)[1].startswith("PROVED: if --hex has not hidden a learner, 3 servers")
+    assert prove("--servers -", listing)[1].startswith("PROVED: if no learner was mistaken for a voter, 3 servers")
     checks = [{"endpoint": name, "health": True} for name in "abc"]
     assert prove("--servers -", listing, checks)[1].startswith("PROVED: 3 servers")
 

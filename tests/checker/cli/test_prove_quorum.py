@@ -10,6 +10,7 @@ import pytest
 
 from raftproof.cli.main import main
 from tests.support.marks import thorough
+from tests.support.screens import assert_fits_the_screen, last_screen, run_on_screen, too_wide
 
 REGIONS = "majority(z0), majority(z1), majority(z2)"
 ROWS = "any(all(a,b,c), all(d,e,f), all(g,h,i))"
@@ -21,7 +22,7 @@ QUESTIONS = {
         ("--commit-rule (n+1)//2", 1, ["also fails for n = 3, 5,", "also fails for n = 4, 6,"]),
     ],
     "Five servers in two sites? (etcd-io/website #779)": [
-        ("--zones 3,2 --survive zone", 1, ["✗ Without z0, it has no quorum, and may lose data"]),
+        ("--zones 3,2 --survive zone", 1, ["✗ Without z0, the cluster has no quorum and may lose data"]),
     ],
     "2-2-1 in three zones? (hashicorp/web-unified-docs #1705)": [
         ("--zones 2,2,1 --survive zone", 0, ["does not survive the loss of a zone and a server", "no: z0, s2"]),
@@ -42,7 +43,11 @@ QUESTIONS = {
                 "If s3 fails or does not start",
             ],
         ),
-        ("--zones 1,1,1 --replace s0 --down s0 --survive server", 1, ["If you require less, the plan 'remove first'"]),
+        (
+            "--zones 1,1,1 --replace s0 --down s0 --survive server",
+            1,
+            ["With a weaker requirement, the plan 'remove first'"],
+        ),
         ("--zones 1,1,1 --replace s0 --down s1 --no-joint", 1, ["Consider --replace s1 first"]),
         ("--zones 2,2,1 --down s0 --to 1,2,1", 0, ["1. remove s0"]),
         ("--servers 5 --down s0 --to 3", 0, ["1. remove s0", "2. remove s4"]),
@@ -50,7 +55,7 @@ QUESTIONS = {
         ("--servers 3 --down s0,s1 --replace s0", 1, ["guides/recover"]),
         ("--zones eu/a=1,eu/b=1,us/a=1 --replace s0 --no-joint", 1, ["--temporary other/other"]),
         ("--zones 2,2,1 --down s4", 0, ["while s4 is down, 5 servers tolerate 1 more failure"]),
-        ("--zones 2,2,1 --down z0,s4", 1, ["✗ Without s0, s1 and s4, it has no quorum"]),
+        ("--zones 2,2,1 --down z0,s4", 1, ["✗ Without s0, s1 and s4, the cluster has no quorum"]),
         ("--zones 2,2,1 --down z0 --replace s0 --replace s1", 0, ["1. remove s0", "2. remove s1"]),
     ],
     "Will etcd accept the plan?": [
@@ -68,7 +73,11 @@ QUESTIONS = {
         ("--servers 4", 0, ["failures tolerated 1 1 2"]),
         ("--servers a,b,c --to a,b,d", 0, ["1. add d:"]),
         ("--servers 3 --to 5", 0, ["2. add s4"]),
-        ("--zones eu/a=2,eu/b=1,us/a=2 --survive region", 1, ["Without eu, it has no quorum", "a zone yes yes yes"]),
+        (
+            "--zones eu/a=2,eu/b=1,us/a=2 --survive region",
+            1,
+            ["Without eu, the cluster has no quorum", "a zone yes yes yes"],
+        ),
         ("--zones eu/a/r1=1,eu/a/r2=1,eu/b/r1=1 --survive rack", 0, ["a zone no: eu/a"]),
         ("--zones eu/a=2,eu/b=1,us/a=2 --rule \"all(majority(eu), any('us/a'))\"", 0, ["majority(s0, s1, s2)"]),
         ("--zones eu/a=1,us/a=1,ap/a=1 --replace s0 --no-joint --temporary sa/a", 0, ["of a region at every step"]),
@@ -104,7 +113,7 @@ QUESTIONS = {
     "Fast Paxos": [("--fast-rule (3*n+3)//4", 0, ["PROVED"]), ("--fast-rule 2*n//3+1", 1, ["with 7 servers"])],
     "Others": [
         ("--smallest --survive zone+server --max-zones 3", 0, ["has 9 servers: 3,3,3"]),
-        ("--smallest --survive zone --max-zones 2", 1, ["none, with any number of servers"]),
+        ("--smallest --survive zone --max-zones 2", 1, ["impossible with any number of servers"]),
         ("--zones 1,1,1 --server-failure 1%", 0, ["Availability: 99.9702%", "2.61 hours per year"]),
         ("--zones 1,1,1 --server-failure s0=1,0.5 --zone-failure z1=0", 0, ["Availability: 25%"]),
         ("--zones 2,2 --learner s3 --weights 2,1,2,1", 0, ["majority(2*s0, s1, 2*s2)"]),
@@ -113,7 +122,7 @@ QUESTIONS = {
         ("--rule 'majority(a,b,c)' --replace a --no-joint", 0, ["✓ add first"]),
         ("--zones 1,1,1 --to 2,2,1 --to-rule n//2+1 --no-joint --survive server", 0, ["✓ one at a time"]),
         ("--zones 1,1,1,1 --rule 'majority(s0,s1,s2,s3)' --replace s0 --no-joint", 0, ["1. add s4"]),
-        ("--rule 'all(any(a,b),c)' --replace a --no-joint", 3, ["those in between are unknown"]),
+        ("--rule 'all(any(a,b),c)' --replace a --no-joint", 3, ["the quorums in between are unknown"]),
         thorough("--zones 9,9,9,9,9 --to a=9,b=9,c=9,d=9,e=9", 0, ["✓ add first"]),
         ("--zones 2,2 --to 2,2,1 --witness s4", 0, ["1. add s4"]),
         ("--zones 1,1,1,1 --learner s3 --promote s3", 0, ["1. add s3"]),
@@ -136,7 +145,7 @@ def run(options: str, capsys: pytest.CaptureFixture[str]) -> tuple[int, str, str
 
 @pytest.mark.parametrize(("options", "code", "says"), [each for commands in QUESTIONS.values() for each in commands])
 def test_a_question(options: str, code: int, says: list[str], capsys: pytest.CaptureFixture[str]) -> None:
-    found, out, err = run(options, capsys)
+    found, out, err = run(f"{options} --verbose", capsys)
     assert (found, err) == (code, "")
     verdict = re.split(r"\n\s", out)[0]
     assert not (verdict.startswith("PROVED") and re.search(r"(?i)\b(no|not|but|cannot|never|refuse)\b", verdict))
@@ -145,6 +154,39 @@ def test_a_question(options: str, code: int, says: list[str], capsys: pytest.Cap
     found, out, _ = run(f"{options} --json -", capsys)
     assert found == code
     assert json.loads(out)["assumptions"]
+
+
+@pytest.mark.parametrize(
+    ("options", "says"),
+    [
+        ("--zones 2,2,2 --read-rule 3 --write-rule 4", "Assumed: there are no elections"),
+        ("--zones 1,1,1,1,1 --server-failure 1%", "correlated failures"),
+        ("--zones 2,2,1 --witness s4 --down s0 --survive 0", "Assumed: s0 is down permanently"),
+        ("--zones 2,2,1 --replace s0 --no-joint --survive zone", "✗ add first fails at 'add s5 in z0': without z0"),
+        ("--servers 5 --replace s0 --down s0,s1", "Warning: another failure"),
+        ("--election-rule n --commit-rule 2 --fixed-members", "membership changes"),
+        ("--smallest --survive zone+server", "3,3,3"),
+    ],
+)
+def test_a_proof_and_its_limits_fit_the_screen(options: str, says: str, capsys: pytest.CaptureFixture[str]) -> None:
+    code, out = run_on_screen(f"prove quorum {options}", capsys)
+    assert code == 0
+    assert_fits_the_screen(out)
+    for text in (says, "Not covered: ", "--verbose"):
+        assert text in " ".join(out.split())
+
+
+def test_the_verdict_follows_a_long_script(capsys: pytest.CaptureFixture[str]) -> None:
+    _, out = run_on_screen("prove quorum --servers 3 --to 5 --no-joint --verbose", capsys)
+    assert "#!/bin/sh" in out
+    assert last_screen(out).split("\n\n")[-1].startswith("PROVED: if all servers are running")
+
+
+def test_the_table_does_not_truncate_long_names(capsys: pytest.CaptureFixture[str]) -> None:
+    names = ",".join(f"[fd00::{number}]:2379" for number in (1, 2, 3))
+    _, out = run_on_screen(f"prove quorum --servers {names} --survive 2", capsys)
+    table = out[out.index("after the loss of") :]
+    assert ("[fd00::1]:2379" in table, "…" in table, too_wide(out)) == (True, False, [])
 
 
 VERDICTS = {
@@ -157,7 +199,7 @@ VERDICTS = {
     "--servers 2 --survive 0": "PROVED: the quorums overlap, and the running servers form a quorum; a quorum is 2.",
     "--servers 4 --learner s3": "PROVED: 3 voters tolerate 1 failure; a quorum is 2.",
     "--servers 3 --down s0": "REFUTED: while s0 is down, 3 servers tolerate no more failures; a quorum is 2.",
-    "--servers 3 --down s1,s2": "REFUTED: without s1 and s2, it has no quorum",
+    "--servers 3 --down s1,s2": "REFUTED: without s1 and s2, the cluster has no quorum",
     "--servers 5 --witness s3 --witness s4": "REFUTED: 5 servers tolerate no failures",  # a write may have one copy
     "--servers 6 --rule 5": "PROVED: 6 servers tolerate 1 failure; a quorum is 5.",
     "--weights 2,1,1,1": "PROVED: 4 servers tolerate 1 failure; a quorum is 3 of 5 votes.",
@@ -172,7 +214,7 @@ VERDICTS = {
 @pytest.mark.parametrize(("options", "verdict"), VERDICTS.items(), ids=list(VERDICTS))
 def test_the_verdict_counts_the_failures(options: str, verdict: str, capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(options, capsys)
-    assert out.startswith(verdict)
+    assert " ".join(out.split()).startswith(verdict)
     assert code == verdict.startswith("REFUTED")
 
 

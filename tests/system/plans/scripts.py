@@ -14,7 +14,7 @@ from raftproof.cli.main import main
 
 def printed_script(options: str) -> str:
     with redirect_stdout(io.StringIO()) as report:
-        assert main(["prove", "quorum", "--no-joint", *shlex.split(options)]) == 0
+        assert main(["prove", "quorum", "--no-joint", "--verbose", *shlex.split(options)]) == 0
     [script] = re.findall(r"^The commands.*\n((?:  .*\n)+)", report.getvalue(), re.M)
     return dedent(script)
 

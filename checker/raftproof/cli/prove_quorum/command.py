@@ -33,6 +33,7 @@ from raftproof.prove import (
 from raftproof.prove.quorum.deployments import names_servers
 from raftproof.prove.quorum.domains import Zones
 from raftproof.report.zones_picture import deployment_picture, plan_picture
+from raftproof.wrapping import keep_verdict_on_screen
 
 RULES = o.OptionGroup("Rules")
 EVERY_SIZE = o.OptionGroup("For every size")
@@ -40,48 +41,52 @@ SERVERS = o.OptionGroup("One deployment")
 FAILURES = o.OptionGroup("Failures")
 CHANGE = o.OptionGroup("A change of the deployment")
 
-RULE = RULES.option("RULE", "The quorums for elections and commits. [default: a majority]")
-ELECTION_RULE = RULES.option("RULE", "The quorums for elections.")
-COMMIT_RULE = RULES.option("RULE", "The quorums for commits.")
-READ_RULE = RULES.option("RULE", "The quorums of clients that read the newest copy among several servers.")
-WRITE_RULE = RULES.option("RULE", "The quorums for writes in a store without elections, such as Aurora.")
-FAST_RULE = EVERY_SIZE.option("FORMULA", "The size of fast quorums, as in Fast Paxos.")
+RULE = RULES.option("RULE", "The quorum rule for both elections and commits. [default: a majority]")
+ELECTION_RULE = RULES.option("RULE", "The quorum rule for elections.")
+COMMIT_RULE = RULES.option("RULE", "The quorum rule for commits.")
+READ_RULE = RULES.option("RULE", "The quorum rule for clients that read from several servers and take the newest copy.")
+WRITE_RULE = RULES.option("RULE", "The quorum rule for writes in a store without elections, such as Aurora.")
+FAST_RULE = EVERY_SIZE.option("FORMULA", "The size of a fast quorum, as in Fast Paxos.")
 BYZANTINE = EVERY_SIZE.option(
-    "FORMULA", "How many servers may be Byzantine, such as (n-1)//3. Quorums must share one more."
+    "FORMULA", "How many servers may be Byzantine, such as (n-1)//3. Quorums must then share a correct server."
 )
-FIXED_MEMBERS = EVERY_SIZE.flag("Assume that members never change.", "--fixed-members")
+FIXED_MEMBERS = EVERY_SIZE.flag("Assume that the membership never changes.", "--fixed-members")
 SIZE = SERVERS.option(
-    "N", "A number of servers, names or addresses such as a,b,c, or a file from `etcdctl member list -w json`."
+    "N", "The number of servers, their names or addresses (a,b,c), or a file from `etcdctl member list -w json`."
 )
 ZONES = SERVERS.option(
     "ZONES",
-    "The servers of each zone: 2,2,1 or east=2,west=1 or east=a+b,west=c. Names nest as REGION/ZONE or"
-    " REGION/ZONE/RACK: eu/a=2,eu/b=1,us/a=2. Or a file from `kubectl get nodes -o json`.",
+    "The servers in each zone, such as 2,2,1 or east=2,west=1 or east=a+b,west=c, or a file from"
+    " `kubectl get nodes -o json`. A name may be REGION/ZONE or REGION/ZONE/RACK, as in eu/a=2,us/a=1.",
 )
-WEIGHTS = SERVERS.option("W,W,...", "The weight of each server. In a formula, n is then the total weight.")
-WITNESS = SERVERS.option("SERVER", "A voter that stores no data (repeatable).")
-LEARNER = SERVERS.option("SERVER", "A server that does not vote (repeatable).")
+WEIGHTS = SERVERS.option("W,W,...", "The number of votes of each server. In a formula, n is then the total of votes.")
+WITNESS = SERVERS.option("SERVER", "Make this server a witness, which votes but stores no data (repeatable).")
+LEARNER = SERVERS.option("SERVER", "Make this server a learner, which does not vote (repeatable).")
 DOWN = FAILURES.option(
-    "SERVERS", "Failed servers or zones, such as s0,s1, or a file from `etcdctl endpoint health -w json`."
+    "SERVERS", "Servers or zones that have failed, such as s0,s1, or a file from `etcdctl endpoint health -w json`."
 )
 SURVIVE = FAILURES.option(
-    "LOSS", "The loss to survive: a number of servers, rack, zone, region, zone+2servers, ... (repeatable)."
+    "LOSS", "A loss that the cluster must survive, such as 2 (servers), rack, zone, region or zone+server (repeatable)."
 )
-SERVER_FAILURE = FAILURES.option("P", "The probability that a server is down: 0.01, 1%, or 1%,s4=5%.")
+SERVER_FAILURE = FAILURES.option(
+    "P", "Compute the availability if each server is down with this probability, such as 0.01, 1% or 1%,s4=5%."
+)
 ZONE_FAILURE = FAILURES.option(
-    "P", "The same for a zone; by name, for a region or rack. Either prints the exact availability."
+    "P", "Compute the availability if each zone is down with this probability. 1%,eu=0.1% also covers a region."
 )
-SMALLEST = FAILURES.flag("Find the smallest deployment for --survive.", "--smallest")
-MAX_ZONES = FAILURES.option("N", "The zones that --smallest may use. [default: 5]")
-REPLACE = CHANGE.option("SERVER", "Replace this server; OLD=NEW names the new server (repeatable).", "--replace")
-TO = CHANGE.option("ZONES", "The zones afterwards. A zone with a number keeps its first running servers.")
-TO_RULE = CHANGE.option("RULE", "The rule for elections and commits afterwards.")
-PROMOTE = CHANGE.option("SERVER", "Make this learner a voter (repeatable).")
-NO_JOINT = CHANGE.flag("Allow only changes of one server, as etcd's API does.", "--no-joint")
+SMALLEST = FAILURES.flag("Find the smallest deployment that survives the losses in --survive.", "--smallest")
+MAX_ZONES = FAILURES.option("N", "The maximum number of zones for --smallest. [default: 5]")
+REPLACE = CHANGE.option("SERVER", "Plan to replace this server; OLD=NEW names the new one (repeatable).", "--replace")
+TO = CHANGE.option(
+    "ZONES", "Plan a change to these servers or zones. A zone that is given as a number keeps running servers first."
+)
+TO_RULE = CHANGE.option("RULE", "Plan a change to this quorum rule for elections and commits.")
+PROMOTE = CHANGE.option("SERVER", "Plan to make this learner a voter (repeatable).")
+NO_JOINT = CHANGE.flag("Change one server at a time, without joint consensus, as etcd's API does.", "--no-joint")
 TEMPORARY = CHANGE.option(
-    "ZONES", "A zone, also a new one, for each server that a plan may add for a while; or none. [default: each zone]"
+    "ZONES", "Let a plan add one temporary server in each of these zones, which may be new; or none. [default: all]"
 )
-PICTURE = o.OUTPUT.option("FILE", "Draw the zones, failed servers and disjoint quorums, as SVG.")
+PICTURE = o.OUTPUT.option("FILE", "Draw the zones, failed servers and disjoint quorums in this SVG file.")
 
 ROLES = ("witness", "learner")
 
@@ -125,38 +130,41 @@ def prove_quorum(
     picture: Annotated[Path | None, PICTURE] = None,
     smtlib: Annotated[Path | None, SMTLIB] = None,
     json: o.JsonOption = None,
+    verbose: o.VerboseOption = False,
 ) -> int:
     """Prove that quorums overlap, and find out which failures a deployment survives.
 
-    With --servers or --zones, it counts the failures after which a deployment can still elect, commit and keep every
-    acknowledged write. The deployment must tolerate one failure, unless --survive requires something else. With
-    --replace or --to, it finds a safe order of changes and its etcdctl commands, or proves that there is none. All
-    this is about sets of servers; `raftproof fault-tolerance` executes the implementation with failed servers.
+    With --servers or --zones, it counts how many failures a deployment tolerates while it can still elect a leader,
+    commit, and keep every acknowledged write. The deployment must tolerate one failure, unless --survive requires
+    something else. With --replace or --to, it finds a safe order of membership changes, or proves that there is none;
+    --verbose adds a script of etcdctl commands. These answers are about sets of servers. To run the implementation
+    with failed servers, use `raftproof fault-tolerance`.
 
-    --servers, --zones and --down also read the JSON of etcdctl and kubectl, from files or from standard input (-).
+    --servers, --zones and --down also read the JSON output of etcdctl and kubectl, from files or standard input (-).
 
-    A RULE is a formula or an expression. A formula is arithmetic in n, the number of voters: + - * // %, min, max, and
-    'a if n > 3 else b'. Alone, it is proved for every n >= 1, also while a server joins or leaves; or refuted in the
-    smallest cluster. An expression nests majority(...), all(...), any(...) and at_least(K, ...) over the names of
-    servers and zones; 2*a has weight 2. If a rule breaks Raft, the report has a command that shows a safety violation.
+    A RULE is a formula or an expression. A formula computes the quorum size from n, the number of voters, with
+    + - * // %, min, max, and 'a if n > 3 else b'. Without a deployment, a formula is either proved safe for every n,
+    even while a server joins or leaves, or refuted with the smallest counterexample. An expression nests
+    majority(...), all(...), any(...) and at_least(K, ...) over the names of servers and zones; 2*a gives a two votes.
+    If a rule breaks Raft, the report includes a command that shows a safety violation.
 
-    Without options, it proves the theorems about the functions that the implementation calls: any two quorums share a
+    Without options, it proves the theorems about the implementation's quorum functions: any two quorums share a
     server, 2k+1 servers survive k failures, two zones are never enough, and others.
 
     Exit codes:
       0  proved: quorums overlap, and every required loss is survived
-      1  refuted: the report has a counterexample
+      1  refuted: the report shows a counterexample
       2  invalid options or input files
       3  inconclusive: the search gave up, or Ctrl-C
-      4  vacuous: safe only because there never is a quorum
+      4  vacuous: the rule is safe only because no quorum can ever form
 
     Examples:
       raftproof prove quorum --servers 6 --survive 2
-      raftproof prove quorum --servers members.json --zones nodes.json --down health.json
       raftproof prove quorum --zones 2,2,1 --survive zone
+      raftproof prove quorum --zones 1,1,1 --replace s0 --down s0
+      raftproof prove quorum --servers members.json --zones nodes.json --down health.json
       raftproof prove quorum --zones 2,2,1 --witness s4 --picture zones.svg
       raftproof prove quorum --zones 1,1,1 --server-failure 1% --zone-failure 0.1%
-      raftproof prove quorum --zones 1,1,1 --replace s0 --down s0
       raftproof prove quorum --smallest --survive zone+server
       raftproof prove quorum --rule "(2*n)//3 + 1"
       raftproof prove quorum --rule "majority(majority(a,b,c), majority(d,e,f), majority(g,h,i))"
@@ -164,20 +172,20 @@ def prove_quorum(
       raftproof prove quorum --rule "(2*n+2)//3" --byzantine "(n-1)//3"
     """
     given = {name: value for name, value in locals().items() if value is not None and value is not False}
-    given.pop("json", None)
-    given.pop("smtlib", None)
+    for output_option in ("json", "smtlib", "verbose"):
+        given.pop(output_option, None)
     kinds = ("rule", "election_rule", "commit_rule", "read_rule", "write_rule")
     rules = {name: given.pop(name) for name in kinds if name in given}
     rules |= {name: "n // 2 + 1" for name, text in rules.items() if text.strip() in ("majority", "majority(n)")}
     require_writable(json, picture)
-    report = prove_and_export(partial(answer, rules, given), smtlib)
+    report = prove_and_export(partial(answer, rules, given, verbose), smtlib)
     write_document("proof", report.document, json)
-    print_text(report.text, json)
+    print_text(keep_verdict_on_screen(report.text) if rules or given else report.text, json)
     return EXIT_CODES[report.verdict]
 
 
-def answer(rules: Mapping[str, Any], options: Mapping[str, Any]) -> ProofReport:
-    """Answer the question that some options ask; both have only those that are given. Raises UsageError."""
+def answer(rules: Mapping[str, Any], options: Mapping[str, Any], verbose: bool) -> ProofReport:
+    """Answer the question on the command line. Both mappings contain only the given options. Raises UsageError."""
     if not (rules or options):
         return theorems_report("quorum", prove_quorums())
     question = question_of(rules, options)
@@ -187,19 +195,20 @@ def answer(rules: Mapping[str, Any], options: Mapping[str, Any]) -> ProofReport:
             advice = ": give --zones or --servers" if question == "every size" and "zones" in OPTIONS_OF[owner] else ""
             raise UsageError(f"--{name.replace('_', '-')} is for {owner}, not for {question}{advice}")
     if question == "every size":
-        return rule_report(check_quorum_rule(**rules, **options))
+        return rule_report(check_quorum_rule(**rules, **options), verbose)
     if question == "--smallest":
-        return smallest_report(smallest_deployment(options.get("survive", ()), options.get("max_zones", 5), **rules))
+        result = smallest_deployment(options.get("survive", ()), options.get("max_zones", 5), **rules)
+        return smallest_report(result, verbose)
     options = read_sources(options)
     start = deployment_of(rules, options)
     if question == "a change":
-        report = answer_change(start, changed(start, options), options)
+        report = answer_change(start, changed(start, options), options, verbose)
     else:
-        report = answer_deployment(start, options)
+        report = answer_deployment(start, options, verbose)
     return add_input_notes(report, options.get("notes", ()))
 
 
-def answer_deployment(start: Deployment, options: Mapping[str, Any]) -> ProofReport:
+def answer_deployment(start: Deployment, options: Mapping[str, Any], verbose: bool) -> ProofReport:
     zones = [each.name for each in start.domains_by_name.values() if each.level == "zone"]
     of_servers = parse_probabilities(options.get("server_failure"), start.servers)
     of_zones = parse_probabilities(options.get("zone_failure"), zones)
@@ -208,10 +217,10 @@ def answer_deployment(start: Deployment, options: Mapping[str, Any]) -> ProofRep
     result = check_deployment(start, options.get("survive", ["server"] if has_quorums else []), of_servers, of_zones)
     if "picture" in options:
         write_file(options["picture"], deployment_picture(result))
-    return deployment_report(result, options.get("conditions", ()))
+    return deployment_report(result, options.get("conditions", ()), verbose)
 
 
-def answer_change(start: Deployment, end: Deployment, options: Mapping[str, Any]) -> ProofReport:
+def answer_change(start: Deployment, end: Deployment, options: Mapping[str, Any], verbose: bool) -> ProofReport:
     temporary = None
     if "temporary" in options:
         temporary = [] if options["temporary"] == "none" else names_in(options["temporary"])
@@ -226,7 +235,7 @@ def answer_change(start: Deployment, end: Deployment, options: Mapping[str, Any]
         weaker = next((each for each in map(plan, (None, ["server"], ())) if each.verdict == "proved"), None)
     if "picture" in options:
         write_file(options["picture"], plan_picture(weaker or result))
-    return plan_report(result, weaker)
+    return plan_report(result, weaker, verbose)
 
 
 def question_of(rules: Mapping[str, Any], options: Mapping[str, Any]) -> str:

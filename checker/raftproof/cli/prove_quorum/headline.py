@@ -17,9 +17,9 @@ def deployment_headline(result: DeploymentResult, conditions: Sequence[str] = ()
     if result.counterexample:
         return f"REFUTED: {result.counterexample}."
     if result.verdict == "inconclusive":
-        return "INCONCLUSIVE: these quorums are too complex for the search."
+        return "INCONCLUSIVE: the search reached its limit, because these quorums are too complex."
     if result.verdict == "vacuous":
-        return "VACUOUS: the quorums overlap, but even all servers together lack one: it is safe, but useless."
+        return "VACUOUS: even all servers together do not form a quorum, so the cluster is safe but useless."
     if result.verdict == "refuted":
         return f"REFUTED: {describe_refutation(result)}"
     condition = f"if {' and if '.join(conditions)}, " if conditions else ""
@@ -87,7 +87,7 @@ def describe_limit(result: DeploymentResult) -> str:
     """Return a sentence about the first loss that was not required and is not survived, if the verdict is PROVED."""
     for loss in result.failures:
         if result.verdict == "proved" and not result.survives(loss):
-            return f"The cluster does not survive the loss of {loss}. Use --survive to require that."
+            return f"The cluster does not survive the loss of {loss}. Use --survive to make that a requirement."
     return ""
 
 

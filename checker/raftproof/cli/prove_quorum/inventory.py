@@ -204,7 +204,7 @@ class Inventory:
         if unchecked := [name for name in self.unchecked if name not in down]:
             yield f"{listed(unchecked)} {'is' if len(unchecked) == 1 else 'are'} running"
         if self._may_hide_learners:
-            yield "--hex has not hidden a learner"
+            yield "no learner was mistaken for a voter"
         if any(check.has_alarm for check in self._documents.health.values()):
             yield "etcd's alarm is disarmed"
         nodes = Counter(server.node.metadata.name for server in self.servers if server.node and server.is_running_voter)
@@ -219,7 +219,7 @@ class Inventory:
         if self.unchecked:
             yield f"The health of {listed(self.unchecked)} was not checked: run `endpoint health` with --cluster."
         if not checks:
-            yield "The health of etcd was not checked: give the output of `etcdctl endpoint health` to --down."
+            yield "Health was not checked: pass the output of `etcdctl endpoint health` to --down."
         elif not any(check.is_running and not check.is_learner for check in checks):
             yield "Without a quorum, running members fail the health check too, so fewer servers may be down."
         for alarm in sorted({check.error.strip() for check in checks if check.has_alarm}):

@@ -3,25 +3,42 @@
 from collections.abc import Iterable, Iterator, Sequence
 from decimal import Decimal
 from fractions import Fraction
-from textwrap import fill
 from typing import Any
+
+from rich.table import Column
+from rich.text import Text
 
 from raftproof.cli.prove.report import SYMBOLS, ProofReport, proof_document
 from raftproof.cli.prove_quorum.headline import deployment_headline, describe_limit, of_losses
 from raftproof.prove import Deployment, DeploymentResult, PlanResult, RuleResult, SmallestResult, TheoremResult
 from raftproof.prove.quorum.domains import Failure, Loss
 from raftproof.prove.quorum.etcdctl import NEWER_ETCD, etcdctl_script
-from raftproof.prove.quorum.plans import JOINT, TEMPORARY, ChangePlan
+from raftproof.prove.quorum.plans import (
+    ALL_RUNNING,
+    JOINT,
+    NEW_SERVERS_MAY_FAIL,
+    NO_STEP,
+    STEP_BY_STEP,
+    TEMPORARY,
+    ChangePlan,
+)
 from raftproof.prove.quorum.rule_tolerance import Tolerance
-from raftproof.prove.quorum.rules import DisjointQuorums
-from raftproof.prove.quorum.smallest import Placement
-from raftproof.prove.quorum.survival import SplitQuorums, down_text
+from raftproof.prove.quorum.rules import EQUAL_VOTES, NOT_BYZANTINE, SINGLE_CHANGES, DisjointQuorums
+from raftproof.prove.quorum.smallest import ONLY_EQUAL_VOTERS, Placement
+from raftproof.prove.quorum.survival import (
+    CRASH_FAULTS,
+    FIXED_MEMBERS,
+    INDEPENDENT_FAILURES,
+    SURVIVES_LOSS,
+    SplitQuorums,
+    down_text,
+)
 from raftproof.raft.demonstrations import Demonstration, demonstration_of_deployment, demonstration_of_rule
 from raftproof.report.tables import number_column, plain_table, table_text
 from raftproof.wording import counted, listed, sentence
+from raftproof.wrapping import wrapped, wrapped_list
 from raftspec.properties import ELECTION_SAFETY
 
-WIDTH = 100
 MAX_REPEATED_CELL = 16
 
 MAX_LISTED_SERVERS = 1_000
@@ -30,20 +47,32 @@ MAX_LISTED_SERVERS = 1_000
 SECONDS_BY_UNIT = {"days": 86_400, "hours": 3_600, "minutes": 60, "seconds": 1}
 SECONDS_PER_YEAR = 365 * 86_400
 
+NOT_COVERED = {
+    FIXED_MEMBERS: "membership changes",
+    SINGLE_CHANGES: "changes of several servers at once",
+    CRASH_FAULTS: "network partitions, Byzantine servers",
+    NOT_BYZANTINE: "Byzantine servers",
+    INDEPENDENT_FAILURES: "correlated failures",
+    EQUAL_VOTES: "weighted votes",
+    ONLY_EQUAL_VOTERS: "weighted votes, witnesses",
+    STEP_BY_STEP: "overlapping steps, voters that join without catching up",
+}
+"""What each routine assumption excludes. The short report prints this instead of the assumption."""
 
-def wrapped(text: str, indent: int = 0, hang: int = 2) -> str:
-    return fill(
-        text, WIDTH, initial_indent=" " * indent, subsequent_indent=" " * (indent + hang), break_on_hyphens=False
-    )
+EVIDENT_ASSUMPTIONS = {ALL_RUNNING, NEW_SERVERS_MAY_FAIL}
+"""The short report omits these assumptions, because a plan's verdict and its rejected orders already state them."""
 
 
 def outcome_lines(outcomes: Iterable[TheoremResult]) -> Iterator[str]:
+    texts = []
     for outcome in outcomes:
-        detail = f": {outcome.detail}" if outcome.detail else ""
-        text = outcome.name + detail
-        if outcome.verdict == "refuted" and outcome.name.startswith("It survives"):
+        text = f"{outcome.name}: {outcome.detail}" if outcome.detail else outcome.name
+        if outcome.verdict == "refuted" and outcome.name.startswith(SURVIVES_LOSS):
             text = sentence(outcome.detail).removesuffix(".")
-        yield wrapped(f"{SYMBOLS[outcome.verdict]} {text}", 2)
+        texts.append((SYMBOLS[outcome.verdict], text))
+    yield ""
+    for symbol, text in dict.fromkeys(texts):  # several losses may fail for the same reason
+        yield from wrapped(text, f"{symbol} ")
 
 
 def add_input_notes(report: ProofReport, notes: Sequence[str]) -> ProofReport:
@@ -51,28 +80,39 @@ def add_input_notes(report: ProofReport, notes: Sequence[str]) -> ProofReport:
     if not notes:
         return report
     verdict, _, details = report.text.partition("\n\n")
-    lines = [verdict, "", "About the input:", *(wrapped(f"- {note}", 2) for note in notes), "", details]
+    lines = [verdict, "", *(line for note in notes for line in wrapped(note, "Note: ")), "", details]
     return ProofReport(report.verdict, report.document | {"input_notes": notes}, "\n".join(lines))
 
 
-def assumption_lines(assumptions: Iterable[str]) -> list[str]:
-    return ["\nAssumed:", *(wrapped(f"- {each}", 2) for each in assumptions)]
+def assumption_lines(assumptions: Sequence[str], verbose: bool) -> Iterator[str]:
+    """Yield all assumptions, or a summary that spells out only the unusual ones."""
+    yield ""
+    if verbose:
+        yield "Assumed:"
+        for assumption in assumptions:
+            yield from wrapped(assumption, "  - ")
+        return
+    unusual = [text for text in assumptions if text not in NOT_COVERED and text not in EVIDENT_ASSUMPTIONS]
+    if unusual:
+        yield from wrapped(f"Assumed: {'; '.join(unusual)}.")
+    excluded = ", ".join(NOT_COVERED[text] for text in assumptions if text in NOT_COVERED)
+    yield from wrapped(f"Not covered: {excluded}. For details, add --verbose.")
 
 
 def demonstration_lines(found: Demonstration | None) -> list[str]:
-    """Commands are not wrapped: they get copied."""
+    """Return the command that shows a safety violation. It is not wrapped, because users copy it."""
     if found is None:
-        return ["\nNo command is known that shows a safety violation in the real core with at most nine servers."]
+        return ["", *wrapped("No known run of at most nine servers shows a safety violation with this rule.")]
     violation = "elect two leaders in a term" if found.violated == ELECTION_SAFETY.name else "lose a committed entry"
-    return [f"\nTo see the real core {violation} with this rule:", f"  {found.command}"]
+    return ["", *wrapped(f"To see the implementation {violation} with this rule:"), f"  {found.command}"]
 
 
 # A rule for every size
 
 
-def rule_report(result: RuleResult) -> ProofReport:
+def rule_report(result: RuleResult, verbose: bool) -> ProofReport:
     progress = result.progress
-    breaks_raft = any(each.verdict == "refuted" and is_about_raft(each) for each in result.outcomes)
+    breaks_raft = any(outcome.verdict == "refuted" and is_about_raft(outcome) for outcome in result.outcomes)
     shown = demonstration_of_rule(result) if breaks_raft else None
     document = proof_document(
         "quorum",
@@ -89,26 +129,28 @@ def rule_report(result: RuleResult) -> ProofReport:
         assumptions=result.assumptions,
         demonstration=shown and shown.command,
     )
-    lines = [*rule_lines(result), *(demonstration_lines(shown) if breaks_raft else ())]
-    return ProofReport(result.verdict, document, "\n".join(lines + assumption_lines(result.assumptions)))
+    lines = [*rule_lines(result, verbose), *(demonstration_lines(shown) if breaks_raft else ())]
+    lines += assumption_lines(result.assumptions, verbose)
+    return ProofReport(result.verdict, document, "\n".join(lines))
 
 
 def is_about_raft(outcome: TheoremResult) -> bool:
     return not any(word in outcome.name for word in ("read", "fast", "correct"))
 
 
-def rule_lines(result: RuleResult) -> Iterator[str]:
-    yield rule_headline(result)
-    yield from outcome_lines(result.outcomes)
-    if result.without_empty:
-        pair = f"With {counted(result.without_empty.servers, 'server')}, {result.without_empty.as_clause()}"
-        yield f"\n{pair}: the smallest such cluster whose quorums are not empty."
+def rule_lines(result: RuleResult, verbose: bool) -> Iterator[str]:
+    yield from wrapped(rule_headline(result))
+    if verbose or result.verdict != "proved":
+        yield from outcome_lines(result.outcomes)
+    remarks = []
+    if pair := result.without_empty:
+        size = counted(pair.servers, "server")
+        remarks.append(f"The smallest counterexample with non-empty quorums has {size}: {pair.as_clause()}.")
     if result.tolerance:
-        yield f"\n{tolerance_table(result.tolerance, None if result.same_rule else list(result.rules)[:2])}"
-        yield f"\n{result.tolerance.in_words()}"
-    progress = result.progress.in_words()
-    if progress:
-        yield progress if result.tolerance else f"\n{progress}"
+        yield from ("", tolerance_table(result.tolerance, None if result.same_rule else list(result.rules)[:2]))
+        remarks.append(result.tolerance.in_words())
+    if remark_lines := wrapped("\n".join([*remarks, result.progress.in_words()])):
+        yield from ("", *remark_lines)
 
 
 def rule_headline(result: RuleResult) -> str:
@@ -122,26 +164,28 @@ def rule_headline(result: RuleResult) -> str:
         pair = result.counterexample
         return f"REFUTED: {rule} need not {overlap}; with {counted(pair.servers, 'server')}, {pair.as_clause()}."
     if result.verdict == "inconclusive":
-        return f"INCONCLUSIVE: {rule} {overlap} for n <= {result.checked_up_to:,}; beyond that, Z3 does not know."
+        return f"INCONCLUSIVE: {rule} {overlap} for n <= {result.checked_up_to:,}; Z3 could not decide larger n."
     if result.verdict == "vacuous":
-        return f"VACUOUS: {rule} {overlap}, but only because no cluster has one: it is safe, but useless."
+        return f"VACUOUS: {rule} {overlap}, but only because no cluster can form a quorum."
     if result.fixed_members:
         return f"PROVED for fixed members only: {rule} {overlap} in clusters of every size n."
-    return f"PROVED: {rule} overlap as Raft needs it, in clusters of every size n."
+    return f"PROVED: {rule} overlap in clusters of every size n, even while a server joins or leaves."
 
 
 def tolerance_table(tolerance: Tolerance, kinds: Sequence[str] | None) -> str:
-    """Return the quorum sizes of small clusters, and the failures that each survives; of one rule, or of two kinds."""
-    titles = ["quorum", "survives"]
-    if kinds:
-        titles = [*(title for kind in kinds for title in (f"{kind} quorum", f"{kind}s survive")), "both survive"]
-    table = plain_table(*map(number_column, ["servers", *titles, "a majority would"]))
+    """Return the quorum sizes and the fault tolerance of small clusters. `kinds` names the rules if they differ."""
+
+    def quorum_cell(size: int, tolerated: int | None) -> str:
+        return f"{size} (too large)" if tolerated is None else f"{size} ({tolerated} may fail)"
+
+    quorum_titles = [f"{kind} quorum" for kind in kinds] if kinds else ["quorum"]
+    table = plain_table(*map(number_column, ["servers", *quorum_titles, "failures tolerated", "with a majority"]))
     for row in tolerance.rows:
-        numbers = [row.election, row.survives]
+        quorums = [str(row.election)]
         if kinds:
-            numbers = [row.election, row.elections_survive, row.commit, row.commits_survive, row.survives]
-        cells = [row.servers, *numbers, row.majority_survives]
-        table.add_row(*("no quorum" if cell is None else str(cell) for cell in cells))
+            quorums = [quorum_cell(row.election, row.elections_survive), quorum_cell(row.commit, row.commits_survive)]
+        tolerated = "no quorum" if row.survives is None else str(row.survives)
+        table.add_row(str(row.servers), *quorums, tolerated, str(row.majority_survives))
     return table_text(table)
 
 
@@ -163,7 +207,7 @@ def fraction_text(number: Fraction) -> str:
     return f"{Decimal(number.numerator)}/{Decimal(number.denominator)}".removesuffix("/1")
 
 
-def deployment_report(result: DeploymentResult, conditions: Sequence[str] = ()) -> ProofReport:
+def deployment_report(result: DeploymentResult, conditions: Sequence[str], verbose: bool) -> ProofReport:
     split = result.counterexample
     breaks_raft = split is not None and split.overlap.first == "election"
     shown = demonstration_of_deployment(result)
@@ -183,53 +227,63 @@ def deployment_report(result: DeploymentResult, conditions: Sequence[str] = ()) 
         assumptions=result.assumptions,
         demonstration=shown and shown.command,
     )
-    headline = wrapped(deployment_headline(result, conditions), hang=0)
-    lines = [headline, *dict.fromkeys(outcome_lines(result.outcomes)), ""]
-    if limit := describe_limit(result):
-        lines += [wrapped(limit, hang=0), ""]
-    lines += deployment_lines(result.deployment)
+    lines = wrapped(deployment_headline(result, conditions))
+    if verbose or result.verdict != "proved":
+        lines += outcome_lines(result.outcomes)
+    lines += ["", *deployment_lines(result.deployment, verbose)]
     if result.failures:
         lines += ["", *survival_lines(result)]
     if breaks_raft:
         lines += demonstration_lines(shown)
         voters = result.deployment.voters
         if shown and voters != tuple(f"s{number}" for number in range(len(voters))):
-            lines.append(wrapped(f"There, s0 to s{len(voters) - 1} are {', '.join(voters)}.", hang=0))
-    return ProofReport(result.verdict, document, "\n".join(lines + assumption_lines(result.assumptions)))
+            lines += wrapped(f"In that command, s0 to s{len(voters) - 1} stand for {', '.join(voters)}.")
+    lines += assumption_lines(result.assumptions, verbose)
+    return ProofReport(result.verdict, document, "\n".join(lines))
 
 
-def deployment_lines(deployment: Deployment) -> Iterator[str]:
-    def described(server: str) -> str:
+def deployment_lines(deployment: Deployment, verbose: bool) -> Iterator[str]:
+    """Yield the servers and the quorums. Unless `verbose`, the zones are listed side by side."""
+
+    def describe(server: str) -> str:
         roles = {"witness": deployment.witnesses, "learner": deployment.learners, "down": deployment.down}
         return " ".join([server, *(f"({role})" for role, servers in roles.items() if server in servers)])
 
-    zones = deployment.zones or {"": deployment.servers}
-    titles = {zone: f"{deployment.domains_by_name[zone].level} {zone}" if zone else "servers" for zone in zones}
-    rows = {titles[zone]: ", ".join(map(described, zones[zone])) for zone in zones}
+    members = {zone: ", ".join(map(describe, servers)) for zone, servers in deployment.zones.items()}
+    if not members:
+        rows = {"servers": [", ".join(map(describe, deployment.servers))]}
+    elif not verbose:
+        rows = {"zones": [f"{zone}: {servers}" for zone, servers in members.items()]}
+    else:
+        rows = {f"{deployment.domains_by_name[zone].level} {zone}": [servers] for zone, servers in members.items()}
     quorums = {f"{kind} quorum": str(system) for kind, system in deployment.quorums.items()}
-    rows |= {"quorum": quorums.popitem()[1]} if len(set(quorums.values())) == 1 else quorums
+    if len(set(quorums.values())) == 1:
+        quorums = {"quorum": quorums.popitem()[1]}
+    rows |= {title: [system] for title, system in quorums.items()}
     width = max(map(len, rows)) + 2
-    for title, text in rows.items():
-        yield wrapped(f"{title:{width}}{text}", hang=width)
+    for title, items in rows.items():
+        yield from wrapped_list(items, ";", title.ljust(width))
 
 
 def survival_lines(result: DeploymentResult) -> Iterator[str]:
     abilities = next(iter(result.failures.values()))
     questions = ("is data durable?" if ability == "durability" else f"can it {ability}?" for ability in abilities)
-    table = plain_table("after the loss of", *questions)
+    table = plain_table("after the loss of", *(Column(question, overflow="fold") for question in questions))
     for loss, failures in result.failures.items():
-        table.add_row(str(loss), *answers(list(failures.values())))
+        table.add_row(str(loss), *map(Text, answers(list(failures.values()))))  # [fd00::2] is a name, not markup
     if result.resilience.keys() == abilities.keys():
         table.add_row("failures tolerated", *(str(most) if most > 0 else "none" for most in result.resilience.values()))
     if result.availability:
-        table.add_row("random failures", *(percentage(result.availability[ability]) for ability in abilities))
+        table.add_row("probability of yes", *(percentage(result.availability[ability]) for ability in abilities))
     yield table_text(table)
     if any(failure and failure.lost for failures in result.failures.values() for failure in failures.values()):
-        yield 'After "no" is the smallest such failure.'
+        yield from wrapped('The names after "no" are the smallest example of such a loss.')
+    if limit := describe_limit(result):
+        yield from ("", *wrapped(limit))
     if result.availability:
         serves = result.availability["serve"]
         outage = duration((1 - serves) * SECONDS_PER_YEAR)
-        yield f"\nAvailability: {percentage(serves)}. Expected downtime: {outage} per year."
+        yield from wrapped(f"Availability: {percentage(serves)}. Expected downtime: {outage} per year.")
 
 
 def answers(failures: Sequence[Failure | None]) -> Iterator[str]:
@@ -282,17 +336,22 @@ def cause_document(cause: Failure | SplitQuorums | None) -> dict[str, Any] | Non
 # A change
 
 
-def plan_report(result: PlanResult, weaker: PlanResult | None = None) -> ProofReport:
-    """Report the plans; after a refutation also a `weaker` result, which requires less."""
-    lines = [wrapped(plan_headline(result), hang=0), *refusal_lines(result), ""]
-    lines += [*deployment_lines(result.start), *plans_lines(result)]
-    more = plans_document(result) | {"weaker": weaker and plans_document(weaker)}
+def plan_report(result: PlanResult, weaker: PlanResult | None, verbose: bool) -> ProofReport:
+    """Report the plans for a change. After a refutation, `weaker` may contain a plan with a weaker guarantee."""
+    best = weaker or result
+    lines = [*wrapped(plan_headline(result)), *refusal_lines(result), ""]
+    lines += deployment_lines(result.start, verbose)
+    lines += plans_lines(result, verbose)
     if weaker:
-        lines += ["", wrapped(f"If you require less, {plan_claim(weaker)}.", hang=0)]
-        lines += [*refusal_lines(weaker), *plans_lines(weaker)]
-    lines += command_lines(weaker or result)
-    lines += assumption_lines(result.assumptions)
-    lines += [f"\n{wrapped(each, hang=0)}" for each in advice(result, has_plan=bool((weaker or result).plan))]
+        lines += ["", *wrapped(f"With a weaker requirement, {plan_claim(weaker)}.")]
+        lines += [*refusal_lines(weaker), *plans_lines(weaker, verbose)]
+    if verbose:
+        lines += script_lines(best)
+    next_steps = [*risk_warning(best), *script_advice(best, verbose), *advice(result, has_plan=bool(best.plan))]
+    if next_steps:
+        lines += ["", *wrapped("\n".join(next_steps))]
+    lines += assumption_lines(result.assumptions, verbose)
+    more = plans_document(result) | {"weaker": weaker and plans_document(weaker)}
     return ProofReport(result.verdict, proof_document("plan", result.verdict, (), **more), "\n".join(lines))
 
 
@@ -301,7 +360,7 @@ def refusal_lines(result: PlanResult) -> Iterator[str]:
         subject = "An older etcd" if refusal.only_older_versions else "With its default settings, etcd"
         plans = "every safe plan" if result.etcd_refuses_all else "this plan"
         yield ""
-        yield wrapped(f"{subject} would refuse {plans}: {refusal.reason}. {refusal.remedy}", hang=0)
+        yield from wrapped(f"{subject} would refuse {plans}: {refusal.reason}. {refusal.remedy}")
 
 
 def etcdctl_commands(result: PlanResult) -> list[str] | None:
@@ -311,15 +370,15 @@ def etcdctl_commands(result: PlanResult) -> list[str] | None:
 def advice(result: PlanResult, has_plan: bool) -> Iterator[str]:
     start, end = result.start, result.end
     running = {*start.voters} - {*start.down}
-    if start.down and not all(each.is_quorum(running) for each in start.usable_quorums.values()):
+    if start.down and not all(system.is_quorum(running) for system in start.usable_quorums.values()):
         yield "No change can be committed without a quorum. Bring servers back, or see `raftproof docs guides/recover`."
     elif kept := [server for server in end.voters if server in start.down]:
         yield f"This change keeps a server that is down. Consider --replace {kept[0]} first."
     elif not has_plan and result.has_no_order and start.zones:
         other = "/".join(["other"] * (start.zone_of(start.servers[0]).count("/") + 1))
-        yield f"A temporary server in a further zone may help: --temporary {other}."
+        yield f"A temporary server in another zone may help: try --temporary {other}."
     if not start.down and {*start.voters} - {*end.voters}:
-        yield "If a server has failed, say so with --down. Another order may be right then."
+        yield "If a server has failed, name it in --down, because the safe order may differ."
 
 
 def plans_document(result: PlanResult) -> dict[str, Any]:
@@ -342,30 +401,39 @@ def plans_document(result: PlanResult) -> dict[str, Any]:
     }
 
 
-def plans_lines(result: PlanResult) -> Iterator[str]:
-    yield from risk_lines(result)
+def plans_lines(result: PlanResult, verbose: bool) -> Iterator[str]:
+    """Yield the plans in the order in which they were tried."""
     later = [plan for plan in result.plans if plan.name in (JOINT, TEMPORARY)]
+    yield ""
     for plan in result.plans[: len(result.plans) - len(later)]:
-        yield from plan_lines(plan, result)
+        yield from plan_lines(plan, result, verbose)
     if result.has_no_order:
-        yield "\n✗ every other order of single changes"
+        yield "✗ every other order of single changes"
     for plan in later:
-        yield from plan_lines(plan, result)
+        yield from plan_lines(plan, result, verbose)
     if result.has_no_order and result.verdict == "refuted" and result.temporary:
-        yield "\n✗ every order with temporary servers"
+        yield "✗ every order with temporary servers"
 
 
-def command_lines(result: PlanResult) -> list[str]:
-    """Commands are not wrapped: they get copied."""
+def script_lines(result: PlanResult) -> list[str]:
+    """Return the script for the plan, if etcdctl can run it. It is not wrapped, because users copy it."""
     commands = etcdctl_commands(result)
-    if result.plan and commands:
-        title = f"\nThe commands for '{result.plan.name}'; save them as a script, with your own peer URLs:"
-        return [title, *(f"  {each}" for each in commands)]
-    if result.plan and result.plan.name == JOINT:
-        return ["\netcdctl changes one server at a time. For such a plan and its commands, give --no-joint."]
-    if result.plan and not result.etcd_requests(result.plan):
-        return ["\netcdctl cannot run this plan: it adds, promotes or removes one server, with majority quorums."]
-    return []
+    if not (result.plan and commands):
+        return []
+    title = f"The commands for '{result.plan.name}' (save them as a script, and edit the peer URLs):"
+    return ["", title, *(f"  {command}" for command in commands)]
+
+
+def script_advice(result: PlanResult, verbose: bool) -> Iterator[str]:
+    if result.plan is None:
+        return
+    if etcdctl_commands(result):
+        if not verbose:
+            yield "For a shell script that runs this plan with etcdctl, add --verbose."
+    elif result.plan.name == JOINT:
+        yield "etcdctl cannot use joint consensus. For a plan that it can run, add --no-joint."
+    elif not result.etcd_requests(result.plan):
+        yield "etcdctl cannot run this plan: etcd changes one server at a time, and uses only majority quorums."
 
 
 def plan_goal(result: PlanResult) -> str:
@@ -375,12 +443,12 @@ def plan_goal(result: PlanResult) -> str:
 
 def plan_claim(result: PlanResult) -> str:
     assert result.plan is not None
-    return f"the plan '{result.plan.name}' is safe, and {plan_goal(result)} at every step"
+    return f"the plan '{result.plan.name}' is safe, and the cluster {plan_goal(result)} at every step"
 
 
-def risk_lines(result: PlanResult) -> Iterator[str]:
+def risk_warning(result: PlanResult) -> Iterator[str]:
     if result.plan and not result.survive:
-        yield f"\nWarning: {'another' if result.start.down else 'a'} failure during this plan may stop the cluster."
+        yield f"Warning: {'another' if result.start.down else 'a'} failure during this plan may stop the cluster."
 
 
 def plan_headline(result: PlanResult) -> str:
@@ -392,53 +460,61 @@ def plan_headline(result: PlanResult) -> str:
             scope = f" for etcd {NEWER_ETCD}" if refusal.only_older_versions else " for systems other than etcd"
         return f"PROVED{scope}: if {down_text(result.start)}, {plan_claim(result)}."
     if result.verdict == "inconclusive":
-        return f"INCONCLUSIVE: no plan was found, but there may be one: {result.inconclusive_reason}."
-    return f"REFUTED: if {down_text(result.start)}, there is no safe plan that {plan_goal(result)} at every step."
+        return f"INCONCLUSIVE: no plan was found, but one may exist: {result.inconclusive_reason}."
+    goal = f"the cluster {plan_goal(result)} at every step"
+    return f"REFUTED: if {down_text(result.start)}, there is no safe plan in which {goal}."
 
 
 def losses_text(losses: Sequence[Loss]) -> str:
     return f"the loss {of_losses(losses)}"
 
 
-def plan_lines(plan: ChangePlan, result: PlanResult) -> Iterator[str]:
-    yield f"\n{'✗' if plan.flaw else '✓'} {plan.name}"
+def plan_lines(plan: ChangePlan, result: PlanResult, verbose: bool) -> Iterator[str]:
+    """Yield a plan's steps. Unless `verbose`, an unsafe plan is reduced to the reason why it fails."""
+    if plan.flaw and not verbose:
+        last_step = plan.stages[-1].step if plan.stages else NO_STEP
+        place = "" if last_step == NO_STEP else f" at '{last_step}'"
+        yield from wrapped(f"{plan.name} fails{place}: {plan.flaw.text}", "✗ ")
+        return
+    yield f"{'✗' if plan.flaw else '✓'} {plan.name}"
     for number, (step, deployment) in enumerate(plan.stages, 1):
         first, *others = dict.fromkeys(map(str, deployment.quorums.values()))
         quorums = f"voters {', '.join(deployment.voters)}" if others else first
-        yield wrapped(f"{number}. {step}: {quorums}", 2, 3)
+        yield from wrapped(f"{step}: {quorums}" if verbose else step, f"  {number}. ")
     if plan.flaw:
-        yield wrapped(sentence(plan.flaw.text), 5, 0)
-    elif refusal := result.etcd_refusal(plan):
-        yield wrapped(f"This order is safe, but {refusal.reason}.", 5, 0)
+        yield from wrapped(sentence(plan.flaw.text), "     ")
+    elif (refusal := result.etcd_refusal(plan)) and (verbose or plan is not result.plan):
+        # For the chosen plan, `refusal_lines` has already said this.
+        yield from wrapped(f"This order is safe, but {refusal.reason}.", "     ")
 
 
 # The smallest deployment
 
 
-def smallest_report(result: SmallestResult) -> ProofReport:
+def smallest_report(result: SmallestResult, verbose: bool) -> ProofReport:
     placements = [placement._asdict() | {"sizes": placement.sizes} for placement in result.placements]
     more = {"survive": [loss._asdict() for loss in result.survive], "placements": placements}
     smallest = result.smallest and list(result.smallest.sizes)
     document = proof_document("smallest", result.verdict, (), **more, smallest=smallest, assumptions=result.assumptions)
-    table = plain_table(number_column("zones, at most"), number_column("servers"), "placement")
+    table = plain_table(number_column("zones allowed"), number_column("servers needed"), "servers in each zone")
     for placement in result.placements:
         table.add_row(str(placement.zones), f"{placement.servers:,}" if placement.servers else "", placed(placement))
-    lines = [wrapped(smallest_headline(result), hang=0), "", table_text(table), *assumption_lines(result.assumptions)]
+    lines = [*wrapped(smallest_headline(result)), "", table_text(table), *assumption_lines(result.assumptions, verbose)]
     return ProofReport(result.verdict, document, "\n".join(lines))
 
 
 def placed(placement: Placement) -> str:
     if placement.verdict == "refuted":
-        return "none, with any number of servers"
+        return "impossible with any number of servers"
     sizes = ",".join(map(str, placement.sizes))
-    return sizes if placement.verdict == "proved" else f"{sizes} Z3 does not know the smallest".strip()
+    return sizes if placement.verdict == "proved" else f"{sizes} (Z3 could not find the minimum)".strip()
 
 
 def smallest_headline(result: SmallestResult) -> str:
     goal = losses_text(result.survive)
     zones = f"at most {counted(len(result.placements), 'zone')}"
     if result.verdict == "inconclusive":
-        return f"INCONCLUSIVE: Z3 does not know the smallest deployment that survives {goal}."
+        return f"INCONCLUSIVE: Z3 could not find the smallest deployment that survives {goal}."
     if result.smallest is None:
         return f"REFUTED: no deployment in {zones} survives {goal}."
     servers = counted(result.smallest.servers or 0, "server")

@@ -145,7 +145,7 @@ def request_lines(requests: Sequence[MemberRequest], start: Deployment) -> Itera
             yield shlex.join(["connect", endpoint])
         if action == "add":
             yield shlex.join(["add_learner", server, peer_url(server, scheme)])
-            yield f"# Start {server}{zone and f' in {zone}'}, without data, with the settings that this has printed."
+            yield f"# Start {server}{zone and f' in {zone}'}, without data, with the settings that add_learner prints."
             yield shlex.join(["wait_for", server])
             continue
         if server in voters and server not in start.down:

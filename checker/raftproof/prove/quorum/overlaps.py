@@ -29,7 +29,7 @@ Rule = TypeVar("Rule")
 QuorumKind = Literal["election", "commit", "read", "write"]
 
 WITHOUT_ELECTIONS = (
-    "there are no elections: ballots or a single writer order the writes, so write quorums may be disjoint"
+    "there are no elections: writes are ordered by ballots or by a single writer, so write quorums may be disjoint"
 )
 """The assumption of a store with write quorums."""
 

@@ -40,11 +40,18 @@ from raftproof.wording import listed
 JOINT = "joint consensus"
 TEMPORARY = "with temporary servers"
 
+NO_STEP = "without any change"
+"""The only stage of a plan that fails because the first or the last deployment has a flaw."""
+
 MAX_STAGES = 10_000
 """The limit of a search for an order."""
 
 TOO_MANY_ORDERS = "there are too many orders for the search"
-NO_RULE_BETWEEN = "no one formula in n gives the quorums before and after, so those in between are unknown"
+NO_RULE_BETWEEN = "no single formula in n fits the old and the new quorums, so the quorums in between are unknown"
+
+ALL_RUNNING = "every server is running, even a server that is about to be removed"
+STEP_BY_STEP = "a new server catches up as a learner, and each step is committed before the next"
+NEW_SERVERS_MAY_FAIL = "while a voter is down, a step counts as safe only if the quorum does not depend on a new server"
 
 
 class Stage(NamedTuple):
@@ -113,11 +120,11 @@ class PlanResult:
     @property
     def assumptions(self) -> list[str]:
         """The assumptions of the verdict."""
-        assumptions = ["a new server catches up as a learner, and each step is committed before the next"]
+        assumptions = [STEP_BY_STEP]
         if not self.start.down:
-            assumptions.insert(0, "every server is running, also one that leaves")
+            assumptions.insert(0, ALL_RUNNING)
         else:
-            assumptions.append("while a voter is down, a step is safe only if the servers that it adds may fail")
+            assumptions.append(NEW_SERVERS_MAY_FAIL)
         if self.verdict != "proved":
             places = listed([f"one in {zone}" if zone else "one" for zone in self.temporary] or ["none"])
             assumptions.append(f"temporary servers that a plan may use: {places}")
@@ -166,7 +173,8 @@ def plan_change(
     for zone in zones:
         if not re.fullmatch(PATH if example else "", zone) or zone.count("/") != example.count("/"):
             raise UsageError(
-                f"invalid zone {zone!r} for a temporary server: expected {example or 'no zone'} or the like"
+                f"invalid zone {zone!r} for a temporary server: expected "
+                + (f"a name such as {example}" if example else "no zone")
             )
     planner = Planner(start, end, zones)
     plans: list[ChangePlan] = []
@@ -253,7 +261,7 @@ class Planner:
     def plans(self, joint: bool) -> Iterator[ChangePlan]:
         for name, deployment in (("the first deployment", self._start), ("the last deployment", self._end)):
             if flaw := self._flaw_of(deployment):
-                yield ChangePlan(name, (Stage("as it is", deployment),), flaw)
+                yield ChangePlan(name, (Stage(NO_STEP, deployment),), flaw)
                 return
         found = False
         try:
@@ -405,7 +413,7 @@ class Planner:
             return flaw
         for overlap in across_a_change(overlaps_of(before, after)):
             if split := split_quorums(self._search, overlap, before, after):
-                return Flaw(f"before and after it, {split}", split)
+                return Flaw(f"across this step, {split}", split)
         return None
 
     def _refusal(self, before: Deployment, after: Deployment) -> Flaw | None:

@@ -38,12 +38,12 @@ class Availability:
         if self.sizes == "all":
             return ""
         if self.sizes == "none":
-            return "No cluster has a quorum: no leader can be elected, or no entry committed."
+            return "No cluster of any size has a quorum, so no leader can be elected or no entry can be committed."
         if not self.without:
-            return f"There is a quorum for n <= {CHECKED_UP_TO:,}; beyond that, Z3 does not know."
+            return f"There is a quorum for n <= {CHECKED_UP_TO:,}; Z3 could not decide this for larger clusters."
         first = ", ".join(f"{size:,}" for size in self.without[:5]) + (", ..." if len(self.without) > 5 else "")
-        after = f" From n = {self.from_on:,} on there always is one." if self.from_on else ""
-        return f"There is no quorum, and so no progress, with n = {first}.{after}"
+        after = f" Every cluster with n >= {self.from_on:,} has a quorum." if self.from_on else ""
+        return f"For n = {first}, there is no quorum, so the cluster makes no progress.{after}"
 
 
 class ToleranceRow(msgspec.Struct, frozen=True, rename={"election": "election_quorum", "commit": "commit_quorum"}):
@@ -75,13 +75,13 @@ class Tolerance(msgspec.Struct, frozen=True, rename={"compared": "compared_with_
 
     def in_words(self) -> str:
         """Return the proved facts in one or two lines."""
-        known = f"It survives {self.formula} failures, for every n >= 1 (proved).\n" if self.formula else ""
+        known = f"A cluster of n servers tolerates {self.formula} failures (proved).\n" if self.formula else ""
         if self.compared == "the same":
-            return f"{known}It survives as many failures as a majority does, for every n >= 1 (proved)."
+            return f"{known}This rule tolerates as many failures as a majority does, for every n (proved)."
         if self.compared is None:
-            return f"{known}It is not known for every n whether it survives fewer failures than a majority does."
-        fewer = f"; the smallest n with fewer is {self.first_fewer:,}" if self.first_fewer else ""
-        return f"{known}It never survives more failures than a majority does (proved){fewer}."
+            return f"{known}Z3 could not compare this rule's fault tolerance with a majority's for every n."
+        fewer = f" It first tolerates fewer at n = {self.first_fewer:,}." if self.first_fewer else ""
+        return f"{known}This rule never tolerates more failures than a majority does (proved).{fewer}"
 
 
 def greater(a: Any, b: Any) -> Any:

@@ -36,11 +36,16 @@ from raftproof.prove.quorum.rule_sizes import (
     sizes_of,
 )
 from raftproof.prove.quorum.rule_tolerance import Availability, Tolerance, greater, progress_of, tolerance_of
+from raftproof.prove.quorum.survival import FIXED_MEMBERS
 from raftproof.prove.quorum.theorems import sizes_overlap
 from raftproof.prove.results import TheoremResult, in_words, verdict_of
 from raftproof.prove.smtlib import is_recording, record, recording
 from raftproof.verdict import Verdict
 from raftproof.wording import counted
+
+EQUAL_VOTES = "each server has one vote"
+SINGLE_CHANGES = "one server joins or leaves at a time"
+NOT_BYZANTINE = "servers may crash, but are not Byzantine"
 
 LISTED_SIZES = 5
 
@@ -104,13 +109,9 @@ class RuleResult:
     @property
     def assumptions(self) -> list[str]:
         """The assumptions of the verdict."""
-        changes = "the members do not change" if self.fixed_members else "one server joins or leaves at a time"
-        faults = (
-            f"at most {self.byzantine} servers are Byzantine"
-            if self.byzantine
-            else "servers may crash, but are not Byzantine"
-        )
-        return ["all servers have one vote", changes, faults, *[WITHOUT_ELECTIONS] * ("write" in self.rules)]
+        changes = FIXED_MEMBERS if self.fixed_members else SINGLE_CHANGES
+        faults = f"at most {self.byzantine} servers are Byzantine" if self.byzantine else NOT_BYZANTINE
+        return [EQUAL_VOTES, changes, faults, *[WITHOUT_ELECTIONS] * ("write" in self.rules)]
 
 
 @dataclass(frozen=True)
@@ -281,7 +282,7 @@ def examine(wanted: Requirement, unsure: str) -> tuple[TheoremResult, DisjointQu
             pair = smallest_by_solver(wanted, finding.values["n"])
         elif unsure and verdict == "proved":
             verdict = "inconclusive"
-            detail = f"Z3 does not know whether the rule has a value for every n ({unsure})"
+            detail = f"Z3 could not decide whether the rule is defined for every n ({unsure})"
     else:
         with recording(wanted.name):
             if is_recording():

@@ -16,8 +16,11 @@ from raftproof.prove.queries import Query, ask
 from raftproof.prove.quorum.domains import Loss, read_loss
 from raftproof.prove.quorum.overlaps import WITHOUT_ELECTIONS, QuorumKind, required_overlaps, rules_by_kind
 from raftproof.prove.quorum.rule_sizes import QuorumRule, least_size, n, require_defined, sizes_of
+from raftproof.prove.quorum.survival import CRASH_FAULTS, FIXED_MEMBERS
 from raftproof.prove.smtlib import recording
 from raftproof.verdict import Verdict
+
+ONLY_EQUAL_VOTERS = "all servers are voters of equal weight"
 
 MAX_ZONES = 20
 
@@ -102,10 +105,7 @@ def smallest_deployment(
         Placement(zones, "inconclusive") if is_unsure else smallest_in(zones, formulas, losses)
         for zones in range(1, max_zones + 1)
     ]
-    assumptions = [
-        "all servers are voters of equal weight, and the members do not change",
-        "a lost server stops and loses its disk, but is not Byzantine; the others reach each other",
-    ]
+    assumptions = [ONLY_EQUAL_VOTERS, FIXED_MEMBERS, CRASH_FAULTS]
     return SmallestResult(losses, tuple(placements), (*assumptions, *[WITHOUT_ELECTIONS] * ("write" in rules)))
 
 

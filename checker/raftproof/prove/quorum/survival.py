@@ -26,6 +26,13 @@ ABILITY_OF: dict[QuorumKind, Ability] = {"election": "elect", "commit": "commit"
 
 USUAL_LOSSES = (Loss(servers=1), Loss(racks=1), Loss(zones=1), Loss(regions=1), Loss(zones=1, servers=1))
 
+FIXED_MEMBERS = "the members do not change"
+CRASH_FAULTS = "a lost server stops and loses its disk, but is not Byzantine; the other servers can reach each other"
+INDEPENDENT_FAILURES = "zones and servers fail independently"
+
+SURVIVES_LOSS = "The cluster survives the loss of"
+"""The start of the name of each survival requirement."""
+
 Probability = Fraction | float | str
 """A number from 0 to 1; as text also a percentage. A float stands for its shortest decimal digits."""
 
@@ -91,20 +98,20 @@ class DeploymentResult:
     @property
     def assumptions(self) -> list[str]:
         """The assumptions of the verdict."""
-        independence = "zones and servers fail independently" if self.availability else None
-        return list(filter(None, ["the members do not change", *assumptions_of(self.deployment), independence]))
+        independence = INDEPENDENT_FAILURES if self.availability else None
+        return list(filter(None, [FIXED_MEMBERS, *assumptions_of(self.deployment), independence]))
 
 
 def assumptions_of(deployment: Deployment) -> Iterator[str]:
-    yield "a lost server stops and loses its disk, but is not Byzantine; the others reach each other"
+    yield CRASH_FAULTS
     if deployment.down:
-        yield f"{down_text(deployment)} for good, and each loss comes on top of that"
+        yield f"{down_text(deployment)} permanently, and each loss is an additional failure"
     if "write" in deployment.quorums:
         yield WITHOUT_ELECTIONS
     if deployment.witnesses:
-        yield "a witness stores no data and never leads; in an election, a server with data has as new a log"
+        yield "a witness stores no data and never leads; in an election, some server with data is as up to date"
     if deployment.learners:
-        yield "a learner may lack any write"
+        yield "a learner does not count as a copy of the data"
 
 
 def down_text(deployment: Deployment) -> str:
@@ -174,9 +181,7 @@ def check_deployment(
     return replace(result, verdict=verdict, counterexample=splits[0] if splits else None)
 
 
-LIMIT_REACHED = TheoremResult(
-    "All questions are answered", "", "", "inconclusive", 0, "the search has reached its limit"
-)
+LIMIT_REACHED = TheoremResult("The search is complete", "", "", "inconclusive", 0, "it stopped at its step limit")
 
 
 def missing_levels(deployment: Deployment, loss: Loss) -> list[Level]:
@@ -193,7 +198,7 @@ def required_losses(deployment: Deployment, survive: Iterable[Loss | str]) -> li
     for loss in losses:
         for level in missing_levels(deployment, loss):
             hint = "" if level == "zone" else "; name them as in eu/a=2 for regions, or eu/a/r1=2 for racks"
-            raise UsageError(f"invalid requirement: it is about {level}s, but the deployment has none{hint}")
+            raise UsageError(f"invalid loss to survive: it is about {level}s, but the deployment has none{hint}")
     return losses
 
 
@@ -256,7 +261,7 @@ def inability(failures: Failures) -> tuple[str, Failure] | None:
 
 
 def describe_effects(failures: Failures, cause: Failure) -> str:
-    """Return a clause such as "it has no quorum" about the abilities that one of the failures ends."""
+    """Return a clause such as "the cluster has no quorum" about the abilities that one of the failures ends."""
     ended = [ability for ability, failure in failures.items() if failure == cause]
     verbs = [ability for ability in ended if ability != "durability"]
     effects = [f"cannot {listed(verbs, 'or')}"] if verbs else []
@@ -264,18 +269,18 @@ def describe_effects(failures: Failures, cause: Failure) -> str:
         effects = ["has no quorum"]
     if "durability" in ended:
         effects.append("may lose data")
-    return f"it {', and '.join(effects)}"
+    return f"the cluster {' and '.join(effects)}"
 
 
 def check_survival(
     search: QuorumSearch, deployment: Deployment, loss: Loss, loss_text: str
 ) -> tuple[TheoremResult, Failures]:
-    name = f"It survives the loss of {loss_text}"
+    name = f"{SURVIVES_LOSS} {loss_text}"
     started = time.perf_counter()
     with recording(name):
         failures = failures_of(search, deployment, loss)
     seconds = time.perf_counter() - started
-    meaning = "The other servers have every kind of quorum, and every acknowledged write."
+    meaning = "The remaining servers can form every kind of quorum, and store every acknowledged write."
     detail, failure = inability(failures) or ("", None)
     if failure and deployment.down:
         causes = listed((*deployment.down, *failure.zones, *failure.servers))
