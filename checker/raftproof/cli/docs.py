@@ -7,12 +7,14 @@ import typer
 from raftproof.bundle.sources import ROOT
 from raftproof.cli.exits import SUCCESS
 from raftproof.errors import unknown_name
+from raftproof.report.markdown_text import reflow_markdown
+from raftproof.wrapping import wrapped
 
-PAGE = typer.Argument(metavar="[PAGE]", help="A page such as guides/adapter. Without it, all pages are listed.")
+PAGE = typer.Argument(metavar="[PAGE]", help="The page to print, such as guides/adapter. [default: list all pages]")
 
 
 def docs(page: Annotated[str | None, PAGE] = None) -> int:
-    """Print a page of the documentation, as Markdown.
+    """Print a page of the documentation as Markdown that fits the terminal, or list all pages.
 
     Examples:
       raftproof docs
@@ -26,11 +28,11 @@ def docs(page: Annotated[str | None, PAGE] = None) -> int:
         width = max(map(len, pages))
         for name, text in pages.items():
             title = text.partition("# ")[2].partition("\n")[0]
-            typer.echo(f"{name:{width}}  {title}")
+            typer.echo("\n".join(wrapped(title, f"{name:{width}}  ")))
         return SUCCESS
     # Comments and links name a page by its file.
     name = page.partition("#")[0].removeprefix("docs/").removeprefix("../").removesuffix(".md")
     if name not in pages:
         raise unknown_name("page", page, pages, "raftproof docs lists all pages")
-    typer.echo(pages[name], nl=False)
+    typer.echo(reflow_markdown(pages[name]), nl=False)
     return SUCCESS

@@ -7,20 +7,22 @@ from raftproof.cli import options as o
 from raftproof.cli.exits import SUCCESS
 from raftproof.cli.output import write_or_print
 from raftproof.prove.export import specification_text, tla_config, tla_module
+from raftproof.report.markdown_text import reflow_markdown
 
 FORMATS = ("text", "markdown", "tla", "tla-config")
 
 FORMAT = o.OUTPUT.option(
-    "FORMAT", "text or markdown (to read), tla (a TLA+ module), or tla-config (its model for TLC)."
+    "FORMAT", "text (wrapped for the terminal), markdown, tla (a TLA+ module), or tla-config (a small model for TLC)."
 )
-OUTPUT = o.OUTPUT.option("FILE", "Write to this file, not to stdout. It also names the TLA+ module.")
+OUTPUT = o.OUTPUT.option("FILE", "Write to this file instead of stdout. A TLA+ module is named after its file.")
 
 
 def spec(format: Annotated[str, FORMAT] = "text", output: Annotated[Path | None, OUTPUT] = None) -> int:
     """Print the specification of Raft, as text or TLA+.
 
-    It has the state, the actions, the safety properties and the invariants, for clusters, terms and logs of any size.
-    The checker and the proofs use the same specification. TLC explores a small model of the TLA+ module.
+    The specification defines the state, the actions, the safety properties and the invariants, for any number of
+    servers, terms and log entries. The checker and the proofs use the same specification. To check the TLA+ module
+    with TLC, also export tla-config.
 
     Examples:
       raftproof spec | less
@@ -34,6 +36,8 @@ def spec(format: Annotated[str, FORMAT] = "text", output: Annotated[Path | None,
             text = tla_module(name=module_name)
         case "tla-config":
             text = tla_config(name=module_name)
+        case "text" if output is None:
+            text = reflow_markdown(specification_text())
         case _:
             text = specification_text()
     write_or_print(text, output)
