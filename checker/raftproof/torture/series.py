@@ -4,6 +4,7 @@ import shutil
 import sys
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import replace
 from itertools import count, islice, tee
 from pathlib import Path
@@ -51,8 +52,10 @@ def simulated_runs(plans: Iterator[TorturePlan], keep: Path | None, tasks: Tasks
             run_in_new_directory(plan, keep)
             raise
         if run.violations:
-            repeated = run_in_new_directory(plan, keep)
-            run = repeated if repeated.violations else run  # a violation counts even if it does not recur
+            # A violation ends the series. Ctrl-C only skips the shrinking, so that the violation is still reported.
+            with suppress(KeyboardInterrupt):
+                repeated = run_in_new_directory(plan, keep)
+                run = repeated if repeated.violations else run  # a violation counts even if it does not recur
         yield run
 
 

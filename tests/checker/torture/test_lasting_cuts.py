@@ -11,7 +11,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.timers import Timers, TimerState
 from raftproof.cli.options import parse_directed_cut
-from raftproof.cli.torture.report import torture_text
+from raftproof.cli.torture.report import TortureSeries, torture_text
 from raftproof.torture.lasting_cuts import cut_text, draw_cut, find_outage, leaves_connected_majority
 from raftproof.torture.mutants import ServerMutant
 from raftproof.torture.runs import STEADY_UNDER_CUT, TorturePlan, torture_servers
@@ -68,7 +68,8 @@ def test_a_connected_majority_keeps_writing(tmp_path: Path, seconds: float | Non
 
 def test_no_other_fault_heals_a_cut_and_an_expected_outage_is_reported(tmp_path: Path) -> None:
     plan = TorturePlan(1, cut=parse_directed_cut("0>1,1>2,2>0", NAMES))
-    verdict, summary, *_ = torture_text(plan, [torture_servers(plan, tmp_path)], 0).splitlines()
+    report = torture_text(TortureSeries(plan, [torture_servers(plan, tmp_path)], 0), verbose=False)
+    verdict, summary, *_ = (" ".join(paragraph.split()) for paragraph in report.split("\n\n"))
     assert verdict.startswith("NOT VIOLATED: 3 servers, simulated, cut s0>s1,s1>s2,s2>s0")
     assert "progress under the cut was not required" in verdict
     assert "in 0 of 1 run; this was not required" in summary

@@ -161,7 +161,7 @@ def test_mutants_of_the_driver_override_existing_methods() -> None:
 
 @pytest.mark.thorough
 def test_the_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["torture", "--simulated", "--seed", "1", "--runs", "1", "--keep", str(tmp_path)]) == 0
+    assert main(["torture", "--simulated", "--seed", "1", "--runs", "1", "--keep", str(tmp_path), "--verbose"]) == 0
     shown = capsys.readouterr().out
     assert shown.startswith("NOT VIOLATED: 3 servers, simulated, 1 run")
     assert "linearizable, revisions included" in shown
@@ -204,7 +204,7 @@ def test_bad_requests(options: list[str], what: str, capsys: pytest.CaptureFixtu
 
 def test_mutants_are_listed(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["torture", "--mutant", "list"]) == 0
-    assert [line.split()[0] for line in capsys.readouterr().out.splitlines()] == list(MUTANTS)
+    assert re.findall(r"^\S+$", capsys.readouterr().out, re.MULTILINE) == list(MUTANTS)
 
 
 @pytest.mark.thorough

@@ -2,10 +2,11 @@
 
 import signal
 import time
+from collections.abc import Iterable
 from functools import partial
 from math import inf
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -19,18 +20,22 @@ from raftproof.files import require_directory, require_writable
 from raftproof.raft.rules import code_of, variant_name
 from raftproof.tasks import tasks_on
 
+if TYPE_CHECKING:
+    from raftproof.cli.torture.report import TortureSeries
+    from raftproof.torture.runs import TorturePlan, TortureRun
+
 CLUSTER = o.OptionGroup("The cluster")
 RUNS = o.OptionGroup("Runs")
 
-SIMULATED = CLUSTER.flag("Use virtual time, disks and network: a cluster is one process.", "--simulated")
+SIMULATED = CLUSTER.flag("Simulate time, disks and the network, which makes runs fast and reproducible.", "--simulated")
 RULES = CLUSTER.option("MODULE:CLASS", "Use your subclass of Raft, such as my_rules:MyRaft.")
-MUTANT = CLUSTER.option("NAME", "Use a server with a known bug; `--mutant list` lists them.")
-CUT = CLUSTER.option("LINKS", "Links that stay cut, such as '0-2,1>0'. With 1>0, the messages from s1 to s0 are lost.")
-SECONDS = RUNS.option("SECONDS", "Duration of the faults in a run. With --simulated: start no new run after this time.")
-SEED = RUNS.option("N", "Seed of the first run; later runs count up. [default: a new one]")
-RUN_COUNT = RUNS.option("N", "Number of runs. [default: 1; with --simulated, as many as fit in the time]")
-FAULTS = RUNS.option("N", "With --simulated: use only the first N faults of the schedule.")
-KEEP = o.OUTPUT.option("DIR", "Directory for the files of a run with violations. [default: a temporary one]")
+MUTANT = CLUSTER.option("NAME", "Run servers with a known bug; `--mutant list` lists them.")
+CUT = CLUSTER.option("LINKS", "Keep these links cut: 0-2 cuts both directions, '1>0' only the messages from s1 to s0.")
+SECONDS = RUNS.option("SECONDS", "How long each run injects faults. With --simulated, how long to keep starting runs.")
+SEED = RUNS.option("N", "Seed for the first run; later runs use N+1, N+2, and so on. [default: random]")
+RUN_COUNT = RUNS.option("N", "Number of runs. [default: 1; with --simulated, as many as fit in --seconds]")
+FAULTS = RUNS.option("N", "With --simulated, inject only the first N faults of each run.")
+KEEP = o.OUTPUT.option("DIR", "Keep the logs and recordings of a failed run here. [default: a temporary directory]")
 
 
 def torture(
@@ -47,32 +52,33 @@ def torture(
     ray: o.RayOption = None,
     keep: Annotated[Path | None, KEEP] = None,
     json: o.JsonOption = None,
+    verbose: o.VerboseOption = False,
 ) -> int:
-    """Run clusters under faults, and judge their behaviour.
+    """Run whole clusters under random crashes, network faults and disk faults, and check that they stay correct.
 
-    Clients on all servers record their requests, and the servers record their steps; both recordings are judged. After
-    the last fault, the cluster must recover completely. The files of a run with violations are kept.
+    Clients record their requests and servers record their steps, and both recordings are checked. After the last
+    fault, the cluster must recover completely. If a run fails a check, its files are kept.
 
-    By default, the servers are processes with proxies between them. They suffer kill -9, pauses, slow and cut links,
-    torn and damaged logs, replacement after the loss of a disk, and (as root) full disks. A seed repeats the faults,
-    not the result.
+    By default, the servers are real processes with proxies between them. The faults are kill -9, pauses, slow and cut
+    links, torn and damaged logs, lost disks, and (as root) full disks. A seed reproduces the faults, but not their
+    exact timing.
 
-    With --simulated, complete servers run on virtual disks and virtual TCP, a few seconds for each run. They suffer
-    lost, repeated and reordered messages, failed fsyncs, damaged files, wrong clocks, and membership changes. Nodes of
-    the library then suffer lasting faults and interrupted recoveries. The same seed gives the same run, to the byte. A
-    violation is repeated with as few faults as possible.
+    With --simulated, complete servers run on virtual disks and virtual TCP, and a run takes a few seconds. The faults
+    include lost, duplicated and reordered messages, failed fsyncs, damaged files, wrong clocks, and membership changes.
+    Each run also tests library nodes under lasting faults and interrupted recoveries. The same seed gives the same run,
+    byte for byte, and a failed run is shrunk to fewer faults.
 
     `raftproof docs guides/torture` lists all faults and checks.
 
     Exit codes:
-      0  not violated, which proves nothing
-      1  violated: the report has a command that repeats the run
+      0  no violation was found, which is not a proof
+      1  violated: the report shows a command that reproduces the run
       2  invalid options
-      3  inconclusive
+      3  inconclusive: a check could not decide, or Ctrl-C
 
     Examples:
+      raftproof torture --simulated --runs 3
       raftproof torture --seconds 60 --seed 1
-      raftproof torture --simulated --seed 1 --runs 100
       raftproof torture --simulated --seconds 600 --servers 5
       raftproof torture --simulated --cut '0-2,1>0' --runs 5
       raftproof torture --simulated --mutant sends-before-sync --seed 1
@@ -90,7 +96,7 @@ def torture(
     with o.importing_server():
         from raftproof.cli.torture.report import mutant_list, torture_document, torture_text
         from raftproof.torture.mutants import mutant_named
-        from raftproof.torture.runs import TorturePlan, verdict_of_runs
+        from raftproof.torture.runs import TorturePlan
         from raftproof.torture.series import run_series
 
     if mutant == "list":
@@ -102,13 +108,27 @@ def torture(
     if not simulated:
         runs = runs or 1
         signal.signal(signal.SIGTERM, signal.default_int_handler)  # as Ctrl-C, so that no server outlives this process
+    with tasks_on(workers, ray, partial(code_of, variant)) as tasks:
+        series = collect_runs(plan, run_series(plan, runs, seconds, keep, tasks))
+    write_document("torture", torture_document(series), json)
+    print_text(torture_text(series, verbose), json)
+    return EXIT_CODES[series.verdict]
+
+
+def collect_runs(plan: "TorturePlan", runs: Iterable["TortureRun"]) -> "TortureSeries":
+    """Execute the runs, and print each result on stderr as it arrives. After Ctrl-C, return the finished runs."""
+    from raftproof.cli.torture.report import TortureSeries, run_summary  # needs the extra `server`
+
     started = time.monotonic()
-    done = []
-    with tasks_on(workers, ray, partial(code_of, variant)) as tasks, status_on_stderr("torture") as status:
-        for run in run_series(plan, runs, seconds, keep, tasks):
-            done.append(run)
-            status.show(f"{len(done):,} runs, the last with seed {run.seed}, {time.monotonic() - started:.0f} s")
-    spent = time.monotonic() - started
-    write_document("torture", torture_document(plan, done, spent), json)
-    print_text(torture_text(plan, done, spent), json)
-    return EXIT_CODES[verdict_of_runs(done)]
+    finished = []
+    is_interrupted = False
+    with status_on_stderr("torture") as status:
+        try:
+            status.show(f"running seed {plan.seed}")
+            for run in runs:
+                finished.append(run)
+                status.announce(run_summary(run))
+                status.show(f"running seed {run.seed + 1}")
+        except KeyboardInterrupt:
+            is_interrupted = True
+    return TortureSeries(plan, finished, time.monotonic() - started, is_interrupted)

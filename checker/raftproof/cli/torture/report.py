@@ -3,7 +3,7 @@
 import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from raftproof.history.gaps import success_gaps
 from raftproof.judgement import with_gaps
@@ -13,30 +13,57 @@ from raftproof.torture.lasting_cuts import cut_text, leaves_connected_majority
 from raftproof.torture.mutants import MUTANTS
 from raftproof.torture.runs import STEADY_UNDER_CUT, TorturePlan, TortureRun, verdict_of_runs
 from raftproof.torture.simulated.server import NAMES
-from raftproof.wording import counted
+from raftproof.verdict import Verdict
+from raftproof.wording import counted, listed, sentence, span
+from raftproof.wrapping import keep_verdict_on_screen, wrapped, wrapped_list
 
 CHECKS = (
-    "the clients' history: linearizable, revisions included (raftproof judge history, model etcd)",
-    "the servers' trace: the specification allows every step (raftproof judge trace)",
-    "every acknowledged write is in the store at the end, at the revision of its response; none is repeated",
-    "every read, also a serializable one, returned the data of the revision in its response",
-    "after the last fault: writes succeed on all servers, leases expire, all servers have equal stores",
+    "the clients' history is linearizable, revisions included (raftproof judge history, model etcd)",
+    "the specification allows every step in the servers' trace (raftproof judge trace)",
+    "the final store contains every acknowledged write exactly once, at the revision that its response gave",
+    "every read, even a serializable one, returned the data of the revision in its response",
+    "after the last fault, writes succeed on all servers, leases expire, and all stores are equal",
     "writes continue while links stay cut, if a quorum is fully connected (simulated runs, and with --cut)",
-    "watches: every change of the server's store arrives once, in order (simulated runs only)",
-    "listed voters and answered changes are committed; restarts do not go back (simulated runs only)",
-    "any majority of the voters, left alone, writes and has all acknowledged writes (simulated runs only)",
-    "backups, a restore and --force-new-cluster lose no write; wiped servers do not start (simulated runs only)",
-    "calls return, stopped nodes close their files, disks open after a power failure (simulated runs only)",
-    "the comparison of replicas raises no false alarm, and detects a damaged state (simulated runs only)",
-    "library nodes: request ids, progress under lasting faults, interrupted recoveries (simulated runs only)",
+    "a watch receives every change to its server's store once, in order (simulated runs only)",
+    "listed voters and acknowledged membership changes are committed; restarts do not go back (simulated runs only)",
+    "any majority of the voters can write on its own, and has all acknowledged writes (simulated runs only)",
+    "backups, a restore and --force-new-cluster lose no write; wiped servers refuse to start (simulated runs only)",
+    "calls return, stopped nodes close their files, and disks open after a power failure (simulated runs only)",
+    "the replica comparison detects a damaged state, and raises no false alarm (simulated runs only)",
+    "library nodes honour request ids, and recover from lasting faults and interruptions (simulated runs only)",
 )
+
+TOTALS_TITLES = {"operations": "Requests", "outcomes": "Outcomes", "faults": "Faults", "servers": "Events"}
 
 MAX_DETAIL_LINES = 30
 """Lines of a violation that are shown after its first; the commands below it show the rest."""
 
 
+class TortureSeries(NamedTuple):
+    """The finished runs of a series that began with `plan`."""
+
+    plan: TorturePlan
+    runs: Sequence[TortureRun]
+    seconds: float
+    is_interrupted: bool = False
+
+    @property
+    def verdict(self) -> Verdict:
+        verdict = verdict_of_runs(self.runs)
+        return "inconclusive" if self.is_interrupted and verdict != "violated" else verdict
+
+
 def mutant_list() -> str:
-    return "\n".join(f"{mutant.name:34} {mutant.description}" for mutant in MUTANTS.values())
+    lines = []
+    for mutant in MUTANTS.values():
+        lines += [mutant.name, *wrapped(mutant.description, "    ")]
+    return "\n".join(lines)
+
+
+def run_summary(run: TortureRun) -> str:
+    """Return the line that is printed when a run has finished."""
+    work = f"{counted(run.operations.total(), 'request')}, {counted(run.faults.total(), 'fault')}"
+    return f"seed {run.seed}: {run.verdict} ({work}, {run.seconds:.0f} s)"
 
 
 def cluster_text(plan: TorturePlan) -> str:
@@ -77,45 +104,92 @@ def find_gaps(plan: TorturePlan, runs: Sequence[TortureRun]) -> Iterator[str]:
         yield f"{skipped} of {len(CHECKS)} checks run only with --simulated"
 
 
-def torture_text(plan: TorturePlan, runs: Sequence[TortureRun], seconds: float) -> str:
-    """Return the report of a series of runs that began with this plan. The first line is the verdict."""
-    count = with_gaps(counted(len(runs), "run"), list(find_gaps(plan, runs)))
-    lines = [f"{verdict_of_runs(runs).upper()}: {cluster_text(plan)}, {count} ({seconds:.0f} s)"]
-    if plan.cut:
-        lines.append(cut_summary(plan, runs))
-    for title, counter in totals(runs).items():
-        listed = ", ".join(f"{name} {number:,}" for name, number in sorted(counter.items()))
-        lines.append(f"{title}: {listed or 'none'}")
-    lines += ["judged:", *(f"  {check}" for check in CHECKS)]
+def torture_text(series: TortureSeries, verbose: bool) -> str:
+    """Return the report on a series of runs. It starts with the verdict."""
+    plan, runs = series.plan, series.runs
+    lines = wrapped(verdict_line(series))
+    if runs:
+        lines += ["", *wrapped(sentence(cut_summary(plan, runs)))] if plan.cut else [""]
+        lines += detail_lines(runs) if verbose else summary_lines(series)
     for run in runs:
         if run.violations:
             lines += violation_lines(run)
-    return "\n".join(lines)
+    return keep_verdict_on_screen("\n".join(lines))
+
+
+def verdict_line(series: TortureSeries) -> str:
+    plan, runs = series.plan, series.runs
+    count = counted(len(runs), "run")
+    took = f"({series.seconds:.0f} s)"
+    if series.verdict == "violated":
+        checks = dict.fromkeys(found.check for found in runs[-1].violations if not found.is_inconclusive)
+        failed = f"{listed([repr(check) for check in checks])} {'check' if len(checks) == 1 else 'checks'}"
+        return f"VIOLATED: seed {runs[-1].seed} fails the {failed}; {cluster_text(plan)}, {count} {took}"
+    if series.is_interrupted:
+        progress = f"after {count} without a violation" if runs else "before the first run had finished"
+        return f"INCONCLUSIVE: interrupted {progress}; {cluster_text(plan)} {took}"
+    return f"{series.verdict.upper()}: {cluster_text(plan)}, {with_gaps(count, list(find_gaps(plan, runs)))} {took}"
+
+
+def summary_lines(series: TortureSeries) -> Iterator[str]:
+    runs = series.runs
+    counters = totals(runs)
+    outcomes, faults = counters["outcomes"], counters["faults"]
+    rows = {
+        "Seeds": span(runs[0].seed, runs[-1].seed),
+        "Requests": f"{outcomes['ok']:,} succeeded, {outcomes['fail']:,} failed, {outcomes['info']:,} with an unknown "
+        "outcome",
+        "Faults": f"{faults.total():,} injected, of {counted(len(faults), 'kind')}",
+    }
+    if series.verdict != "violated":
+        rows["Checked"] = "linearizability, every step against the specification, durability, recovery, and more"
+    for title, text in rows.items():
+        yield from wrapped(text, f"{title + ':':10}")
+    if series.verdict != "violated":
+        real_world = ", real disks and sockets" if series.plan.seconds is None else ""
+        yield ""
+        yield from wrapped(
+            f"Not covered: other schedules (random runs prove nothing){real_world}. "
+            "To list all faults and checks, add --verbose."
+        )
+
+
+def detail_lines(runs: Sequence[TortureRun]) -> Iterator[str]:
+    yield f"Seeds:    {span(runs[0].seed, runs[-1].seed)}"
+    for key, counter in totals(runs).items():
+        counts = [f"{name} {number:,}" for name, number in sorted(counter.items())]
+        yield from wrapped_list(counts or ["none"], ",", f"{TOTALS_TITLES[key] + ':':10}")
+    yield from ("", "Checks:")
+    for check in CHECKS:
+        yield from wrapped(check, "  - ")
 
 
 def violation_lines(run: TortureRun) -> Iterator[str]:
     """Yield the violations of a run, and the commands that repeat and judge it."""
-    yield f"\nseed {run.seed}: {run.verdict}"
+    yield f"\nSeed {run.seed}: {run.verdict}"
     for violation in run.violations:
         first, *details = violation.text.splitlines()
-        yield f"  {violation.check}: {first}"
+        yield from wrapped(f"{violation.check}: {first}", "  ", "    ")
         yield from (f"    {line}" for line in details[:MAX_DETAIL_LINES])
-    yield f"  logs and recordings: {run.directory}"
-    yield "  to repeat the run:"
+    if run.directory.exists():  # Ctrl-C may have come before the files were written
+        yield f"  Logs and recordings: {run.directory}"
+    yield "  To reproduce the run:"
     yield f"    {shlex.join(run.repeat)}"
     if not (run.directory / TRACE_FILE).exists():  # the run has reached its step limit
         return
-    yield "  to judge it again:"
+    yield "  To check its recordings again:"
     yield f"    raftproof judge history {shlex.quote(str(run.directory / HISTORY_FILE))} --format json --model etcd"
     yield f"    raftproof judge trace {shlex.quote(str(run.directory / TRACE_FILE))}"
 
 
-def torture_document(plan: TorturePlan, runs: Sequence[TortureRun], seconds: float) -> dict[str, Any]:
+def torture_document(series: TortureSeries) -> dict[str, Any]:
+    plan, runs = series.plan, series.runs
     return {
-        "verdict": verdict_of_runs(runs),
+        "verdict": series.verdict,
+        "interrupted": series.is_interrupted,
         "what": cluster_text(plan),
         "gaps": list(find_gaps(plan, runs)),
-        "seconds": round(seconds, 1),
+        "seconds": round(series.seconds, 1),
         **totals(runs),
         **({"cut": cut_summary(plan, runs)} if plan.cut else {}),
         "judges": list(CHECKS),
@@ -129,8 +203,8 @@ def run_document(run: TortureRun) -> dict[str, Any]:
         "verdict": run.verdict,
         "seconds": round(run.seconds, 2),
         "repeat": shlex.join(run.repeat),
-        "directory": str(run.directory) if run.violations else None,
+        "directory": str(run.directory) if run.violations and run.directory.exists() else None,
         "violations": [
-            {"judge": each.check, "what": each.text, "open": each.is_inconclusive} for each in run.violations
+            {"judge": found.check, "what": found.text, "open": found.is_inconclusive} for found in run.violations
         ],
     }
