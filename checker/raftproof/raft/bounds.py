@@ -208,17 +208,6 @@ class Bounds:
         ]
         return ", ".join(parts) + star
 
-    def in_short(self) -> str:
-        """Return servers/terms/writes/crashes/reads.
-
-        A plus means that more can happen (heartbeats, compactions, ...), a star that elections or links are restricted.
-        """
-        numbers = (self.servers, self.terms, self.writes, self.crashes, self.reads)
-        has_more = self.heartbeats or self.compactions or self.transfers or self.quorum_timeouts or self.changes
-        plus = "+" if has_more else ""
-        star = "*" if self.candidates or self.cut else ""
-        return "/".join(map(str, numbers)) + plus + star
-
     def as_options(self) -> str:
         """Return the options of `raftproof check` for these bounds."""
         words = []

@@ -75,31 +75,35 @@ def mutant_of_variant(name: str) -> Mutant:
     return replace(mutant_named(mutant or name), name=name, variant=variant_named(name))
 
 
-def check_mutants(mutants: Sequence[Mutant], tasks: Tasks, progress: Callable[[int, int], None]) -> list[CheckedMutant]:
-    """Check mutants of the catalogue. After Ctrl-C, those with an unfinished exploration are left out.
+def check_mutants(
+    mutants: Sequence[Mutant], tasks: Tasks, on_result: Callable[[CheckedMutant], None]
+) -> list[CheckedMutant]:
+    """Check mutants of the catalogue, and call `on_result` as each one finishes.
 
-    `progress` is called with the number of finished explorations, and their total.
+    The results are returned in the order of `mutants`. After Ctrl-C, unfinished mutants are missing.
     """
-    expects_violation = {MutantTask(each.name, each.violates): each.violates is not None for each in mutants}
-    expects_violation |= {MutantTask(each.name, NAME): each.action is not None for each in mutants if each.violates}
-    # Explorations that find nothing take longest. They start first, so that the workers finish together.
-    waiting = sorted(expects_violation, key=lambda task: expects_violation[task])
-
-    results: dict[MutantTask, Result] = {}
+    # An exploration that finds nothing takes longest. Such mutants start first, so that the workers finish together.
+    waiting = sorted(mutants, key=lambda mutant: mutant.action is not None)
+    checked: dict[str, CheckedMutant] = {}
     with suppress(KeyboardInterrupt):
-        for task, result in zip(waiting, tasks.map(MutantTask.run, waiting), strict=True):
-            if result.limit == INTERRUPTED:  # a search in this process has caught Ctrl-C
-                break
-            results[task] = result
-            progress(len(results), len(waiting))
+        results = tasks.map(MutantTask.run, [task for mutant in waiting for task in tasks_of(mutant)])
+        for mutant in waiting:
+            own_results = [require_finished(next(results)) for _ in tasks_of(mutant)]
+            checked[mutant.name] = CheckedMutant(mutant, own_results[0], own_results[-1])
+            on_result(checked[mutant.name])
+    return [checked[mutant.name] for mutant in mutants if mutant.name in checked]
 
-    checked = []
-    for mutant in mutants:
-        found = results.get(MutantTask(mutant.name, mutant.violates))
-        refined = results.get(MutantTask(mutant.name, NAME)) if mutant.violates else found
-        if found and refined:
-            checked.append(CheckedMutant(mutant, found, refined))
-    return checked
+
+def tasks_of(mutant: Mutant) -> list[MutantTask]:
+    """Return the exploration for the mutant's property, and then the one for refinement, if that is another."""
+    properties = [mutant.violates, NAME] if mutant.violates else [None]
+    return [MutantTask(mutant.name, only) for only in dict.fromkeys(properties)]
+
+
+def require_finished(result: Result) -> Result:
+    if result.limit == INTERRUPTED:  # a search in this process has caught Ctrl-C
+        raise KeyboardInterrupt
+    return result
 
 
 def explore_mutant(mutant: Mutant, only: str | None, workers: int | None = None) -> Result:

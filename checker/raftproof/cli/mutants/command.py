@@ -1,6 +1,8 @@
 """`raftproof mutants`: check that the checker finds the known bugs, and reports no others."""
 
+from collections.abc import Sequence
 from functools import partial
+from itertools import count
 from typing import Annotated
 
 import typer
@@ -8,14 +10,14 @@ import typer
 from raftproof.cli import options as o
 from raftproof.cli.check.report import recorded_and_saved
 from raftproof.cli.exits import EXIT_CODES, SUCCESS
-from raftproof.cli.mutants.report import mutant_document, mutant_list, mutants_text
+from raftproof.cli.mutants.report import mutant_document, mutant_list, mutants_text, result_summary
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import status_on_stderr
 from raftproof.files import require_directory, require_writable
-from raftproof.raft.mutant_checks import check_mutants, mutant_of_variant, verdict_of_mutants
-from raftproof.raft.mutants import MUTANTS, mutant_named
+from raftproof.raft.mutant_checks import CheckedMutant, check_mutants, mutant_of_variant, verdict_of_mutants
+from raftproof.raft.mutants import MUTANTS, Mutant, mutant_named
 from raftproof.raft.rules import code_of, variant_name
-from raftproof.tasks import tasks_on
+from raftproof.tasks import Tasks, tasks_on
 
 NAMES = typer.Argument(metavar="[NAME...]", help="The mutants to check. [default: all]")
 
@@ -23,40 +25,43 @@ NAMES = typer.Argument(metavar="[NAME...]", help="The mutants to check. [default
 def mutants(
     names: Annotated[list[str] | None, NAMES] = None,
     list_only: Annotated[
-        bool, o.OUTPUT.flag("Only list the mutants, with their changes and sources.", "--list")
+        bool,
+        o.OUTPUT.flag("List the mutants, with their changed rules and sources, instead of checking them.", "--list"),
     ] = False,
     rules: o.RulesOption = None,
     workers: o.WorkersOption = None,
     ray: o.RayOption = None,
     json: o.JsonOption = None,
     save: o.SaveOption = None,
+    verbose: o.VerboseOption = False,
 ) -> int:
-    """Check that the checker finds known bugs.
+    """Test the checker itself: it must find each known Raft bug, and accept each harmless change.
 
-    A mutant is Raft with one changed rule. Each harmful mutant must violate the property that its row names. It must
-    also violate an action of the specification, or the table says why it cannot. The harmless mutants must pass. With
-    --rules, each mutant changes your rules instead of the original ones. For one mutant alone, the counterexample is
-    printed too.
+    A mutant is Raft with one changed rule. Each harmful mutant must violate the property that --list names for it. It
+    must also violate an action of the specification, unless the list explains why it cannot. With --rules, each mutant
+    is applied to your rules instead of the original ones. For a single mutant, --verbose prints the counterexample.
 
     Exit codes:
-      0  every row is as expected
-      1  a row is not
+      0  every mutant behaves as expected
+      1  a bug was missed, or a mutant violates something unexpected
       2  invalid options
-      3  inconclusive: Ctrl-C
+      3  inconclusive: a limit was reached, or Ctrl-C
 
     Examples:
       raftproof mutants --list
-      raftproof mutants commit-old-terms --save found
+      raftproof mutants commit-old-terms --verbose
       raftproof mutants
+      raftproof mutants commit-old-terms --save found
     """
-    chosen = [mutant_of_variant(variant_name(mutant_named(name).name, rules) or name) for name in names or MUTANTS]
+    wanted = dict.fromkeys(names or MUTANTS)
+    chosen = [mutant_of_variant(variant_name(mutant_named(name).name, rules) or name) for name in wanted]
     if list_only:
         typer.echo(mutant_list(chosen))
         return SUCCESS
     require_writable(json)
     require_directory(save, "--save")
-    with status_on_stderr("mutants") as status, tasks_on(workers, ray, partial(code_of, rules)) as tasks:
-        rows = check_mutants(chosen, tasks, lambda done, total: status.show(f"{done} of {total} explorations"))
+    with tasks_on(workers, ray, partial(code_of, rules)) as tasks:
+        rows = check_with_progress(chosen, tasks)
     checked = {row.mutant.name for row in rows}
     unchecked = [mutant.name for mutant in chosen if mutant.name not in checked]
     documents = []
@@ -67,5 +72,19 @@ def mutants(
             counterexample = saved.document
         documents.append(mutant_document(row, counterexample))
     write_document("mutants", {"rows": documents, "unchecked": unchecked}, json)
-    print_text(mutants_text(rows, unchecked), json)
+    print_text(mutants_text(rows, unchecked, verbose), json)
     return EXIT_CODES[verdict_of_mutants(rows, unchecked)]
+
+
+def check_with_progress(chosen: Sequence[Mutant], tasks: Tasks) -> list[CheckedMutant]:
+    """Check the mutants, and print each result on stderr as it arrives."""
+    finished = count(1)
+    with status_on_stderr("mutants") as status:
+
+        def announce(row: CheckedMutant) -> None:
+            if len(chosen) > 1:  # otherwise the report follows at once
+                status.announce(result_summary(row))
+                status.show(f"{next(finished)} of {len(chosen)} checked")
+
+        status.show(f"0 of {len(chosen)} checked")
+        return check_mutants(chosen, tasks, announce)

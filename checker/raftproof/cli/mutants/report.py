@@ -1,92 +1,104 @@
-"""The report of `raftproof mutants`: the list of mutants, and the table of their results."""
+"""The report of `raftproof mutants`: the list of mutants, and their results."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from rich.table import Column
-
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.mutant_checks import CheckedMutant
+from raftproof.raft.mutant_checks import CheckedMutant, verdict_of_mutants
 from raftproof.raft.mutants import Mutant
 from raftproof.report.counterexample_file import narrated
 from raftproof.report.document import result_document
 from raftproof.report.steps_text import counterexample_text
-from raftproof.report.tables import plain_table, table_text
+from raftproof.wording import counted, listed, listed_briefly
 from raftproof.wrapping import wrapped
 
-HARMLESS = "nothing: harmless"
+MAX_DETAILED_MUTANTS = 2
+"""With more mutants, the short report describes only those with an unexpected result."""
 
-LEGEND = """\
-Violated action: the first action of the specification that the implementation takes, and must not take.
-Bounds: servers/terms/writes/crashes/reads; + also has heartbeats, compactions, transfers, quorum timeouts; * also \
-limits who may be elected or which links work."""
+INDENT = "    "
 
 
 def mutant_list(mutants: Sequence[Mutant]) -> str:
-    name = Column("mutant", no_wrap=True)
-    table = plain_table(name, "change", "violates", "violated action", "source")
+    paragraphs = []
     for mutant in mutants:
-        action = mutant.action or mutant.invisible or "nothing"
-        table.add_row(mutant.name, mutant.description, mutant.violates or HARMLESS, action, mutant.source)
-    return table_text(table)
+        effect = f"Violates {mutant.violates}" if mutant.violates else "Harmless"
+        if mutant.action:
+            effect += f", and the specification's action {mutant.action}"
+        facts = [mutant.description, f"{effect}.", *invisibility_note(mutant), f"Source: {mutant.source}"]
+        paragraphs.append("\n".join([mutant.name, *wrapped("\n".join(facts), INDENT)]))
+    return "\n\n".join(paragraphs)
 
 
-def mutants_text(rows: Sequence[CheckedMutant], unchecked: Sequence[str]) -> str:
-    """Return the table of results, its notes, and a last line with the verdict. One mutant alone is explained, too."""
-    lines = [results_table(rows)]
-    for note in (*invisible_notes(rows), LEGEND):
-        lines += wrapped(note)
-    if len(rows) == 1 and rows[0].result.counterexample:
+def invisibility_note(mutant: Mutant) -> Iterator[str]:
+    if mutant.invisible:
+        yield f"The specification allows all its steps ({mutant.invisible})."
+
+
+def result_summary(row: CheckedMutant) -> str:
+    """Return a mutant's result as one line."""
+    found = row.result.counterexample
+    if found:
+        outcome = f"violates {found.violated} after {counted(found.length, 'step')}"
+    else:
+        outcome = "passes" if row.result.verdict == "holds" else f"is {row.result.verdict}"
+    symbol = "✓" if row.is_as_expected else "?" if row.is_inconclusive else "✗"
+    return f"{symbol} {row.mutant.name} {outcome}"
+
+
+def result_lines(row: CheckedMutant) -> Iterator[str]:
+    mutant, result = row.mutant, row.result
+    facts = [mutant.description]
+    if row.violated_action:
+        facts.append(f"Its first incorrect step violates the specification's action {row.violated_action}.")
+    if row.is_as_expected:
+        facts += invisibility_note(mutant)
+    else:
+        action = f"the action {mutant.action}" if mutant.action else "no action"
+        facts.append(f"Expected: it violates {mutant.violates or 'no property'}, and {action} of the specification.")
+    facts.append(f"Bounds: {mutant.bounds.as_options()}")
+    facts.append(f"Explored {counted(result.states, 'state')} in {result.seconds:.1f} s.")
+    yield from wrapped(result_summary(row), "", INDENT)
+    yield from wrapped("\n".join(facts), INDENT)
+    yield ""
+
+
+def mutants_text(rows: Sequence[CheckedMutant], unchecked: Sequence[str], verbose: bool) -> str:
+    """Return the report, which ends with the verdict. For a single mutant, `verbose` adds the counterexample."""
+    lines: list[str] = []
+    for row in rows:
+        if verbose or len(rows) <= MAX_DETAILED_MUTANTS or not row.is_as_expected:
+            lines += result_lines(row)
+    found = rows[0].result.counterexample if len(rows) == 1 else None
+    if verbose and found:
         mutant = rows[0].mutant
-        found = rows[0].result.counterexample
-        lines += ["", counterexample_text(found, narrated(found, mutant.bounds, mutant.name)), ""]
-    return "\n".join([*lines, *wrapped(last_line(rows, unchecked))])
+        lines += [counterexample_text(found, narrated(found, mutant.bounds, mutant.name)), ""]
+    if not verbose and rows:
+        details = "the counterexample" if found else "each mutant's result and bounds"
+        is_complete = not found and len(rows) <= MAX_DETAILED_MUTANTS
+        hint = "" if is_complete else f" To see {details}, add --verbose."
+        lines += [*wrapped(f"Not covered: runs beyond each mutant's own bounds.{hint}"), ""]
+    return "\n".join([*lines, *wrapped(verdict_line(rows, unchecked))])
 
 
-def results_table(rows: Sequence[CheckedMutant]) -> str:
-    name = Column("mutant", no_wrap=True)
-    action = Column("violated action", no_wrap=True)
-    table = plain_table("", name, "must violate", "bounds", "verdict", "steps", action, "states", "seconds")
-    for row in rows:
-        result = row.result
-        found = result.counterexample
-        verdict: str = result.verdict
-        if found and found.violated != row.mutant.violates:  # otherwise the row names the property already
-            verdict += f": {found.violated}"
-        table.add_row(
-            "✓" if row.is_as_expected else "✗",
-            row.mutant.name,
-            row.mutant.violates or HARMLESS,
-            row.mutant.bounds.in_short(),
-            verdict,
-            str(found.length) if found else "",
-            row.violated_action or "",
-            f"{result.states:,}",
-            f"{result.seconds:.1f}",
-        )
-    return table_text(table)
-
-
-def invisible_notes(rows: Sequence[CheckedMutant]) -> Iterator[str]:
-    """Yield a line for each reason why the specification allows all steps of a harmful mutant."""
-    names_by_reason: dict[str, list[str]] = {}
-    for row in rows:
-        if row.mutant.invisible:
-            names_by_reason.setdefault(row.mutant.invisible, []).append(row.mutant.name)
-    for reason, names in names_by_reason.items():
-        yield f"Not seen by the specification: {', '.join(names)}: {reason}."
-
-
-def last_line(rows: Sequence[CheckedMutant], unchecked: Sequence[str]) -> str:
-    wrong = [row.mutant.name for row in rows if row.is_wrong]
-    if wrong:
-        return f"Not as the table says: {', '.join(wrong)}"
-    inconclusive = [row.mutant.name for row in rows if row.is_inconclusive]
-    if inconclusive:
-        return f"Inconclusive: {', '.join(inconclusive)}"
+def verdict_line(rows: Sequence[CheckedMutant], unchecked: Sequence[str]) -> str:
+    verdict = verdict_of_mutants(rows, unchecked)
+    clauses = []
+    if wrong := [row.mutant.name for row in rows if row.is_wrong]:
+        clauses.append(f"{listed(wrong)} did not behave as expected")
+    if inconclusive := [row.mutant.name for row in rows if row.is_inconclusive]:
+        clauses.append(f"the search for {listed(inconclusive)} reached a limit")
     if unchecked:
-        return f"Interrupted. Not checked: {', '.join(unchecked)}"
-    return "The row is as the table says." if len(rows) == 1 else f"All {len(rows)} rows are as the table says."
+        clauses.append(f"interrupted before checking {listed_briefly(unchecked)}")
+    expected = [row.mutant for row in rows if row.is_as_expected]
+    bugs = sum(mutant.violates is not None for mutant in expected)
+    successes = []
+    if bugs:
+        successes.append(f"found {counted(bugs, 'known bug')}")
+    if len(expected) > bugs:
+        successes.append(f"accepted {counted(len(expected) - bugs, 'harmless change')}")
+    if successes:
+        clauses.append(f"the checker {listed(successes)}, as expected")
+    return f"{verdict.upper()}: {'; '.join(clauses)}."
 
 
 def mutant_document(row: CheckedMutant, counterexample: dict[str, Any] | None) -> dict[str, Any]:

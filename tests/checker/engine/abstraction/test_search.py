@@ -68,7 +68,7 @@ def test_verdicts_are_those_of_subsumption_mode(system: System, properties: list
         Bounds(servers=2, crashes=1, compactions=1),
         Bounds(),
     ],
-    ids=Bounds.in_short,
+    ids=Bounds.as_options,
 )
 def test_rafts_local_key_keeps_all_states_and_decides_all_properties(bounds: Bounds) -> None:
     system = raft_system(bounds)
