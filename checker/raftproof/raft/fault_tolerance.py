@@ -245,9 +245,9 @@ class RowBuilder:
     def add_row(self, bounds: Bounds) -> None:
         begun = self.budget.seconds
         size = counted(bounds.servers, "server")
-        self._note(f"the run of {size}")
+        self._note(f"exploring the states of {size}")
         run = self._run(bounds)
-        self._note(f"failures of {size}")
+        self._note(f"trying all failures of {size}")
         reached = dict.fromkeys(Reached(nodes, entries_committed(history)) for nodes, history in run.configurations())  # type: ignore[arg-type]
         tasks = self._tasks if self._tasks.width > 1 and len(reached) >= MIN_PARALLEL_VECTORS else Tasks()
         parts: dict[int, list[Cell]] = defaultdict(list)

@@ -18,6 +18,7 @@ import pytest
 
 from raftproof.cli.main import main
 from raftproof.raft import Bounds
+from raftproof.report.markdown_text import reflow_markdown
 from raftproof.version import __version__
 from tests.support.marks import thorough
 
@@ -61,7 +62,8 @@ def test_spec(arguments: list[str], there: str, tmp_path: Path, capsys: pytest.C
     assert there in out
     path = tmp_path / "new" / "Raft.txt"
     assert run(["spec", *arguments, "--output", str(path)], capsys) == (0, "", "")
-    assert path.read_text(encoding="utf-8") == out
+    written = path.read_text(encoding="utf-8")
+    assert (written if arguments else reflow_markdown(written)) == out
 
 
 def test_a_module_has_the_name_of_its_file(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -376,8 +378,8 @@ def test_mutants_lists_and_runs(tmp_path: Path, capsys: pytest.CaptureFixture[st
     arguments = ["mutants", "half-rounded-down", "vote-only-once", "--save", str(tmp_path), "--json", str(file)]
     code, out, _ = run(arguments, capsys)
     assert code == 0
-    assert "All 2 rows are as the table says." in out
-    (row,) = (line for line in out.splitlines() if line.startswith("✓  half-rounded-down"))
+    assert out.endswith("HOLDS: the checker found 1 known bug and accepted 1 harmless change, as expected.\n")
+    (row,) = (line for line in out.splitlines() if line.startswith("✓ half-rounded-down"))
     assert (row.count("Election Safety"), row) == (1, row.rstrip())
     assert (tmp_path / "half-rounded-down-election-safety.json").exists()
     rows = json.loads(file.read_text())["rows"]
@@ -405,7 +407,7 @@ def test_mutants_fails_when_a_row_is_wrong(monkeypatch: pytest.MonkeyPatch, caps
     monkeypatch.setitem(MUTANTS, "vote-only-once", mutant)
     code, out, _ = run(["mutants", "vote-only-once"], capsys)
     assert code == 1
-    assert "Not as the table says: vote-only-once" in out
+    assert "VIOLATED: vote-only-once did not behave as expected" in out
 
 
 @pytest.mark.parametrize("changes", [{"action": "HandleVote"}, {"action": None, "invisible": "nobody sees it"}])
@@ -421,14 +423,14 @@ def test_mutants_fails_when_another_action_is_refused(
     code, out, _ = run(["mutants", "half-rounded-down"], capsys)
     assert code == 1
     assert "BecomeLeader" in out
-    assert "Not as the table says: half-rounded-down" in out
+    assert "VIOLATED: half-rounded-down did not behave as expected" in out
 
 
 @pytest.mark.thorough
 def test_mutants_names_the_bugs_that_the_specification_cannot_see(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(["mutants", "count-old-refusals"], capsys)
     assert code == 0
-    assert "Not seen by the specification: count-old-refusals: next_index is not in the specification" in out
+    assert "The specification allows all its steps (next_index is not in the specification" in out
 
 
 def test_an_internal_error_is_70_and_shows_where(
@@ -448,6 +450,7 @@ WITH_FREQUENT_PROGRESS = """
 import sys
 from raftproof.cli import progress
 from raftproof.cli.main import main
+from raftproof.report.markdown_text import reflow_markdown
 progress.PLAIN_INTERVAL_SECONDS = 0.5
 sys.exit(main())
 """
@@ -536,12 +539,10 @@ def test_ctrl_c_in_mutants_blames_no_mutant(
     def interrupt(*_: Any, **__: Any) -> None:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("raftproof.cli.progress.PLAIN_INTERVAL_SECONDS", 0.0)
-    monkeypatch.setattr("raftproof.cli.progress.print", interrupt, raising=False)
-    monkeypatch.setattr(sys.modules["raftproof.budget"], "PROGRESS_SECONDS", 0.0)
+    monkeypatch.setattr("raftproof.cli.progress.StatusLine.announce", interrupt)
     code, out, _ = run(["mutants", "vote-only-once", "half-rounded-down"], capsys)
     assert code == 3
-    assert "Interrupted. Not checked: half-rounded-down" in out
+    assert "INCONCLUSIVE: interrupted before checking half-rounded-down; the checker accepted 1" in out
     assert "✗" not in out
 
 
@@ -560,15 +561,22 @@ def test_failures_as_json_is_alone_on_stdout(capsys: pytest.CaptureFixture[str])
         "survivors": ["s1 | as at the start"],
         "events": None,
     }
-    assert "fault-tolerance: the run of 2 servers" in err
+    assert "fault-tolerance: exploring the states of 2 servers" in err
+
+
+WITHOUT_MAJORITY = "1 of 2 servers down, the cluster can commit a write without a majority"
 
 
 @pytest.mark.parametrize(
     ("mutant", "cell", "shown"),
     [
-        ("half-rounded-up", "2 servers, 1 failed: yes", "s1 is asked by a client to write new"),
-        thorough("half-rounded-down", "2 servers, 1 failed: yes", "s1 is asked by a client to write new"),
-        thorough("count-old-votes", "2 servers, 0 failed: some", "No behaviour of these servers commits a new write."),
+        ("half-rounded-up", WITHOUT_MAJORITY, "s1 is asked by a client to write new"),
+        thorough("half-rounded-down", WITHOUT_MAJORITY, "s1 is asked by a client to write new"),
+        thorough(
+            "count-old-votes",
+            "0 of 2 servers down, the cluster may be unable to commit a write",
+            "No behaviour of these servers commits a new write.",
+        ),
     ],
 )
 def test_failures_of_a_mutant_say_where_the_table_differs(
@@ -576,9 +584,8 @@ def test_failures_of_a_mutant_say_where_the_table_differs(
 ) -> None:
     code, out, _ = run(["fault-tolerance", "--max-servers", "2", "--mutant", mutant], capsys)
     assert code == 1
-    formula = "raftspec.quorum.fault_tolerance"
-    assert out.startswith(f"VIOLATED: the table of mutant {mutant} differs from {formula} ({cell}).\n")
-    assert f"\n{cell}, where {formula} says " in out
+    assert " ".join(out.split()).startswith(f"VIOLATED (mutant {mutant}): with {cell}. ")
+    assert f"\nWith {cell}. For" in out
     assert shown in out
 
 

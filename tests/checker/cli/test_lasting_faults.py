@@ -14,6 +14,7 @@ from raftproof.cli.main import main
 from raftproof.raft.recovery.forecast import Forecaster
 from tests.support.lasting_faults import TOPOLOGIES, observe
 from tests.support.marks import thorough_except
+from tests.support.screens import assert_fits_the_screen, run_on_screen
 
 Capture = pytest.CaptureFixture[str]
 
@@ -40,7 +41,7 @@ class NeverCampaigns(Raft):
 
 def ask(options: str, capsys: Capture) -> tuple[int, str]:
     """Return the exit code, and the output as one line."""
-    code = main(["fault-tolerance", "--runs", "2", *options.split()])
+    code = main(["fault-tolerance", "--runs", "2", "--verbose", *options.split()])
     return code, " ".join(capsys.readouterr().out.split())
 
 
@@ -95,6 +96,24 @@ def test_an_invalid_question_gets_a_one_line_error(options: str, error: str, cap
     assert main(["fault-tolerance", *options.split()]) == 2
     [line] = capsys.readouterr().err.splitlines()
     assert error in line
+
+
+def test_an_answer_fits_the_screen(capsys: Capture) -> None:
+    code, out = run_on_screen("fault-tolerance --cut 0-2,1>2 --pause 1:0.1/1 --runs 2", capsys)
+    assert code == 0
+    assert_fits_the_screen(out)
+    for text in ("2 links cut (1 in one direction only)", "s1 paused for 0.1", "does not count as an", "Not covered"):
+        assert text in " ".join(out.split())
+
+
+def test_ctrl_c_keeps_the_finished_answer(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
+    def interrupt(*_: object) -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("raftproof.cli.progress.StatusLine.announce", interrupt)
+    code, out = ask("--cut 0-2", capsys)
+    assert code == 3
+    assert out.startswith("INCONCLUSIVE: the answer is not complete (interrupted); with PreVote, writes are not")
 
 
 def test_the_document_and_the_picture_show_a_one_way_cut(tmp_path: Path, capsys: Capture) -> None:

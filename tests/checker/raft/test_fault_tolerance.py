@@ -51,6 +51,7 @@ from raftproof.tasks import tasks_on
 from tests.conftest import ROOT
 from tests.structure.outputs import is_shown
 from tests.support.marks import thorough
+from tests.support.screens import assert_fits_the_screen, run_on_screen
 
 RIGHT = {
     1: ["yes", "no"],
@@ -76,8 +77,9 @@ def answers(table: FailureTable) -> dict[int, list[str]]:
 def test_the_table_for_up_to_five_servers(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """The whole command, as docs/guides/fault-tolerance.md shows it: one test, for it takes the longest."""
     file = tmp_path / "table.json"
-    assert main(["fault-tolerance", "--max-servers", "5", "--json", str(file)]) == 0
-    out = capsys.readouterr().out
+    code, out = run_on_screen(f"fault-tolerance --max-servers 5 --json {file}", capsys)
+    assert code == 0
+    assert_fits_the_screen(out)
     document = (ROOT / "docs/guides/fault-tolerance.md").read_text(encoding="utf-8")
     shown = re.search(r"raftproof fault-tolerance --max-servers 5\n```\n\n```text\n(.*?)```", document, re.DOTALL)
     assert shown is not None
@@ -99,7 +101,7 @@ def test_each_row_is_printed_before_the_next_one_begins(
     monkeypatch.setattr("raftproof.cli.fault_tolerance.command.RUNS", {n: Bounds(servers=n, terms=1) for n in (1, 2)})
     assert main(["fault-tolerance"]) == 0
     err = capsys.readouterr().err
-    assert err.index("a cluster of 1 survives 0 failures (0 fail: yes, 1 fail: no)") < err.index("the run of 2 servers")
+    assert err.index("a cluster of 1 server survives 0 failures") < err.index("exploring the states of 2 servers")
     assert main(["fault-tolerance", "--servers", "2"]) == 0
     assert re.findall(r"^ +(\d) +(?:yes|\?)", capsys.readouterr().out, re.MULTILINE) == ["2"]
 
@@ -171,7 +173,7 @@ def test_any_majority_continues_after_membership_changes(variant: type[Raft], an
     assert answers(table) == {1: ["yes", "yes"], 2: ["yes", answer, "yes"]}
     assert verdict_of(table) == ("holds" if answer == "yes" else "violated")
     for row, cell, example in wrong_cells(table):
-        assert "any majority can commit a new write says yes" in next(example_lines(row, cell, example))
+        assert "the cluster may be unable to commit a write" in next(example_lines(row, cell, example))
 
 
 @pytest.mark.thorough

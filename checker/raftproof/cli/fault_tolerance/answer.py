@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from raftimpl.node.limits import Timing
 from raftimpl.timers import Timers, timers_of
-from raftproof.cli.fault_tolerance.topology import topology_picture, topology_text
+from raftproof.cli.fault_tolerance.topology import scenario_summary, topology_picture, topology_text
 from raftproof.engine.semantics import describe
 from raftproof.errors import RaftproofError
 from raftproof.raft.properties.availability import UnfinishedError
@@ -28,7 +28,7 @@ from raftproof.raft.recovery.forecast import (
 from raftproof.raft.rules import describe_variant, variant_named
 from raftproof.report.tables import plain_table, table_text
 from raftproof.wording import counted, listed, sentence
-from raftproof.wrapping import wrapped
+from raftproof.wrapping import keep_verdict_on_screen, wrapped
 
 TIMEOUT_S = Timing().election_timeout
 
@@ -74,6 +74,11 @@ class SettingAnswer(NamedTuple):
         return [other for other in self.alternatives if other.outcome != outcome]
 
     @property
+    def clause(self) -> str:
+        """The setting and its answer, such as "with PreVote, writes are not interrupted"."""
+        return f"{SETTING_NAMES[self.pre_vote]}, {self.summary}"
+
+    @property
     def summary(self) -> str:
         """The answer as a clause."""
         forecast = self.forecast
@@ -111,13 +116,23 @@ class FaultAnswer:
 
 
 def find_answer(
-    scenario: FaultScenario, variant: str | None, pre_votes: Iterable[bool], runs: int | None, poll: Callable[[], None]
+    scenario: FaultScenario,
+    variant: str | None,
+    pre_votes: Sequence[bool],
+    runs: int | None,
+    poll: Callable[[], None],
+    announce: Callable[[str], None],
 ) -> FaultAnswer:
-    """Predict a scenario for each setting of PreVote. `poll` raises UnfinishedError when the time is up."""
+    """Predict a scenario for each setting of PreVote.
+
+    `poll` raises UnfinishedError when the time is up. `announce` gets each finished answer before the next one begins.
+    """
     rules = variant_named(variant)
     answer = FaultAnswer(scenario, variant)
     try:
         for pre_vote in pre_votes:
+            if answer.settings:
+                announce(answer.settings[-1].clause)
             forecaster = Forecaster(rules, scenario.servers, pre_vote, poll)
             answer.connected_quorum = forecaster.connected_quorum(scenario)
             answer.possible_leaders = forecaster.possible_leaders(scenario)
@@ -139,23 +154,26 @@ def find_answer(
 # Text
 
 
-def answer_text(answer: FaultAnswer) -> str:
-    parts = [first_line(answer), topology_text(answer.scenario)]
+def answer_text(answer: FaultAnswer, verbose: bool) -> str:
+    """Return the report. Unless `verbose`, the links and the method are only summarized."""
+    describe_scenario = topology_text if verbose else scenario_summary
+    parts = ["\n".join(wrapped(first_line(answer))), describe_scenario(answer.scenario)]
     if answer.settings:
         parts.append(forecast_table(answer.settings))
-        paragraphs = (cause_lines(answer), alternative_lines(answer), method_lines(answer))
-        parts += ["\n".join(wrapped("\n".join(lines))) for lines in paragraphs]
-    return "\n\n".join(filter(None, parts))
+        findings = [*cause_lines(answer), *alternative_lines(answer)]
+        limits = [*caveat_lines(answer), *(method_lines(answer) if verbose else [coverage_line(answer)])]
+        parts += ["\n".join(wrapped("\n".join(lines))) for lines in (findings, limits)]
+    return keep_verdict_on_screen("\n\n".join(parts))
 
 
 def first_line(answer: FaultAnswer) -> str:
     subject = f" ({describe_variant(answer.variant)})" if answer.variant else ""
     if answer.error:
         return f"VIOLATED{subject}: the rules raised {answer.error}"
+    clauses = [setting.clause for setting in answer.settings]
     if answer.verdict == "inconclusive":
-        return f"INCONCLUSIVE{subject}: the answer is not complete ({answer.limit})."
+        return f"INCONCLUSIVE{subject}: {'; '.join([f'the answer is not complete ({answer.limit})', *clauses])}."
     first, *others = answer.settings
-    clauses = [f"{SETTING_NAMES[setting.pre_vote]}, {setting.summary}" for setting in answer.settings]
     if others and first.summary == others[0].summary:
         clauses = [f"{first.summary}, with or without PreVote"]
     elif others and first.forecast.outcome == others[0].forecast.outcome == "resumes":
@@ -229,9 +247,9 @@ def alternative_lines(answer: FaultAnswer) -> Iterator[str]:
             starts = [other.scenario for other in setting.differing if other.outcome == outcome]
             for condition in conditions_of(starts, answer.scenario):
                 settings_by_clause[f"If {condition}, {words}"].append(SETTING_NAMES[setting.pre_vote])
-    effort = f"{RUNS_PER_ALTERNATIVE} runs each"
+    effort = f"{RUNS_PER_ALTERNATIVE} runs per case"
     if settings_by_clause:
-        yield f"The outcome depends on the state in which the fault begins ({effort}):"
+        yield f"The outcome depends on the state when the fault begins ({effort}):"
     elif all(setting.alternatives and setting.forecast.outcome != "may not resume" for setting in answer.settings):
         yield f"The outcome is the same with another first leader, or with one more stale log ({effort})."
     for clause, names in settings_by_clause.items():
@@ -249,29 +267,45 @@ def conditions_of(starts: Sequence[FaultScenario], given: FaultScenario) -> Iter
         yield "no log is stale"
 
 
+def has_changed_timers(answer: FaultAnswer) -> bool:
+    return timers_of(variant_named(answer.variant)) is not Timers
+
+
+def caveat_lines(answer: FaultAnswer) -> Iterator[str]:
+    """Yield the limits of this particular answer, which even the short report prints in full."""
+    if has_changed_timers(answer) and answer.verdict != "violated":
+        yield "Servers take turns in this model. To see whether these timers resolve split votes, run raftproof check."
+    if answer.scenario.fault.pausing:
+        yield "Waiting for a paused leader or quorum does not count as an outage."
+    if answer.limit and answer.verdict == "violated":
+        yield f"The answer without PreVote is missing ({answer.limit})."
+
+
+def coverage_line(answer: FaultAnswer) -> str:
+    is_sampled = any(setting.forecast.exact_mean is None for setting in answer.settings)
+    rare_outcomes = ", rare outcomes that sampling misses" if is_sampled else ""
+    return f"Not covered: network and disk delays, learners{rare_outcomes}. For details, add --verbose."
+
+
 def method_lines(answer: FaultAnswer) -> Iterator[str]:
     scenario = answer.scenario
     are_exact = [setting.forecast.exact_mean is not None for setting in answer.settings]
-    has_own_timers = timers_of(variant_named(answer.variant)) is not Timers
-    if has_own_timers and answer.verdict != "violated":
-        yield "The servers take turns here. To find out whether these timers resolve split votes, run raftproof check."
     if any(are_exact):
         yield (
-            f"Exact: the verdict and the mean cover all random timeouts, at {TICKS_PER_TIMEOUT} ticks per election "
-            f"timeout and with gaps between terms shortened to {MAX_TERM_GAP}. The other rows come from random runs."
+            "Exact: the verdict and the mean outage cover every choice of the random timeouts. The other rows come "
+            f"from random runs. The model divides an election timeout into {TICKS_PER_TIMEOUT} ticks, and shortens "
+            f"gaps between terms to {MAX_TERM_GAP}."
         )
     if not all(are_exact):
         is_large = len(scenario.live) > MAX_EXACT_SERVERS
         reason = f"more than {MAX_EXACT_SERVERS} servers are up" if is_large else "there are too many states"
-        if has_own_timers and not is_large:
+        if has_changed_timers(answer) and not is_large:
             reason += ", or the changed timers allow no exact answer"
-        yield f"Sampled, because {reason}. A run is given up after {HORIZON_TIMEOUTS} election timeouts."
-    write = f"s{scenario.leader} gets a write just after the fault begins. " if scenario.leader in scenario.live else ""
-    yield f"{write}The default election timeout is {TIMEOUT_S:g} s."
-    if scenario.fault.pausing:
-        yield "A write also waits while the leader or its quorum is paused, which is not counted as an outage."
-    if answer.limit and answer.verdict == "violated":
-        yield f"The answer without PreVote is missing ({answer.limit})."
+        yield f"Sampled, because {reason}. Each run waits at most {HORIZON_TIMEOUTS} election timeouts."
+    if scenario.leader in scenario.live:
+        yield f"A client writes to s{scenario.leader} just after the fault begins."
+    yield f"Times in seconds assume the default election timeout of {TIMEOUT_S:g} s."
+    yield "Messages and disk writes take no time in the model, and all servers are voters."
 
 
 # Picture and JSON

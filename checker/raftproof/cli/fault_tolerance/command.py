@@ -23,12 +23,18 @@ CLUSTER = o.OptionGroup("The cluster")
 FAULT = o.OptionGroup("A lasting fault")
 TABLE = o.OptionGroup("The table of failures")
 
-SERVERS = CLUSTER.option("N", "The cluster size. [default: 3 for a fault; each size for the table]")
-PRE_VOTE = CLUSTER.flag("Servers start an election only if they would win it. [default: both for a fault; else off]")
-CUT = FAULT.option("LINKS", "Links that stay cut: 0-2 in both directions, '1>0' only from s1 to s0.")
-LINKS = FAULT.option("LINKS", "The only links that work, written as for --cut.")
-PAUSE = FAULT.option("PAUSES", "Regular pauses: 1,2:0.7/2 stops s1 and s2 for 0.7 of every 2 election timeouts.")
-MAX_SERVERS = TABLE.option("N", "Largest cluster size. [default: 5; with --changes, 3]")
+SERVERS = CLUSTER.option("N", "The number of servers. [default: 3 with a fault; otherwise each size in turn]")
+PRE_VOTE = CLUSTER.flag(
+    "Use PreVote: a server starts an election only if it could win. [default: try both with a fault; otherwise off]"
+)
+CUT = FAULT.option("LINKS", "Cut these links: 0-2 cuts both directions, and '1>0' only the messages from s1 to s0.")
+LINKS = FAULT.option("LINKS", "Cut all links except these, such as 0-1,1-2.")
+PAUSE = FAULT.option(
+    "PAUSES", "Pause servers regularly: 1,2:0.7/2 stops s1 and s2 for 0.7 of every 2 election timeouts."
+)
+RUN_COUNT = FAULT.option("N", "The number of random runs. [default: 20 to 200, fewer if the runs are long]")
+MAX_SERVERS = TABLE.option("N", "The largest cluster size in the table. [default: 5; with --changes, 3]")
+PICTURE = o.OUTPUT.option("FILE", "Draw the servers and the cut links in this SVG file.")
 
 FAULT_OPTIONS = "--cut, --links, --down or --pause"
 
@@ -42,35 +48,38 @@ def fault_tolerance(
     pause: Annotated[str | None, PAUSE] = None,
     leader: Annotated[str | None, FAULT.option("SERVER", "The leader when the fault begins. [default: s0]")] = None,
     stale: Annotated[list[str] | None, FAULT.option("SERVERS", "Servers that have missed the latest write.")] = None,
-    runs: Annotated[int | None, FAULT.option("N", "Random runs. [default: 20 to 200, by their length]")] = None,
+    runs: Annotated[int | None, RUN_COUNT] = None,
     max_servers: Annotated[int | None, MAX_SERVERS] = None,
-    changes: Annotated[int, TABLE.option("N", "Membership changes before the failures.")] = 0,
+    changes: Annotated[int, TABLE.option("N", "Allow N membership changes before the failures.")] = 0,
     rules: o.RulesOption = None,
     mutant: o.MutantOption = None,
     max_seconds: o.MaxSecondsOption = None,
     workers: o.WorkersOption = None,
-    picture: Annotated[Path | None, o.OUTPUT.option("FILE", "Draw the servers and links of a fault, as SVG.")] = None,
+    picture: Annotated[Path | None, PICTURE] = None,
     json: o.JsonOption = None,
+    verbose: o.VerboseOption = False,
 ) -> int:
-    """Find out whether and how soon writes resume under a lasting fault.
+    """Find out whether and how soon writes resume while links stay cut or servers stay down. Without a fault, count
+    how many failures each cluster size survives.
 
-    With --cut, --links, --down or --pause, the real core runs with the real timers while the fault lasts. The answer
-    is exact for up to three live servers, and sampled for more.
+    With --cut, --links, --down or --pause, it runs the Raft implementation and its timers while the fault lasts. The
+    answer is exact for up to three live servers, and sampled for larger clusters.
 
-    Without a fault, a table shows how many permanent failures each cluster size survives, from every state of a
-    bounded run. For a deployment with zones, use `raftproof prove quorum`.
+    Without a fault, it lets servers fail permanently in every state of a bounded run, and prints a table of the
+    failures that each cluster size survives. For a deployment with zones, use `raftproof prove quorum`.
 
     Exit codes:
-      0  writes continue or resume; or the table is as specified
-      1  writes may not resume, or keep stopping; or a cell of the table differs
+      0  writes continue or resume; or the table matches the specification
+      1  writes may not resume, or keep stopping; or the table contradicts the specification
       2  invalid options
       3  inconclusive: a limit was reached, or Ctrl-C
 
     Examples:
+      raftproof fault-tolerance --down 0
       raftproof fault-tolerance --servers 5 --cut '0-2,1>0'
+      raftproof fault-tolerance --max-servers 3
       raftproof fault-tolerance --servers 5 --links 1-2,1-3,1-4 --stale 1
       raftproof fault-tolerance --down 0 --pause 1:0.7/2 --picture fault.svg
-      raftproof fault-tolerance --max-servers 5
       raftproof fault-tolerance --max-servers 2 --mutant half-rounded-up
       raftproof fault-tolerance --changes 1
     """
@@ -79,11 +88,11 @@ def fault_tolerance(
     require_writable(json, picture)
     if not (cut or links or down) and pause is None:
         reject_options(f"needs a fault: add {FAULT_OPTIONS}", leader=leader, stale=stale, runs=runs, picture=picture)
-        return print_table(servers, max_servers, changes, bool(pre_vote), variant, max_seconds, workers, json)
+        return print_table(servers, max_servers, changes, bool(pre_vote), variant, max_seconds, workers, json, verbose)
     reject_options(f"cannot be combined with {FAULT_OPTIONS}", max_servers=max_servers, changes=changes or None)
     o.require_range("--runs", runs, 1)
     scenario = parse_scenario(servers, join(cut), join(links), join(down), pause, leader, join(stale))
-    return print_answer(scenario, pre_vote, variant, runs, max_seconds, picture, json)
+    return print_answer(scenario, pre_vote, variant, runs, max_seconds, picture, json, verbose)
 
 
 def join(values: list[str] | None) -> str | None:
@@ -105,16 +114,17 @@ def print_answer(
     max_seconds: float | None,
     picture: Path | None,
     json: str | None,
+    verbose: bool,
 ) -> int:
     pre_votes = (True, False) if pre_vote is None else (pre_vote,)
     with status_on_stderr("fault-tolerance") as status:
         limits = SearchLimits(max_seconds=max_seconds)
         budget = Budget(limits, lambda progress: status.show(f"running the cluster ({progress.seconds:.0f} s)"))
-        answer = find_answer(scenario, variant, pre_votes, runs, lambda: require_time(budget))
+        answer = find_answer(scenario, variant, pre_votes, runs, lambda: require_time(budget), status.announce)
     if picture:
         write_file(picture, answer_picture(answer))
     write_document("recovery", answer_document(answer), json)
-    print_text(answer_text(answer), json)
+    print_text(answer_text(answer, verbose), json)
     return EXIT_CODES[answer.verdict]
 
 
@@ -127,6 +137,7 @@ def print_table(
     max_seconds: float | None,
     workers: int | None,
     json: str | None,
+    verbose: bool,
 ) -> int:
     runs = runs_with_changes(changes) if changes else RUNS
     o.require_range("--max-servers", max_servers, 1, max(runs))
@@ -146,5 +157,5 @@ def print_table(
             on_row=lambda row: status.announce(row_summary(row)),
         )
     write_document("failures", document_of(table, max(sizes), variant), json)
-    print_text(fault_tolerance_text(table, sizes, variant), json)
+    print_text(fault_tolerance_text(table, sizes, variant, verbose), json)
     return EXIT_CODES[verdict_of(table)]

@@ -10,6 +10,7 @@ from raftproof.raft.fault_tolerance import Cell, CellExample, FailureRow, Failur
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import ModelNode
 from raftproof.raft.properties.availability import FAILED, MORE_TERMS, more_terms
+from raftproof.raft.rules import describe_variant
 from raftproof.report.document import counterexample_document
 from raftproof.report.narration.behaviour import Behaviour
 from raftproof.report.narration.narrator import Narrator
@@ -17,34 +18,39 @@ from raftproof.report.narration.records import Narration
 from raftproof.report.steps_text import step_lines
 from raftproof.report.tables import number_column, plain_table, table_text
 from raftproof.verdict import Verdict
-from raftproof.wording import counted
+from raftproof.wording import counted, listed, sentence
+from raftproof.wrapping import keep_verdict_on_screen, wrapped, wrapped_list
 from raftspec.quorum import fault_tolerance
 
 LABELS = RaftLabels()
 
-FORMULA = "raftspec.quorum.fault_tolerance"
+MAJORITY_RULE = "any majority can commit a new write"
+"""The expectation if the members change."""
 
-MAJORITY_RULE = "the rule that any majority can commit a new write"
-"""Expected when members change."""
+FIXED_MEMBERS_RULE = "2k+1 servers survive k failures, and 2k servers survive k-1"
 
-EXPLANATION = f"""\
-yes   in every situation the others can elect a leader, or still have one, and commit a new write;
-      an execution was found for each situation
-no    in no situation can they do so: all their behaviours with {MORE_TERMS} more terms, one new write and any
-      number of heartbeats were explored
-some  in some situations they can, in others not
+QUESTION = "Can the surviving servers commit a new write?"
 
-A situation: a run of the cluster has reached a vector of local states; then any subset of the
-servers fails permanently, and all messages in flight are lost. All runs with these terms and client
-writes were explored, without crashes, reads and heartbeats, on a network that loses, repeats and
-reorders messages; situations that differ only in the servers' names count once. `different`
-situations differ in the survivors' states; `longest` is the number of events of the longest
-execution; `hopeless` states were visited for the answers no. The table shows possible behaviour; it
-does not guarantee that an election ends in time.
+ANSWER_MEANINGS = {
+    "yes": "In every situation, an execution was found in which the survivors keep or elect a leader, and commit a "
+    "new write.",
+    "no": f"The survivors cannot commit a write in any situation. All their behaviours with {MORE_TERMS} more terms, "
+    "one new write and any number of heartbeats were explored.",
+    "some": "The survivors can commit a write in some situations, but not in others.",
+}
 
-With --changes, one more server can join, also as a learner, and any server can be removed. Then only
-failures count that leave a majority of the last committed configuration and of each pending one, and
-the survivors have one more term."""
+METHOD = (
+    "A situation is a reachable state of the cluster, in which some servers then fail permanently and all messages in "
+    "flight are lost. Situations are counted up to symmetry. All runs within the bounds were explored, without "
+    "crashes, reads or heartbeats, on a network that loses, duplicates and reorders messages. The table shows what is "
+    "possible; it does not guarantee that an election ends in time."
+)
+
+METHOD_WITH_CHANGES = (
+    "Before the failures, one more server can join as a voter or a learner, and any server can be removed. The table "
+    "includes only failures that leave a majority of the last committed configuration and of each pending one. The "
+    "survivors may use one more term."
+)
 
 
 def is_expected(row: FailureRow, cell: Cell) -> bool:
@@ -79,21 +85,50 @@ def verdict_of(table: FailureTable) -> Verdict:
 # Text
 
 
-def fault_tolerance_text(table: FailureTable, sizes: Sequence[int], variant: str | None) -> str:
-    """Return the verdict, both tables, and an example for each cell that differs from the specification."""
-    paragraphs = [headline(table, variant), answers_table(table, sizes), statistics_table(table), EXPLANATION]
+def fault_tolerance_text(table: FailureTable, sizes: Sequence[int], variant: str | None, verbose: bool) -> str:
+    """Return the verdict, the table, and an example for each cell that differs from the specification."""
+    lines = [*wrapped(headline(table, variant)), "", QUESTION, answers_table(table, sizes)]
+    if table.rows:
+        lines += ["", *(detail_lines(table) if verbose else coverage_lines(table))]
     for row, cell, example in wrong_cells(table):
-        paragraphs.append("\n".join(example_lines(row, cell, example)))
-    return "\n\n".join(
-        [*paragraphs, "For any size, and for zones: raftproof prove quorum --servers 4, or --zones 2,2,1"]
+        lines += ["", *example_lines(row, cell, example)]
+    lines += ["", *wrapped("For other sizes, and for zones, use `raftproof prove quorum`.")]
+    return keep_verdict_on_screen("\n".join(lines))
+
+
+def coverage_lines(table: FailureTable) -> Iterator[str]:
+    """Yield the bounds, and a summary of what the table does not cover."""
+    bounds = [
+        f"{counted(row.bounds.terms, 'term')} and {counted(row.bounds.writes, 'write')} "
+        f"for {counted(row.bounds.servers, 'server')}"
+        for row in table.rows
+    ]
+    first = table.rows[0].bounds
+    yield from wrapped_list(bounds, ",", "Bounds before the failures: ")
+    excluded = "membership changes"
+    if first.changes:
+        yield from wrapped(f"Each run also includes up to {counted(first.changes, 'membership change')}.")
+        excluded = "failures of a majority"
+    later_terms = counted(more_terms(first), "more term")
+    yield from wrapped(
+        f"Not covered: restarts, {excluded}, recoveries that need over {later_terms}, and how long a recovery takes. "
+        "For details, add --verbose."
     )
+
+
+def detail_lines(table: FailureTable) -> Iterator[str]:
+    for answer, meaning in ANSWER_MEANINGS.items():
+        yield from wrapped(meaning, f"{answer:6}")
+    yield from ("", statistics_table(table), "", *wrapped(METHOD))
+    if table.rows[0].bounds.changes:
+        yield from ("", *wrapped(METHOD_WITH_CHANGES))
 
 
 def answers_table(table: FailureTable, sizes: Sequence[int]) -> str:
     """Return a line for each cluster size, with a column for each number of failures."""
     explored_failures = [cell.failures for row in table.rows for cell in row.cells]
     columns = range(1 + max([*sizes, *explored_failures]))
-    titles = [f"{failures} fail" for failures in columns]
+    titles = [f"{failures} down" for failures in columns]
     shown = plain_table(number_column("servers"), *titles, number_column("survives"))
     for row in table.rows:
         answers = {cell.failures: cell.answer for cell in row.cells}
@@ -105,18 +140,17 @@ def answers_table(table: FailureTable, sizes: Sequence[int]) -> str:
 
 def survives_text(row: FailureRow) -> str:
     if row.bounds.changes:
-        return "any minority" if {cell.answer for cell in row.cells} == {"yes"} else "not any minority"
-    return "nothing" if row.survives is None else counted(row.survives, "failure")
+        return "any minority" if {cell.answer for cell in row.cells} == {"yes"} else "not every minority"
+    return "not even 0 failures" if row.survives is None else counted(row.survives, "failure")
 
 
 def row_summary(row: FailureRow) -> str:
     """Return a row as one line that can be read without the table's header."""
-    answers = ", ".join(f"{cell.failures} fail: {cell.answer}" for cell in row.cells)
-    return f"a cluster of {row.bounds.servers} survives {survives_text(row)} ({answers})"
+    return f"a cluster of {counted(row.bounds.servers, 'server')} survives {survives_text(row)}"
 
 
 def statistics_table(table: FailureTable) -> str:
-    titles = ("servers", "terms", "writes", "states", "vectors", "situations", "different", "longest", "hopeless")
+    titles = ("servers", "terms", "writes", "states", "situations", "longest recovery")
     shown = plain_table(*map(number_column, titles), number_column("took"))
     for row in table.rows:
         numbers = (
@@ -124,45 +158,41 @@ def statistics_table(table: FailureTable) -> str:
             row.bounds.terms,
             row.bounds.writes,
             row.states,
-            row.vectors,
             sum(cell.situations for cell in row.cells),
-            sum(cell.different for cell in row.cells),
-            max(cell.longest for cell in row.cells),
-            row.hopeless,
         )
-        shown.add_row(*(f"{number:,}" for number in numbers), f"{row.seconds:.1f} s")
+        longest = counted(max(cell.longest for cell in row.cells), "step")
+        shown.add_row(*(f"{number:,}" for number in numbers), longest, f"{row.seconds:.1f} s")
     return table_text(shown)
 
 
-def headline(table: FailureTable, mutant: str | None) -> str:
-    of = f" of mutant {mutant}" if mutant else ""
-    rule = rule_of(table.rows[0]) if table.rows else FORMULA
-    wrong = wrong_cells(table)
-    if wrong:
-        cells = "; ".join(title_of(row, cell) for row, cell, _ in wrong)
-        return f"VIOLATED: the table{of} differs from {rule} ({cells})."
+def headline(table: FailureTable, variant: str | None) -> str:
+    subject = f" ({describe_variant(variant)})" if variant else ""
+    if wrong := wrong_cells(table):
+        return f"VIOLATED{subject}: {'; '.join(describe_cell(row, cell) for row, cell, _ in wrong)}."
     if table.limit:
-        return f"INCONCLUSIVE: the table{of} is not complete ({table.limit})."
-    return f"HOLDS: every cell{of} agrees with {rule}."
+        return f"INCONCLUSIVE{subject}: the table is not complete ({table.limit})."
+    rule = MAJORITY_RULE if table.rows[0].bounds.changes else FIXED_MEMBERS_RULE
+    sizes = listed([str(row.bounds.servers) for row in table.rows])
+    return f"HOLDS{subject}: {rule}, in clusters of {sizes}."
 
 
-def rule_of(row: FailureRow) -> str:
-    return MAJORITY_RULE if row.bounds.changes else FORMULA
-
-
-def title_of(row: FailureRow, cell: Cell) -> str:
-    return f"{counted(row.bounds.servers, 'server')}, {cell.failures} failed: {cell.answer}"
+def describe_cell(row: FailureRow, cell: Cell) -> str:
+    """Return a clause that says how a cell contradicts the specification."""
+    situation = f"with {cell.failures} of {counted(row.bounds.servers, 'server')} down"
+    if not is_expected(row, cell):
+        return f"{situation}, the cluster can commit a write without a majority"
+    return f"{situation}, the cluster {'may be unable to' if cell.possible else 'cannot'} commit a write"
 
 
 def example_lines(row: FailureRow, cell: Cell, example: CellExample) -> Iterator[str]:
     """Yield an example that contradicts the specification: a situation and its continuation."""
-    expected = "yes" if is_expected(row, cell) else "no"
-    yield f"{title_of(row, cell)}, where {rule_of(row)} says {expected}. The survivors' states in one situation:"
-    yield from (f"  {line}" for line in survivors(example))
+    yield from wrapped(f"{sentence(describe_cell(row, cell))} For example, the survivors may be in these states:")
+    for state in survivors(example):
+        yield from wrapped(state, "  ", "      ")
     if example.continuation is None:
         yield "No behaviour of these servers commits a new write."
     else:
-        yield "How they commit a new write:"
+        yield "They commit a new write like this:"
         yield from step_lines(narrated(example.continuation))
 
 

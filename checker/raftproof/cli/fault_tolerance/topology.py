@@ -6,9 +6,12 @@ from cmath import rect
 from collections.abc import Iterator, Sequence
 from itertools import combinations
 
+from raftproof.raft.recovery.faults import server_names
 from raftproof.raft.recovery.forecast import FaultScenario
 from raftproof.report.svg import svg_file
 from raftproof.report.zones_picture import CHARACTER_WIDTH, LINE_HEIGHT, MARGIN, TEXT_WIDTH, text
+from raftproof.wording import counted
+from raftproof.wrapping import wrapped, wrapped_list
 
 LINK_SIGNS = {(True, True): "<->", (True, False): "-->", (False, True): "<--", (False, False): " x "}
 """By whether the server of the row reaches the server of the column, and the reverse."""
@@ -31,6 +34,24 @@ def server_notes(scenario: FaultScenario, server: int) -> list[str]:
     return [note for note, servers in groups.items() if server in servers]
 
 
+def scenario_summary(scenario: FaultScenario) -> str:
+    """Describe the scenario in a line or two, for the report that has no room for the grid of links."""
+    fault = scenario.fault
+    clauses = [counted(scenario.servers, "server"), f"s{scenario.leader} leads at first"]
+    if cut_links := {frozenset(link) for link in fault.cut}:
+        one_way = sum((receiver, sender) not in fault.cut for sender, receiver in fault.cut)
+        directions = f" ({one_way} in one direction only)" if one_way else ""
+        clauses.append(f"{counted(len(cut_links), 'link')} cut{directions}")
+    if fault.down:
+        clauses.append(f"{server_names(fault.down)} down")
+    if scenario.stale:
+        clauses.append(f"a stale log on {server_names(scenario.stale)}")
+    if fault.pausing:
+        length, period = fault.pause
+        clauses.append(f"{server_names(fault.pausing)} paused for {length:g} of every {period:g} election timeouts")
+    return "\n".join(wrapped(f"Scenario: {'; '.join(clauses)}."))
+
+
 def topology_text(scenario: FaultScenario) -> str:
     """Return a grid of the links, which remains readable for nine servers."""
     servers = range(scenario.servers)
@@ -41,11 +62,11 @@ def topology_text(scenario: FaultScenario) -> str:
         lines.append(f"  s{row}  {'  '.join(signs)}   {', '.join(server_notes(scenario, row))}".rstrip())
     legend = ["<-> works", "x is cut"]
     if any("-->" in line for line in lines):
-        legend += ["--> only from the row to the column", "<-- only from the column to the row"]
+        legend += ["--> works only from row to column", "<-- works only from column to row"]
     if scenario.fault.pausing:
         length, period = scenario.fault.pause
         lines.append(f"  The pauses take {length:g} of every {period:g} election timeouts.")
-    return "\n".join([*lines, f"  ({', '.join(legend)})"])
+    return "\n".join([*lines, *wrapped_list(legend, ",", "  Links: ")])
 
 
 def topology_picture(scenario: FaultScenario, captions: Sequence[tuple[bool, str, str]]) -> str:
