@@ -34,58 +34,69 @@ OPTIONS = {
     "name": SERVER.option("NAME", "Name of this server. [default: default]"),
     "data-dir": SERVER.option("DIR", "Directory for the data. [default: NAME.raftproof]"),
     "listen-client-urls": SERVER.option(
-        URLS, "Addresses for clients. [default: http://localhost:2379]", "--listen-client-urls", "--listen-client"
+        URLS,
+        "URLs to listen on for clients. [default: http://localhost:2379]",
+        "--listen-client-urls",
+        "--listen-client",
     ),
     "listen-peer-urls": SERVER.option(
-        URLS, "Addresses for other servers. [default: http://localhost:2380]", "--listen-peer-urls", "--listen-peer"
+        URLS, "URLs to listen on for peers. [default: http://localhost:2380]", "--listen-peer-urls", "--listen-peer"
     ),
-    "advertise-client-urls": SERVER.option(URLS, "URLs in `member list`. [default: those of --listen-client-urls]"),
+    "advertise-client-urls": SERVER.option(
+        URLS, "Client URLs to publish in the member list. [default: same as --listen-client-urls]"
+    ),
     "config-file": SERVER.option(
-        "FILE", "YAML file with options, as for etcd. With it, variables ETCD_* are not read."
+        "FILE", "Read options from this YAML file, in etcd's format, and ignore the ETCD_* variables."
     ),
-    "initial-cluster": CLUSTER.option("NAME=URL,...", "All servers, with their URLs for each other."),
+    "initial-cluster": CLUSTER.option("NAME=URL,...", "The names and peer URLs of all initial members."),
     "initial-advertise-peer-urls": CLUSTER.option(
-        URLS, "URLs of this server for others, without --initial-cluster. [default: http://localhost:2380]"
+        URLS, "This server's peer URLs, if --initial-cluster is not given. [default: http://localhost:2380]"
     ),
     "initial-cluster-state": CLUSTER.option(
-        "STATE", "new, or existing to join a cluster after `etcdctl member add`. [default: new]"
+        "STATE", "'new' starts a cluster; 'existing' joins one after `etcdctl member add`. [default: new]"
     ),
     "initial-cluster-token": CLUSTER.option(
-        "TEXT", "Distinguishes clusters with the same names. [default: etcd-cluster]"
+        "TEXT", "A token that tells apart clusters whose servers have the same names. [default: etcd-cluster]"
     ),
     "strict-reconfig-check": CLUSTER.option(
-        BOOL, "Refuse membership changes that could cost the quorum. [default: true]"
+        BOOL, "Refuse membership changes that could leave the cluster without a quorum. [default: true]"
     ),
     "force-new-cluster": CLUSTER.option(
-        BOOL, "After the loss of a majority: keep the data, and remove all other members."
+        BOOL, "Recover from the loss of a majority: keep this server's data, and remove all other members."
     ),
-    "heartbeat-interval": RAFT.option("MS", "Milliseconds between the heartbeats of a leader. [default: 100]"),
-    "election-timeout": RAFT.option("MS", "At least 5 heartbeat intervals. [default: 1000]"),
-    "pre-vote": RAFT.option(BOOL, "Start an election only if it would be won. [default: true]"),
-    "snapshot-count": RAFT.option("N", "Log entries between snapshots. [default: 10000]"),
+    "heartbeat-interval": RAFT.option("MS", "Milliseconds between a leader's heartbeats. [default: 100]"),
+    "election-timeout": RAFT.option(
+        "MS", "Election timeout in milliseconds; at least 5 heartbeat intervals. [default: 1000]"
+    ),
+    "pre-vote": RAFT.option(BOOL, "Use PreVote: start an election only if this server could win it. [default: true]"),
+    "snapshot-count": RAFT.option("N", "Number of log entries between snapshots. [default: 10000]"),
     "quota-backend-bytes": STORE.option(
-        "BYTES", "Size that raises the alarm NOSPACE; -1 for no limit. [default: 2 GiB]"
+        "BYTES", "Store size at which the NOSPACE alarm is raised; -1 means no limit. [default: 2 GiB]"
     ),
-    "max-request-bytes": STORE.option("BYTES", "Size of a write, at most 10 MiB. [default: 1572864]"),
-    "max-txn-ops": STORE.option("N", "Operations in a transaction, at most 16384. [default: 128]"),
-    "auto-compaction-mode": STORE.option("MODE", "periodic or revision. [default: periodic]"),
+    "max-request-bytes": STORE.option("BYTES", "Maximum size of a write request, up to 10 MiB. [default: 1572864]"),
+    "max-txn-ops": STORE.option("N", "Maximum number of operations in a transaction, up to 16384. [default: 128]"),
+    "auto-compaction-mode": STORE.option(
+        "MODE", "Keep history by time ('periodic') or by count ('revision'). [default: periodic]"
+    ),
     "auto-compaction-retention": STORE.option(
-        "AMOUNT", "History to keep: a time such as 30m, or revisions. [default: all]"
+        "AMOUNT", "How much history to keep: a time such as 30m, or a number of revisions. [default: all]"
     ),
     "watch-progress-notify-interval": STORE.option(
-        "TIME", "Time between notifications of idle watches. [default: 10m]"
+        "TIME", "Time between progress notifications to idle watches. [default: 10m]"
     ),
-    "cert-file": TLS.option("FILE", "Certificate for the connections of clients."),
-    "key-file": TLS.option("FILE", "Its private key."),
-    "trusted-ca-file": TLS.option("FILE", "Authority that signs the certificates of clients."),
-    "client-cert-auth": TLS.option(BOOL, "Require certificates of clients; --trusted-ca-file implies it."),
-    "peer-cert-file": TLS.option("FILE", "Certificate for the connections between servers."),
-    "peer-key-file": TLS.option("FILE", "Its private key."),
-    "peer-trusted-ca-file": TLS.option("FILE", "Authority that signs the certificates of servers."),
-    "peer-client-cert-auth": TLS.option(BOOL, "Require certificates of servers; --peer-trusted-ca-file implies it."),
-    "listen-metrics-urls": MONITORING.option(URLS, "More addresses, only for /metrics, /health, /livez and /readyz."),
-    "log-level": MONITORING.option("LEVEL", "debug, info, warn or error. [default: info]"),
-    "trace": MONITORING.option("FILE", "Record every step in this file, as `raftproof torture` does."),
+    "cert-file": TLS.option("FILE", "TLS certificate for client connections."),
+    "key-file": TLS.option("FILE", "Private key for --cert-file."),
+    "trusted-ca-file": TLS.option("FILE", "CA certificate for verifying client certificates."),
+    "client-cert-auth": TLS.option(BOOL, "Require client certificates. Implied by --trusted-ca-file."),
+    "peer-cert-file": TLS.option("FILE", "TLS certificate for connections between servers."),
+    "peer-key-file": TLS.option("FILE", "Private key for --peer-cert-file."),
+    "peer-trusted-ca-file": TLS.option("FILE", "CA certificate for verifying peer certificates."),
+    "peer-client-cert-auth": TLS.option(BOOL, "Require peer certificates. Implied by --peer-trusted-ca-file."),
+    "listen-metrics-urls": MONITORING.option(
+        URLS, "Additional URLs that serve only /metrics, /health, /livez and /readyz."
+    ),
+    "log-level": MONITORING.option("LEVEL", "Lowest level to log: debug, info, warn or error. [default: info]"),
+    "trace": MONITORING.option("FILE", "Record every Raft step in this file, for `raftproof judge trace`."),
 }
 
 BOOLEAN_OPTIONS = {name for name, option in OPTIONS.items() if option.metavar == BOOL}
@@ -123,14 +134,14 @@ def translate_arguments(arguments: Sequence[str]) -> list[str]:
 
 
 def serve(etcd_only: Annotated[list[str] | None, typer.Option(hidden=True)] = None, **values: str | None) -> int:
-    """Run one server of a cluster, with etcd's API.
+    """Run one server of a replicated key-value store with etcd's API.
 
-    It runs the core that `raftproof check` explores. Clients use it like etcd: with etcdctl, client libraries, or HTTP
-    with JSON. SIGTERM or Ctrl-C stops it; no acknowledged write is lost, however it ends. Logs go to stderr, one JSON
-    object per line.
+    The server runs the same Raft code that `raftproof check` explores. Clients use it like etcd: through etcdctl,
+    client libraries, or HTTP with JSON. Stop it with SIGTERM or Ctrl-C; even a crash loses no acknowledged write. Logs
+    go to stderr, one JSON object per line.
 
-    The options have etcd's names and meanings. Variables such as ETCD_DATA_DIR set them too. Options of etcd that have
-    no meaning here cause a warning. To try a whole cluster on one machine, use `raftproof cluster`.
+    The options have etcd's names and meanings, and environment variables such as ETCD_DATA_DIR set them too. An etcd
+    option that has no effect here causes a warning. To try a whole cluster on one machine, use `raftproof cluster`.
 
     Exit codes:
       0   stopped as requested, or removed from the cluster

@@ -14,20 +14,20 @@ MAX_PORT = 65535
 
 CLUSTER = o.OptionGroup("Cluster")
 
-DATA_DIR = CLUSTER.option("DIR", "Directory for the data and the logs. [default: a temporary one]")
+DATA_DIR = CLUSTER.option("DIR", "Keep the servers' data and logs here. [default: a temporary directory]")
 
 
 def cluster(
     servers: Annotated[int, CLUSTER.option("N", "Number of servers.")] = 3,
     data_dir: Annotated[Path | None, DATA_DIR] = None,
-    client_port: Annotated[int, CLUSTER.option("PORT", "Port of the first server for clients.")] = 2379,
-    peer_port: Annotated[int, CLUSTER.option("PORT", "Port of the first server for other servers.")] = 2380,
-    port_spacing: Annotated[int, CLUSTER.option("N", "Difference between the ports of two servers.")] = 10_000,
+    client_port: Annotated[int, CLUSTER.option("PORT", "The first server's client port.")] = 2379,
+    peer_port: Annotated[int, CLUSTER.option("PORT", "The first server's peer port.")] = 2380,
+    port_spacing: Annotated[int, CLUSTER.option("N", "Add N to the ports for each further server.")] = 10_000,
 ) -> int:
-    """Run a cluster on this machine until Ctrl-C.
+    """Run an etcd-compatible cluster on this machine until you press Ctrl-C.
 
-    It prints how to connect to the cluster. Each server is a process of `raftproof serve`, with its log in a file next
-    to its data. Kill one of the printed process ids, and watch the others continue.
+    It prints how to connect to the cluster. Each server is a `raftproof serve` process, which logs to a file next to
+    its data. Kill one of the printed process ids, and watch the other servers continue.
 
     Exit codes:
       0   stopped as requested

@@ -8,11 +8,12 @@ from rich.live import Live
 
 from raftproof.launcher import ServerProcess
 from raftproof.wording import counted
+from raftproof.wrapping import wrapped
 
 STATUS_INTERVAL_S = 1.0
 
 FIRST_COMMANDS = """
-paste this:
+Try it in another terminal:
 
   export ETCDCTL_API=3 ETCDCTL_ENDPOINTS={endpoints}
   etcdctl put greeting hello
@@ -23,10 +24,11 @@ paste this:
 
 
 def introduction(servers: Sequence[ServerProcess], is_temporary: bool) -> str:
-    lines = [f"a cluster of {counted(len(servers), 'server')} is running; Ctrl-C ends it"]
-    lines += [f"  {each.name}  {each.client_url}  process {each.process.pid}  log {each.log}" for each in servers]
+    lines = [f"A cluster of {counted(len(servers), 'server')} is running. Press Ctrl-C to stop it."]
+    lines += [f"  {server.name}  {server.client_url:22}  process {server.process.pid}" for server in servers]
+    lines.append(f"Logs: {servers[0].log.parent}/*.log")
     if is_temporary:
-        lines.append("its data is deleted when it ends; --data-dir DIR keeps it")
+        lines += wrapped("The data is deleted when the cluster stops. To keep it, use --data-dir DIR.")
     endpoints = ",".join(server.client_url for server in servers)
     lines.append(FIRST_COMMANDS.format(endpoints=endpoints, first_url=servers[0].client_url))
     return "\n".join(lines)

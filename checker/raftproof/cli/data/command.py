@@ -11,17 +11,19 @@ from raftproof.cli.output import print_text, write_document
 from raftproof.cli.serve import SERVER
 from raftproof.files import require_writable
 
-DIRECTORIES = typer.Argument(metavar="DIR...", help="Data directories of stopped servers, or of nodes of the library.")
-DIRECTORY = typer.Argument(metavar="DIR", help="The damaged data directory. It is only read.")
+DIRECTORIES = typer.Argument(metavar="DIR...", help="The data directories of stopped servers or library nodes.")
+DIRECTORY = typer.Argument(metavar="DIR", help="The damaged data directory. It is not modified.")
 TARGET = typer.Argument(metavar="NEW_DIR", help="A new or empty directory for the copy.")
-NAME = SERVER.option("NAME", "Name of the server. Needed only if the file `identity` is lost.")
+NAME = SERVER.option("NAME", "The server's name, which is needed only if the file `identity` is lost.")
 
 
-def inspect(directories: Annotated[list[Path], DIRECTORIES], json: o.JsonOption = None) -> int:
-    """Find the damage in data directories, and tell which entries `raftproof data salvage` would keep and lose.
+def inspect(
+    directories: Annotated[list[Path], DIRECTORIES], json: o.JsonOption = None, verbose: o.VerboseOption = False
+) -> int:
+    """Check data directories for damage, and show which entries `raftproof data salvage` would keep and lose.
 
-    It changes no byte. Give the directories of all servers: it then names the one with the latest log. For a key-value
-    store, it also prints the revision and the number of keys that would be left.
+    Nothing is modified. If you give the directories of all servers, the report names the one with the most up-to-date
+    log. For a key-value store, it also shows the revision and the number of keys that a salvage would keep.
 
     Exit codes:
       0  all directories are intact
@@ -42,7 +44,7 @@ def inspect(directories: Annotated[list[Path], DIRECTORIES], json: o.JsonOption 
         with o.server_errors_as_usage_errors(), inspected(directory) as found:
             reports.append(report_of(found))
     write_document("data", inspection_document(reports), json)
-    print_text(inspection_text(reports), json)
+    print_text(inspection_text(reports, verbose), json)
     return VIOLATED if any(report.damage for report in reports) else SUCCESS
 
 
@@ -52,13 +54,13 @@ def salvage(
     name: Annotated[str | None, NAME] = None,
     json: o.JsonOption = None,
 ) -> int:
-    """Copy the usable data of a damaged data directory into a new directory, which can only begin a new cluster.
+    """Copy the readable data from a damaged data directory, so that you can start a new cluster from the copy.
 
-    This is the last resort: acknowledged writes may be lost. If a majority of the servers is intact, replace the
-    damaged one instead. First choose the best directory with `raftproof data inspect`.
+    This is a last resort, because acknowledged writes may be lost. If a majority of the servers is intact,
+    replace the damaged server instead. Otherwise, first choose the best directory with `raftproof data inspect`.
 
-    The copy may lack votes and entries, so it never joins the old cluster. Start it once with --force-new-cluster (in
-    the library, force_new_cluster=True). Then add the other servers as new members, with empty directories.
+    The copy may lack votes and entries, so it cannot rejoin the old cluster. Start it once with --force-new-cluster
+    (in the library, force_new_cluster=True). Then add the other servers as new members, with empty directories.
 
     Exit codes:
       0  the copy is complete and durable

@@ -11,9 +11,13 @@ from raftimpl.node.salvage import MACHINE_ADVICE, salvaged_replica
 from raftimpl.node.storage.inspection import Inspection
 from raftimpl.store.machine import StoreMachine
 from raftproof.wording import counted
+from raftproof.wrapping import wrapped
 
 MAX_SHOWN_DAMAGE = 10
-"""For each directory in the text. The JSON document has all."""
+"""The number of damaged places that the short report lists for each directory."""
+
+MAX_DETAILED_DIRECTORIES = 3
+"""With more directories, the short report gives an intact one a single line."""
 
 
 class StoreReport(msgspec.Struct, frozen=True):
@@ -107,83 +111,113 @@ def salvage_document(report: DirectoryReport, target: Path) -> dict[str, Any]:
     return {"directories": msgspec.to_builtins([report]), "copy": str(target)}
 
 
-def inspection_text(reports: Sequence[DirectoryReport]) -> str:
-    return "\n\n".join(filter(None, [*map(directory_text, reports), "\n".join(conclusion(reports))]))
+def inspection_text(reports: Sequence[DirectoryReport], verbose: bool) -> str:
+    """Describe each directory, and end with the conclusion."""
+    is_crowded = len(reports) > MAX_DETAILED_DIRECTORIES and not verbose
+    brief = [report for report in reports if is_crowded and not (report.damage or warnings_about(report))]
+    paragraphs = [directory_text(report, verbose) for report in reports if report not in brief]
+    if brief:
+        lines = [f"{report.path}: intact, {readable_text(report)}" for report in brief]
+        paragraphs.append("\n".join([*lines, "For details, add --verbose."]))
+    return "\n\n".join(filter(None, [*paragraphs, "\n".join(conclusion(reports))]))
 
 
 def salvage_text(report: DirectoryReport, target: Path, server: str) -> str:
-    return (
-        f"{directory_text(report)}\n\n"
-        f"Saved entries 1 to {report.last_index} in {target}. Keep all old servers off.\n"
-        f"Start server {server} with this directory, once with --force-new-cluster (force_new_cluster=True).\n"
-        "Then add the other servers as new members."
-    )
+    steps = [
+        "Keep all old servers stopped.",
+        f"Start server {server} once with the copy and --force-new-cluster (in the library, force_new_cluster=True).",
+        "Add the other servers as new members.",
+    ]
+    lines = [directory_text(report, verbose=False), "", f"Saved entries 1 to {report.last_index} in {target}. Next:"]
+    for number, step in enumerate(steps, 1):
+        lines += wrapped(step, f"  {number}. ")
+    return "\n".join(lines)
 
 
 def conclusion(reports: Sequence[DirectoryReport]) -> list[str]:
+    """Return the verdict and the next steps. Lines with a path are not wrapped, because users copy the path."""
     best = best_of(reports)
+    damaged = sum(bool(report.damage) for report in reports)
     lines = []
+    if damaged:
+        lines.append(f"DAMAGED: {damaged} of {counted(len(reports), 'directory', 'directories')}.")
+    elif len(reports) > 1:
+        lines.append(f"INTACT: all {len(reports)} directories.")
     if best and len(reports) > 1:
-        lines.append(f"The latest log is in {best.path}.")
+        lines.append(f"The most up-to-date log is in {best.path}.")
         committed = max(report.commit_index or 0 for report in reports)
         if committed > best.last_index:
-            lines.append(f"It lacks the committed {entries(best.last_index + 1, committed)}.")
+            lines += wrapped(f"Even that log is missing the committed {entries(best.last_index + 1, committed)}.")
     elif not best and any(report.last_index for report in reports):
-        lines.append("The directories belong to different clusters, so their logs cannot be compared.")
-    if any(report.damage for report in reports):
-        lines.append("If a majority of the servers is intact, replace the damaged ones: then nothing is lost.")
+        lines += wrapped("The directories belong to different clusters, so their logs cannot be compared.")
+    if damaged:
+        lines += wrapped("If a majority of the servers is intact, replace the damaged ones to lose nothing.")
         lines.append(f"Otherwise, {last_resort(best)}")
     return lines
 
 
 def last_resort(best: DirectoryReport | None) -> str:
     if best is None:
-        return "inspect the other directories of the cluster, or restore a backup."
+        return "inspect the cluster's other directories, or restore a backup."
     if best.damage:
         return f"run: raftproof data salvage {best.path} NEW_DIR"
     return f"start {best.path} with --force-new-cluster (force_new_cluster=True)."
 
 
-def directory_text(report: DirectoryReport) -> str:
-    rows = [("server", f"{report.server or 'unknown'}, of cluster {report.cluster_id or 'unknown'}")]
-    rows += [("damage", description) for description in report.damage[:MAX_SHOWN_DAMAGE]]
-    if len(report.damage) > MAX_SHOWN_DAMAGE:
-        rows.append(("damage", f"and {counted(len(report.damage) - MAX_SHOWN_DAMAGE, 'more place')}"))
+def directory_text(report: DirectoryReport, verbose: bool) -> str:
+    rows = [("server", f"{report.server or 'unknown'}, in cluster {report.cluster_id or 'unknown'}")]
+    shown_damage = report.damage if verbose else report.damage[:MAX_SHOWN_DAMAGE]
+    rows += [("damage", description) for description in shown_damage]
+    if hidden := len(report.damage) - len(shown_damage):
+        rows.append(("damage", f"in {counted(hidden, 'more place')}, which `data inspect --verbose` lists"))
     vote = "no vote" if report.voted_for is None else f"voted for server number {report.voted_for}"
-    rows.append(("term", f"{report.current_term}, {vote}" + ("" if report.knows_end else "; later ones may be lost")))
+    doubt = "" if report.knows_end else "; later terms and votes may be lost"
+    rows.append(("term", f"{report.current_term}, {vote}{doubt}"))
     rows.append(("readable", readable_text(report)))
     if report.store:
-        rows.append(("store", f"revision {report.store.revision}, keys: {report.store.keys}"))
+        rows.append(("store", f"revision {report.store.revision}, {counted(report.store.keys, 'key')}"))
     if report.damage:
         rows += [("lost", loss) for loss in losses(report)]
+    rows += [("warning", warning) for warning in warnings_about(report)]
+    lines = [f"{report.path}: {'DAMAGED' if report.damage else 'intact'}"]
+    for label, text in rows:
+        indented_label = f"  {label:<9} "
+        # A description of damage contains the path of a file.
+        lines += [indented_label + text] if label == "damage" else wrapped(text, indented_label)
+    return "\n".join(lines)
+
+
+def warnings_about(report: DirectoryReport) -> list[str]:
+    warnings = []
     if report.may_have_replaced_entries:
-        rows.append(("warning", "lost records may have replaced the last readable entries; a salvage applies them"))
+        warnings.append(
+            "lost records may have overwritten the last readable entries, but a salvage still applies those"
+        )
     if report.has_machine_files and not report.is_complete:
-        rows.append(("warning", MACHINE_ADVICE))
+        warnings.append(MACHINE_ADVICE)
     if report.is_diverged:
-        rows.append(("warning", "this server's state has diverged from the majority: prefer another directory"))
+        warnings.append("this server's state has diverged from the majority, so prefer another directory")
     if report.is_salvaged:
-        rows.append(("warning", "this is a salvaged copy: it can only begin a new cluster"))
-    heading = f"{report.path}: {'DAMAGED' if report.damage else 'intact'}"
-    return "\n".join([heading, *(f"  {label:<9} {text}" for label, text in rows)])
+        warnings.append("this is a salvaged copy, which can only start a new cluster")
+    return warnings
 
 
 def readable_text(report: DirectoryReport) -> str:
     if not report.last_index:
-        return "no entry" + (": nothing can be saved" if report.damage else "")
+        return "no entries" + (", so nothing can be saved" if report.damage else "")
     snapshot = f" (up to {report.snapshot_index} in a snapshot)" if report.snapshot_index else ""
     return f"{entries(1, report.last_index)}{snapshot}, last term {report.last_term or 'unknown'}"
 
 
 def losses(report: DirectoryReport) -> list[str]:
     if report.is_complete:
-        return ["no entry"]
+        return ["no entries"]
     committed = max(report.commit_index or 0, report.last_index)
     lines = []
     if committed > report.last_index:
-        lines.append(f"{entries(report.last_index + 1, committed)}: committed, so clients may have seen the result")
+        lines.append(f"{entries(report.last_index + 1, committed)}: committed, so clients may have seen the results")
     if report.highest_index > committed:
-        lines.append(f"{entries(committed + 1, report.highest_index)}: perhaps committed")
+        lines.append(f"{entries(committed + 1, report.highest_index)}: possibly committed")
     if not report.knows_end:
         lines.append(f"any entries after {report.highest_index}: the end of the log is unknown")
     return lines

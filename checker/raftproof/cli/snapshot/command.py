@@ -17,21 +17,23 @@ from raftproof.files import open_without_waiting, require_writable
 
 BACKUP = o.OptionGroup("The backup")
 
-FILE = typer.Argument(metavar="FILE", help="A file from `etcdctl snapshot save`.")
-DATA_DIR = SERVER.option("DIR", "New directory for the data. [default: NAME.raftproof]")
-SKIP_HASH_CHECK = BACKUP.flag("Accept a file without a hash.", "--skip-hash-check")
-BUMP_REVISION = BACKUP.option("N", "Increase the revision, so that clients do not see an old one again.")
-MARK_COMPACTED = BACKUP.flag("Compact the store at that revision; required with --bump-revision.", "--mark-compacted")
+FILE = typer.Argument(metavar="FILE", help="A backup file from `etcdctl snapshot save`.")
+DATA_DIR = SERVER.option("DIR", "The data directory to create. [default: NAME.raftproof]")
+SKIP_HASH_CHECK = BACKUP.flag("Accept a backup that has no integrity hash.", "--skip-hash-check")
+BUMP_REVISION = BACKUP.option("N", "Add N to the revision, so that clients never see it go backwards.")
+MARK_COMPACTED = BACKUP.flag(
+    "Compact the store at the bumped revision. Required with --bump-revision.", "--mark-compacted"
+)
 
 
 def status(file: Annotated[Path, FILE], json: o.JsonOption = None) -> int:
-    """Verify a backup; print its hash, revision, number of keys, and size.
+    """Verify a backup, and print its hash, revision, number of keys and size.
 
-    The hash is that of `etcdctl endpoint hashkv`, which prints it in decimal.
+    `etcdctl endpoint hashkv` computes the same hash for a running server, but prints it in decimal.
 
     Exit codes:
-      0  valid
-      2  invalid or unreadable file
+      0  the backup is valid
+      2  the file is invalid or cannot be read
 
     Examples:
       raftproof snapshot status backup.db
@@ -61,16 +63,18 @@ def restore(
     bump_revision: Annotated[int, BUMP_REVISION] = 0,
     mark_compacted: Annotated[bool, MARK_COMPACTED] = False,
 ) -> int:
-    """Create the data directory of one server of a new cluster that begins with a backup.
+    """Restore a backup into a new data directory, for one server of a new cluster.
 
-    Run it for each server, with the same file and its own --name. Then start the servers with `raftproof serve` and the
-    same options. All keys, revisions and leases are those of the backup; the time of each lease starts again.
+    Run this command for each server, with the same file and that server's --name. Then start the servers with
+    `raftproof serve` and the same options. Keys, revisions and leases come from the backup, and each lease starts again
+    with its full time to live.
 
     Exit codes:
       0  restored
       2  invalid options, invalid file, or unusable directory
 
     Examples:
+      raftproof snapshot restore backup.db
       raftproof snapshot restore backup.db --name s0 --data-dir s0 --initial-cluster-token restored \\
         --initial-cluster s0=http://a:2380,s1=http://b:2380,s2=http://c:2380
     """
