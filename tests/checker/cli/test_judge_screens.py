@@ -19,6 +19,7 @@ from raftproof.oracle.trace import api as trace_api
 from raftproof.report.findings.adapters import adapter_report
 from raftproof.report.findings.documents import junit_report
 from raftproof.report.findings.text import report_text
+from raftproof.tasks import Tasks
 from tests.checker.threads.test_reports import recorded_events, report_of
 from tests.conftest import ROOT
 from tests.support.screens import COLUMNS, assert_fits_the_screen, run_on_screen, too_wide
@@ -165,3 +166,14 @@ def test_only_a_certainly_overwritten_value_is_called_stale(events: list[ClientE
     violation = judge_history(events, model="register").violation
     assert violation is not None
     assert violation.reason.startswith(reason)
+
+
+def test_control_c_keeps_a_result_that_was_waiting_behind_a_slow_file() -> None:
+    class SlowFirstTask(Tasks):
+        def completed(self, function: Any, items: Any, *_: Any, **__: Any) -> Any:
+            _, second = items
+            yield second, function(second)
+            press_control_c()
+
+    reports = history_command.reports_in_order([GOOD, STALE], judge_history, SlowFirstTask())
+    assert [report.verdict for report in reports] == ["inconclusive", "reject"]

@@ -1,6 +1,7 @@
 """`raftproof judge history`: check the histories that a store's clients recorded."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Annotated, Any, cast
@@ -147,7 +148,23 @@ def judge_one(
     return print_judgement(judgement, NOT_COVERED, json, verbose)
 
 
-def report_of_file(judge: FileJudge, file: str) -> history_report.FileReport:
+def reports_in_order(files: Sequence[str], judge: FileJudge, tasks: Tasks) -> Iterator[history_report.FileReport]:
+    """Yield a report for each file. After Ctrl-C, that includes the results that were waiting behind a slow file."""
+    finished: dict[int, history_report.FileReport] = {}
+    position = 0
+    results = tasks.completed(partial(report_of_file, judge), enumerate(files), tasks.width, in_new_process=False)
+    with suppress(KeyboardInterrupt):
+        for (number, file), report in results:
+            finished[number] = report or history_report.unfinished_file(file, "its worker process died")
+            while position in finished:
+                position += 1
+                yield finished[position - 1]
+    for number, file in enumerate(files[position:], position):
+        yield finished.get(number) or history_report.unfinished_file(file, "interrupted")
+
+
+def report_of_file(judge: FileJudge, numbered_file: tuple[int, str]) -> history_report.FileReport:
+    _, file = numbered_file
     try:
         return history_report.judged_file(judge(file))
     except FormatError as error:
@@ -169,19 +186,14 @@ def judge_several(
     verbose: bool,
 ) -> int:
     """Judge each file as a task. The workers share the memory."""
-    if not all(is_ordinary(file) for file in files):
+    if tasks.width == 1 or not all(is_ordinary(file) for file in files):
         tasks = Tasks()
     width = min(tasks.width, len(files))
     judge = partial(judge, max_memory=memory and max(1, memory // width), may_redraw=width == 1)
     reports = []
-    try:
-        for report in tasks.map(partial(report_of_file, judge), files):
-            reports.append(report)
-            print_text(f"{report.text}\n" if verbose else report.headline, json)
-    except KeyboardInterrupt:
-        unfinished = files[len(reports) :]
-        reports += map(history_report.interrupted_file, unfinished)
-        print_text(f"Interrupted: {len(unfinished):,} of the histories were not judged.", json)
+    for report in reports_in_order(files, judge, tasks):
+        reports.append(report)
+        print_text(f"{report.text}\n" if verbose else report.headline, json)
     verdict = history_report.worst_verdict(reports)
     write_junit(reports, junit)
     write_document("histories", {"verdict": verdict, "histories": [report.document for report in reports]}, json)

@@ -43,9 +43,9 @@ def unreadable_file(file: str, error: FormatError) -> FileReport:
     return FileReport(document, f"UNREADABLE: {error}")
 
 
-def interrupted_file(file: str) -> FileReport:
-    document = {"verdict": "inconclusive", "subject": file, "inconclusive_reason": "interrupted", "seconds": 0}
-    return FileReport(document, f"INCONCLUSIVE: {file}: interrupted")
+def unfinished_file(file: str, reason: str) -> FileReport:
+    document = {"verdict": "inconclusive", "subject": file, "inconclusive_reason": reason, "seconds": 0}
+    return FileReport(document, f"INCONCLUSIVE: {file}: {reason}")
 
 
 def worst_verdict(reports: Sequence[FileReport]) -> str:
@@ -57,7 +57,7 @@ def summary_line(reports: Sequence[FileReport]) -> str:
     listed = ", ".join(f"{counts[verdict]} {verdict}" for verdict in WORST_FIRST if verdict in counts)
     if with_gaps := sum(report.has_gaps for report in reports):
         listed += f" ({with_gaps} with gaps)"  # only accepts have gaps, and they are listed last
-    advice = ". To see a counterexample, judge one file alone." if "reject" in counts else ""
+    advice = "\nTo see a counterexample, judge one file alone." if "reject" in counts else ""
     return f"{len(reports)} histories: {listed}{advice}"
 
 
