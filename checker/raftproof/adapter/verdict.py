@@ -61,7 +61,6 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         questions: The results of the adapter's self-check.
         explorations: The explorations that ran, including incomplete ones.
         sampled: Summaries of the scripts and the random runs.
-        cluster_sizes: The numbers of initial members in the scripts and the random runs.
         sent_inputs: How often each kind of input was sent in the scripts, the random runs and their recovery attempts.
         unseen_inputs: The kinds of input that were never sent or always refused, each with the reason.
         code_coverage: The library's functions and branches that never ran. None for a replay, or if only the self-check
@@ -79,7 +78,6 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
     questions: tuple[QuestionResult, ...] = ()
     explorations: tuple[ExplorationSummary, ...] = ()
     sampled: tuple[SampledPart, ...] = ()
-    cluster_sizes: frozenset[int] = frozenset()
     sent_inputs: Mapping[str, int] = field(default_factory=dict)
     unseen_inputs: tuple[UnseenInput, ...] = ()
     code_coverage: CodeCoverage | None = None

@@ -36,11 +36,13 @@ class SuiteJudgement(Judgement, Generic[R]):
         findings: One finding per root cause, the most severe first.
         skipped: The features and test methods that were not tested, each with the reason.
         statistics: How often servers were elected, restarted and so on.
+        cluster_sizes: The numbers of servers with which the scripts and the random runs started.
     """
 
     findings: tuple[Finding[R], ...] = ()
     skipped: tuple[SkippedPart, ...] = ()
     statistics: Mapping[str, int] = field(default_factory=dict)
+    cluster_sizes: frozenset[int] = frozenset()
 
     @property
     def left_out(self) -> tuple[str, ...]:

@@ -84,6 +84,7 @@ class RunTotals:
     microseconds: int = 0
     repeated_runs: int = 0
     candidates: list[Candidate] = field(default_factory=list)
+    cluster_sizes: set[int] = field(default_factory=set)
     doubts: dict[int, str] = field(default_factory=dict)
     """Why the run of a seed decides nothing."""
 
@@ -94,6 +95,7 @@ class RunTotals:
         self.microseconds += other.microseconds
         self.repeated_runs += other.repeated_runs
         self.candidates += other.candidates
+        self.cluster_sizes |= other.cluster_sizes
         self.doubts |= other.doubts
 
 
@@ -113,6 +115,7 @@ def run_batch(program: Program, plan: ThreadsPlan, known: frozenset[Symptom], se
             run = program.run(schedule)
             violations = violations_in(run)
         totals.add(RunTotals(Counter([part]), Counter(activities_in(run)), run.work, run.events[-1].time))
+        totals.cluster_sizes.add(schedule.servers)
         symptoms = {each.symptom for each in violations}
         if run.limit:
             totals.doubts[seed] = run.limit

@@ -22,6 +22,7 @@ from raftproof.report.findings.content import (
     ListedStep,
     ReportRow,
     ShownReproduction,
+    describe_cluster_sizes,
     left_out_sections,
     not_covered_summary,
     shown_findings,
@@ -30,7 +31,7 @@ from raftproof.report.findings.content import (
 from raftproof.report.findings.unseen import unseen_code_section, unseen_code_summary, unseen_input_sections
 from raftproof.report.narration.recordings import narrate_schedule
 from raftproof.report.narration.records import Narration
-from raftproof.wording import counted, listed, listed_briefly, span
+from raftproof.wording import counted, listed, listed_briefly
 
 MAX_SHOWN_KINDS = 4
 
@@ -247,10 +248,7 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
     if parts := judgement.sampled:
         runs = counted(sum(part.runs for part in parts), "run")
         recoveries = counted(sum(part.recoveries for part in parts), "recovery", "recoveries")
-        sizes = judgement.cluster_sizes
-        scope = "from the explorations"
-        if sizes:
-            scope = f"with {span(min(sizes), max(sizes))} {'servers' if max(sizes) > 1 else 'server'}"
+        scope = f"with {describe_cluster_sizes(judgement)}" if judgement.cluster_sizes else "from the explorations"
         yield f"Sampled: {runs} {scope}, {recoveries}, {sum(part.requests for part in parts):,} requests."
     if steps := judgement.queue_steps[False]:
         yield f"Pending writes: {beyond_queue_model_text(steps)}."

@@ -14,6 +14,7 @@ from raftproof.findings.judgement import SkippedPart, SuiteJudgement
 from raftproof.findings.merging import AnyReproduction, Finding, R
 from raftproof.junit import JunitCase
 from raftproof.report.narration.records import Narration
+from raftproof.wording import span
 
 PAGE_NAME = "report.html"
 
@@ -155,6 +156,12 @@ class FindingsReport:
 
     def replay_command(self, file: Path | str) -> str:
         return shlex.join([*self.command, "--replay", str(file)])
+
+
+def describe_cluster_sizes(judgement: SuiteJudgement[Any]) -> str:
+    """Return a phrase such as "3-5 servers". The judgement must have at least one cluster size."""
+    smallest, largest = min(judgement.cluster_sizes), max(judgement.cluster_sizes)
+    return f"{span(smallest, largest)} {'servers' if largest > 1 else 'server'}"
 
 
 def statistics_remark(judgement: SuiteJudgement[Any]) -> str:

@@ -12,6 +12,7 @@ from raftproof.report.findings.content import (
     ListedStep,
     ReportRow,
     ShownReproduction,
+    describe_cluster_sizes,
     left_out_sections,
     not_covered_summary,
     shown_findings,
@@ -30,14 +31,17 @@ def threads_report(judgement: ThreadsJudgement, command: Sequence[str], is_lab: 
     rows = [ReportRow(part, counted(runs, "run")) for part, runs in judgement.sampled.items()]
     virtual_time = f"{judgement.simulated_seconds:,.0f} s of virtual time"
     extent = f"{virtual_time}; {judgement.repeated_runs:,} runs were repeated to check that they are reproducible."
-    overview = [f"Sampled: {counted(judgement.checked, 'run')}, {virtual_time}. {statistics_remark(judgement)}"]
+    overview = not_covered_summary(judgement)
+    if judgement.cluster_sizes:
+        scope = f"{counted(judgement.checked, 'run')} with {describe_cluster_sizes(judgement)}"
+        overview.insert(0, f"Sampled: {scope}, {virtual_time}. {statistics_remark(judgement)}")
     sampled = [CoverageSection("Sampled", rows, f"{extent} {statistics_remark(judgement)}")] if rows else []
     return FindingsReport(
         judgement,
         command,
         findings=shown_findings(judgement.findings, partial(shown_reproduction, judgement=judgement, is_lab=is_lab)),
         sections=[*sampled, *left_out_sections(judgement)],
-        overview=[*(overview if rows else ()), *not_covered_summary(judgement)],
+        overview=overview,
         listing=" as text",
         checks=[JunitCase("sampled", part) for part in judgement.sampled if not judgement.findings],
         details={

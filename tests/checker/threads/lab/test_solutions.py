@@ -19,6 +19,7 @@ from raftproof.threads.reproductions import RunReproduction, detailed_run
 from raftproof.threads.suite import SHORT_TIMELINE
 from raftproof.threads.verdict import ThreadsJudgement
 from tests.checker.threads.lab.bugs import BUGS, LAB, PlantedBug, lab_with
+from tests.support.screens import last_screen, run_on_screen
 from tests.support.seeds import discover, first_run_seed
 from tests.support.toolchains import supported_go
 
@@ -235,9 +236,12 @@ def test_only_the_method_requestvote_counts_as_a_vote(tmp_path: Path) -> None:
     assert "but these runs do not cover One Vote per Term" in judgement.headline
 
 
-def test_part_b_needs_no_disks(tmp_path: Path) -> None:
+def test_part_b_needs_no_disks(tmp_path: Path, capsys: Capture) -> None:
     folder = lab_with(tmp_path, {"r.persist()\n\t\t\tbreak": "break"})
-    assert main(["judge", "lab", str(folder), "--runs", "30", "--part", "B"]) == 0
+    code, out = run_on_screen(f"judge lab {folder} --runs 30 --part B", capsys)
+    assert code == 0
+    assert "Sampled: 30 runs with 3-5 servers" in out
+    assert last_screen(out).startswith("ACCEPT")
 
 
 @pytest.mark.parametrize(("result", "verdict"), [("r.lastIndex(), 1, false", "inconclusive"), ("0, 1, true", "reject")])
