@@ -40,6 +40,7 @@ def press_control_c(*_: Any) -> NoReturn:
 
 
 def last_paragraph(text: str) -> str:
+    assert "\n\n" in text, "the first paragraph must not count as the last"
     return text.rpartition("\n\n")[2]
 
 
