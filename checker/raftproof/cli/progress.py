@@ -45,7 +45,10 @@ class StatusLine:
 def status_on_stderr(title: str, may_redraw: bool = True) -> Iterator[StatusLine]:
     """Show a status line while the block runs. Processes that share a terminal must not redraw theirs."""
     console = Console(stderr=True)
-    live = Live(console=console, transient=True, auto_refresh=False) if may_redraw and console.is_terminal else None
+    live = None
+    if may_redraw and console.is_terminal:
+        # Rich moves stdout to its own console, above the status line. Output for a file or a pipe must stay there.
+        live = Live(console=console, transient=True, auto_refresh=False, redirect_stdout=sys.stdout.isatty())
     with live or nullcontext():
         yield StatusLine(title, live)
 
