@@ -311,7 +311,11 @@ NEW_LEADER: tuple[Lemma, ...] = (
             *steps_ahead("the leader is ahead", CANDIDATE, counted(n), LEADER.counted, ~elected[now], ARE_CLOSE),
         ),
     ),
-    step("a common server", elected[now], then=share_a_server(voters[now], q)),
+    Proposition(
+        "a common server",
+        implies(all_of(elected[now]), share_a_server(voters[now], q)),
+        "If the term already has a winner, its quorum overlaps the candidate's quorum.",
+    ),
     Proposition("fresh term", ~elected[now], "No other server has won the term."),
 )
 
