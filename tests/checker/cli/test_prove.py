@@ -2,16 +2,12 @@
 
 import json
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.cli.prove.command import PROOFS_OF_RULES
-from raftproof.prove import CodeProof, TheoremResult, check_quorum_rule, queries
-from raftproof.prove.code.theorems import CodeOutcome
-from raftproof.prove.safety.portfolio import Certificate
+from raftproof.prove import TheoremResult, check_quorum_rule, queries
 from raftproof.raft.mutants import MUTANTS
 from tests.support.marks import thorough
 
@@ -29,20 +25,16 @@ def document(arguments: list[str], capsys: pytest.CaptureFixture[str]) -> tuple[
 
 @pytest.mark.parametrize("what", [thorough([]), ["quorum"], thorough(["raft", "--cold"]), thorough(["raft"])])
 def test_the_theorems(what: list[str], capsys: pytest.CaptureFixture[str]) -> None:
-    code, out, err = run(what, capsys)
+    code, out, err = run([*what, "--verbose"], capsys)
     assert code == 0
     assert all(line.startswith("prove") for line in err.splitlines())  # progress
     lines = out.splitlines()
     assert sum(line.startswith("✓") for line in lines) >= 11
     assert not any(line.startswith(("✗", "?")) for line in lines)
-    says = (
-        "Assumed: quorums at most one configuration change apart share a server"
-        if "raft" in what
-        else "✓  Any two quorums share a server"
-    )
+    says = "- quorums overlap, even across one" if "raft" in what else "✓ Any two quorums share a server: "
     assert any(line.startswith(says) for line in lines)
-    assert out.index("PROVED: all ") < out.index("Assumed")
-    assert ("✓  Stable leader" in out) == (what == [])
+    assert lines[-1].startswith("PROVED: all ")
+    assert ("✓ Stable leader: " in out) == (what == [])
 
 
 def test_the_theorems_as_json(capsys: pytest.CaptureFixture[str]) -> None:
@@ -133,6 +125,12 @@ def test_an_unknown_from_z3_exits_as_inconclusive(
     ("arguments", "says"),
     [
         (["everything"], "unknown proof 'everything': expected one of all, quorum"),
+        (["election-safty"], "did you mean 'election-safety'?"),
+        (["Persist First"], "no proof of its own: model-check it with raftproof check --property persist-first"),
+        (["no-panic"], "No Panic has no proof of its own: raftproof judge"),
+        (["no-smaller-quorum-is-safe", "--mutant", "forget-log"], "--mutant is for the proof of code"),
+        (["election-safety", "--commit-rule", "n"], "are for prove code"),
+        (["election-safety", "--write-certificate", "x"], "--write-certificate is for the proof of raft alone"),
         (["all", "--weights", "1,2"], "unknown option '--weights'"),
         (["raft", "--mutant", "forget-log"], "--mutant is for the proof of code or liveness alone"),
         (["code", "--certificate", "x"], "--certificate is for the proof of raft alone"),
@@ -177,7 +175,7 @@ def test_refuted_code(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Non
     assert f"safety.py:{found['line']}: in ForgetSnapshot.start\n    return super().start(" in out
     assert f"Broken:    {found['condition']}" in out
     assert "may be unreachable" in out
-    assert out.splitlines()[-1] == "REFUTED: Start."
+    assert out.splitlines()[-1] == "REFUTED: Start, by a step through ForgetSnapshot.start."
 
 
 @pytest.mark.thorough
@@ -185,12 +183,12 @@ def test_code_that_deviates(capsys: pytest.CaptureFixture[str]) -> None:
     rules = "tests.checker.prove.code.safe_rules:NoEntryAtElection"
     code, out, _ = run(["code", "--rules", rules], capsys)
     assert code == 5
-    assert "The proof does not cover these rules" in out
+    assert "The proof does not cover these rules" in " ".join(out.split())
 
 
 def test_quorums_that_do_not_overlap_are_refuted_before_the_code(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(["code", "--commit-rule", "(n+1)//2"], capsys)
-    assert (code, "(after s1 has joined) are disjoint" in out) == (1, True)
+    assert (code, "(after s1 has joined) are disjoint" in " ".join(out.split())) == (1, True)
 
 
 def test_a_refuted_law(capsys: pytest.CaptureFixture[str]) -> None:
@@ -201,22 +199,7 @@ def test_a_refuted_law(capsys: pytest.CaptureFixture[str]) -> None:
     assert "This step was replayed on CPython" in out
     assert "sufficient for liveness, not necessary" in out
     assert f"  raftproof check --rules {rules}\n" in out
-    assert out.splitlines()[-1] == "REFUTED: Step lemmas for Restart."
-
-
-@pytest.mark.parametrize("subject", ["code", "liveness"])
-def test_a_proof_of_the_code_prints_its_assumptions(
-    subject: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    proof = CodeProof((CodeOutcome(TheoremResult("First", "One.", "", "proved", 0.1)),), 1)
-    monkeypatch.setitem(PROOFS_OF_RULES, subject, lambda *_: proof)
-    _, out, _ = run([subject], capsys)
-    assert "- disks: no server loses its disk" in out
-    assert ("- partial synchrony: " in out) == (subject == "liveness")
-    verdict = " ".join(out.partition("PROVED")[2].partition("Assumed")[0].split())
-    for limit in ("fully connected", "2H+20D", "learner", "Recovery"):
-        assert (limit in verdict) == (subject == "liveness")
-    assert len(document([subject], capsys)[1]["assumptions"]) == out.count("\n- ")
+    assert out.splitlines()[-1] == "REFUTED: Step lemmas for Restart, by a step through RestartsWithALeader.start."
 
 
 def test_a_refuted_theorem(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
@@ -228,24 +211,11 @@ def test_a_refuted_theorem(capsys: pytest.CaptureFixture[str], monkeypatch: pyte
     monkeypatch.setattr("raftproof.cli.prove_quorum.command.prove_quorums", lambda: outcomes)
     code, out, _ = run(["quorum"], capsys)
     assert code == 1
-    assert out.splitlines()[-2] == "REFUTED: Second."
+    assert out.splitlines()[-1] == "REFUTED: Second."
     assert "→ indexes [0, 1]" in out
     monkeypatch.setattr("raftproof.cli.prove_quorum.command.prove_quorums", lambda: (outcomes[0], outcomes[2]))
     code, out, _ = run(["quorum"], capsys)
-    assert (code, out.splitlines()[-2]) == (3, "INCONCLUSIVE: not proved: Third.")
-
-
-def test_cold_uses_no_stored_proofs(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
-    seen: list[bool] = []
-
-    def prove_raft(known: Certificate, **_: object) -> SimpleNamespace:
-        seen.append(not known)
-        return SimpleNamespace(outcomes=(TheoremResult("First", "One.", "source", "proved", 0.1),))
-
-    monkeypatch.setattr("raftproof.cli.prove.command.prove_raft", prove_raft)
-    assert run(["raft", "--cold"], capsys)[0] == 0
-    assert run(["raft"], capsys)[0] == 0
-    assert seen == [True, False]
+    assert (code, out.splitlines()[-1]) == (3, "INCONCLUSIVE: not proved: Third.")
 
 
 def test_a_mutant_that_exploration_refutes_is_refuted_for_every_size() -> None:

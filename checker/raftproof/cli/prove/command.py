@@ -1,7 +1,8 @@
 """`raftproof prove`: theorems about clusters of every size."""
 
-import time
+import sys
 from collections.abc import Callable
+from contextlib import redirect_stdout
 from functools import partial
 from pathlib import Path
 from typing import Annotated, NamedTuple
@@ -12,44 +13,50 @@ from raftimpl.core.raft import Raft
 from raftproof.cli import options as o
 from raftproof.cli.exits import EXIT_CODES
 from raftproof.cli.output import print_text, write_document
-from raftproof.cli.progress import StatusLine, status_on_stderr
 from raftproof.cli.prove.export import SMTLIB, prove_and_export
-from raftproof.cli.prove.report import ProofReport, code_report, theorems_report
-from raftproof.errors import UsageError
-from raftproof.files import require_writable, write_file
-from raftproof.prove import (
-    CodeOptions,
-    CodeProof,
-    TheoremResult,
-    check_quorum_rule,
-    prove_code,
-    prove_liveness,
-    prove_quorums,
-    prove_raft,
+from raftproof.cli.prove.interrupts import interruptible_z3
+from raftproof.cli.prove.properties import SUBJECTS, PropertyReporter, plan_property, provable_names, resolve_name
+from raftproof.cli.prove.report import ProofReport, Reporter
+from raftproof.cli.prove.stages import (
+    CustomQuorumStage,
+    ProofRun,
+    ProofStage,
+    QuorumStage,
+    RulesStage,
+    SpecificationStage,
+    Subject,
 )
+from raftproof.errors import UsageError
+from raftproof.files import require_writable
+from raftproof.prove import CodeOptions, TheoremResult, check_quorum_rule
+from raftproof.prove.code import theorems as code
 from raftproof.prove.code.quorums import with_quorum_rules
-from raftproof.prove.safety.portfolio import BUILT_IN_CERTIFICATE, certificate_document, load_certificate
+from raftproof.prove.liveness import theorems as liveness
+from raftproof.prove.quorum import theorems as quorum
+from raftproof.prove.safety.portfolio import BUILT_IN_CERTIFICATE, load_certificate
 from raftproof.raft.own_quorums import names_servers
 from raftproof.raft.rules import code_of, variant_name, variant_named
-from raftproof.report.json_text import json_text
 from raftproof.tasks import Tasks, tasks_on
+from raftspec.proof import RAFT
 
-PROOFS_OF_RULES = {"code": prove_code, "liveness": prove_liveness}
-SUBJECTS = ("all", "quorum", "raft", *PROOFS_OF_RULES)
 MAX_SEED = 2**31 - 1
 
 CODE = o.OptionGroup("The code (with `prove code` and `prove liveness`)")
 QUORUMS = o.OptionGroup("Flexible quorums (with `prove code`)")
 STORED_PROOFS = o.OptionGroup("Stored proofs (with `prove raft`)")
 
-SEED = CODE.option("N", "Random seed of the solver. [default: 0]")
-COMPARE = CODE.flag("Test the prover: run an example of each path on CPython, too.", "--compare")
-ELECTION_RULE = QUORUMS.option("FORMULA", "The size of election quorums among n voters. [default: a majority]")
-COMMIT_RULE = QUORUMS.option("FORMULA", "The size of commit quorums. [default: a majority]")
+THEOREMS = typer.Argument(
+    metavar="[THEOREMS]",
+    help="What to prove: all, quorum, raft, code, liveness, or one property such as election-safety. [default: all]",
+)
+SEED = CODE.option("N", "Seed for the solver's random choices. [default: 0]")
+COMPARE = CODE.flag("Test the prover by also running an example of each code path on CPython.", "--compare")
+ELECTION_RULE = QUORUMS.option("FORMULA", "Size of an election quorum among n voters. [default: a majority]")
+COMMIT_RULE = QUORUMS.option("FORMULA", "Size of a commit quorum among n voters. [default: a majority]")
 FIXED_MEMBERS = QUORUMS.flag("Refuse all membership changes, so that smaller quorums are safe.", "--fixed-members")
-COLD = STORED_PROOFS.flag("Search for every proof; use no stored ones.", "--cold")
-CERTIFICATE = STORED_PROOFS.option("FILE", "Use the proofs in this file, instead of those of this version.")
-WRITE_CERTIFICATE = STORED_PROOFS.option("FILE", "Store the proofs in this file.")
+COLD = STORED_PROOFS.flag("Search for every proof from scratch, instead of replaying the stored proofs.", "--cold")
+CERTIFICATE = STORED_PROOFS.option("FILE", "Replay the proofs stored in this file, instead of the built-in ones.")
+WRITE_CERTIFICATE = STORED_PROOFS.option("FILE", "Store the proofs in this file, for later use with --certificate.")
 
 
 class QuorumRules(NamedTuple):
@@ -71,7 +78,7 @@ class QuorumRules(NamedTuple):
         return f" (elections by {election}, commits by {commit}, {members} members)" if self.are_given else ""
 
     def validate(self, subject: str) -> None:
-        """Raise UsageError unless they are formulas, for the proof of the code."""
+        """Raise UsageError unless the rules are formulas in n, and the subject is the code."""
         if self.are_given and subject != "code":
             raise UsageError("--election-rule, --commit-rule and --fixed-members are for prove code and prove quorum")
         for rule in filter(names_servers, (self.election_rule, self.commit_rule)):
@@ -79,8 +86,6 @@ class QuorumRules(NamedTuple):
 
     def prove_overlap(self) -> list[TheoremResult]:
         """Return the theorems of `prove quorum` about the given rules. Raises UsageError."""
-        if not self.are_given:
-            return []
         result = check_quorum_rule(**self._asdict())
         if result.verdict == "vacuous":
             raise UsageError("invalid quorum rules: no cluster has both quorums; expected sizes of at most n")
@@ -92,9 +97,7 @@ class QuorumRules(NamedTuple):
 
 
 def prove(
-    subject: Annotated[
-        str, typer.Argument(metavar="[THEOREMS]", help="all, quorum, raft, code or liveness. [default: all]")
-    ] = "all",
+    subject: Annotated[str, THEOREMS] = "all",
     rules: o.RulesOption = None,
     mutant: o.MutantOption = None,
     seed: Annotated[int | None, SEED] = None,
@@ -109,46 +112,44 @@ def prove(
     ray: o.RayOption = None,
     smtlib: Annotated[Path | None, SMTLIB] = None,
     json: o.JsonOption = None,
+    verbose: o.VerboseOption = False,
 ) -> int:
-    """Prove theorems for clusters of every size.
+    """Prove with Z3 that Raft is safe and live in clusters of every size. Name a property to see why it holds, or
+    give no name to prove everything, which takes minutes.
 
-    `prove code` proves the Python source of the core, or of your rules: for every state and input, a step is a sequence
-    of the specification's actions, raises nothing, writes to disk first, and applies the committed entries in order.
-    A counterexample is a small step that was replayed on CPython. It takes about three minutes of CPU time.
+    `prove quorum` proves that any two quorums share a server, and that 2k+1 servers survive k failures. It also checks
+    your own quorums and deployments: see `raftproof prove quorum -h`.
 
-    `prove liveness` proves of the same source that a cluster with a live, fully connected quorum elects a leader,
-    applies every write and answers every read, under partial synchrony and randomized timeouts. So 2k+1 servers survive
-    k failures. It proves laws about one step, and composes them. The verdict lists all assumptions, and says what is
-    only checked. Rules with their own timers are inconclusive.
+    `prove raft` proves that the specification is safe: an invariant holds initially, every action preserves it, and it
+    implies the safety properties. Stored proofs make this take seconds, but Z3 still checks every query.
 
-    `prove raft` proves the specification safe for any number of servers, terms and entries: an invariant is true
-    initially, every action preserves it, and it implies the safety properties. Stored proofs make this fast, but Z3
-    still checks every query.
+    `prove code` proves that every step of the core's Python source, or of your rules, follows the specification,
+    raises nothing, writes to disk first, and applies committed entries in order.
 
-    `prove quorum` proves the theorems about the quorum functions that the implementation calls: any two quorums share a
-    server, 2k+1 servers survive k failures, and others. It also checks your own quorums and deployments: see
-    `raftproof prove quorum -h`.
+    `prove liveness` proves that a live, fully connected quorum elects a leader and answers all requests, given partial
+    synchrony and randomized timeouts. Rules with custom timers are inconclusive.
+
+    `prove PROPERTY` proves one of the theorems that these commands name, and lists the lemmas that it rests on. With
+    --rules or --mutant, it also proves that their code follows the specification, or satisfies the step lemmas.
 
     Exit codes:
       0  proved
-      1  refuted: the report has a counterexample
+      1  refuted: the report shows a counterexample
       2  invalid options
-      3  inconclusive: Z3 gave up, unsupported Python, a step rests on a field of your own, or Ctrl-C
+      3  inconclusive: Z3 gave up, the Python is unsupported, a step depends on a custom field, or Ctrl-C
       5  deviates: a step leaves the specification, so the proof does not cover these rules
 
     Examples:
+      raftproof prove election-safety
       raftproof prove
       raftproof prove code --rules my_rules:MyRaft
       raftproof prove code --mutant half-rounded-up
       raftproof prove code --commit-rule "(n+1)//2" --fixed-members
       raftproof prove liveness --mutant learner-never-campaigns
-      raftproof prove raft --cold
       raftproof prove raft --smtlib queries
     """
-    subject = o.one_of("proof", subject, SUBJECTS)
-    of_code = {"--rules": rules, "--mutant": mutant, "--seed": seed}
-    refuse_ignored(subject, list(PROOFS_OF_RULES), of_code | {"--compare": compare or None})
-    refuse_ignored(subject, ["raft"], {"--certificate": certificate, "--write-certificate": write_certificate})
+    subject = resolve_name(subject)
+    refuse_ignored(subject, mutant, rules, seed, compare, certificate, write_certificate)
     o.require_range("--seed", seed, 0, MAX_SEED)
     variant = variant_name(mutant, rules)
     quorums = QuorumRules(election_rule, commit_rule, fixed_members)
@@ -156,69 +157,91 @@ def prove(
     quorums.applied_to(variant)
     require_writable(json, write_certificate)
 
-    def run_proofs() -> ProofReport:
-        outcomes = quorums.prove_overlap()
-        if any(outcome.verdict != "proved" for outcome in outcomes):
-            return theorems_report(subject, outcomes)
-        with tasks_on(workers, ray, partial(code_of, variant)) as tasks:
-            if subject in ("all", "quorum"):
-                outcomes += prove_quorums()
-            if subject in ("all", "raft"):
-                stored = None if cold else certificate or BUILT_IN_CERTIFICATE
-                outcomes += prove_safety(stored, write_certificate, tasks)
-            proofs = prove_rules(subject, partial(quorums.applied_to, variant), CodeOptions(seed or 0, compare), tasks)
-        if proofs:
-            return code_report(subject, outcomes, proofs, variant, quorums.text)
-        return theorems_report(subject, outcomes)
+    def rules_stage(about: Subject, theorems: list[str]) -> RulesStage:
+        return RulesStage(about, theorems, partial(quorums.applied_to, variant), CodeOptions(seed or 0, compare))
 
-    return finish(prove_and_export(run_proofs, smtlib), json)
+    if subject in SUBJECTS:
+        stored = None if cold else certificate or BUILT_IN_CERTIFICATE
+        stages = plan_subject(subject, quorums, stored, write_certificate, rules_stage)
+        reporter = Reporter(ProofRun(subject, stages, variant, quorums.text), verbose)
+    else:
+        planned = plan_property(subject, cold, variant is not None, rules_stage)
+        reporter = PropertyReporter(ProofRun(subject, planned.stages, variant), verbose, planned)
 
-
-def finish(report: ProofReport, json: str | None) -> int:
-    """Write a report; return the exit code."""
+    report = prove_and_export(partial(run_on_workers, reporter, workers, ray, json), smtlib)
     write_document("proof", report.document, json)
     print_text(report.text, json)
     return EXIT_CODES[report.verdict]
 
 
-def refuse_ignored(subject: str, owners: list[str], options: dict[str, object]) -> None:
-    """Raise UsageError for an option of the subjects `owners`, unless one of them is proved."""
-    for option, value in options.items():
-        if value is not None and subject not in ("all", *owners):
-            example = f"raftproof prove {owners[0]} {option} ..."
-            raise UsageError(f"{option} is for the proof of {' or '.join(owners)} alone: {example}")
+def refuse_ignored(
+    subject: str,
+    mutant: str | None,
+    rules: str | None,
+    seed: int | None,
+    compare: bool,
+    certificate: Path | None,
+    write_certificate: Path | None,
+) -> None:
+    """Raise UsageError for an option that would have no effect on the proof of a subject or a property."""
+    has_variant = mutant is not None or rules is not None
+    about = provable_names().get(subject)
+    reads_rules = subject in ("all", "code", "liveness") or about == "liveness" or (about == "raft" and has_variant)
+    for option, value in {"--rules": rules, "--mutant": mutant, "--seed": seed, "--compare": compare or None}.items():
+        if value is not None and not reads_rules:
+            raise UsageError(f"{option} is for the proof of code or liveness alone: raftproof prove code {option} ...")
+    for option, path in {"--certificate": certificate, "--write-certificate": write_certificate}.items():
+        if path is not None and subject not in ("all", "raft"):
+            raise UsageError(f"{option} is for the proof of raft alone: raftproof prove raft {option} ...")
 
 
-def prove_rules(
-    subject: str, rules: Callable[[], type[Raft]], options: CodeOptions, tasks: Tasks
-) -> dict[str, CodeProof]:
-    """Return those of PROOFS_OF_RULES that a subject has, up to the first with a counterexample."""
-    proofs = {}
-    for name, prove_it in PROOFS_OF_RULES.items():
-        if subject in ("all", name):
-            with status_on_stderr(f"prove {name}") as status:
-                progress = partial(show_progress, status, time.monotonic())
-                proofs[name] = prove_it(rules, options, progress, tasks)
-            if proofs[name].refutation:
-                break
-    return proofs
+def plan_subject(
+    subject: str,
+    quorums: QuorumRules,
+    certificate: Path | None,
+    write_certificate: Path | None,
+    rules_stage: Callable[[Subject, list[str]], RulesStage],
+) -> list[ProofStage]:
+    """Return the stages that prove one of SUBJECTS, with the quick ones first."""
+    stages: list[ProofStage] = [CustomQuorumStage(quorums.prove_overlap)] if quorums.are_given else []
+    if subject in ("all", "quorum"):
+        stages.append(QuorumStage(quorum.THEOREMS))
+    if subject in ("all", "raft"):
+        stages.append(SpecificationStage(RAFT, load_certificate(certificate) if certificate else {}, write_certificate))
+    if subject in ("all", "code"):
+        stages.append(rules_stage("code", list(code.THEOREMS)))
+    if subject in ("all", "liveness"):
+        stages.append(rules_stage("liveness", list(liveness.THEOREMS)))
+    return stages
 
 
-def show_progress(status: StatusLine, started: float, done: int, count: int, theorem: str) -> None:
-    status.show(f"{done} of {count} theorems, the last: {theorem}, {time.monotonic() - started:.0f} s")
+def run_on_workers(reporter: Reporter, workers: int | None, ray: str | None, json: str | None) -> ProofReport:
+    stdout = sys.stdout
+
+    def show(lines: list[str]) -> None:
+        if lines:
+            with redirect_stdout(stdout if ray else sys.stdout):  # while Ray runs, `tasks_on` sends stdout to stderr
+                print_text("\n".join(lines), json)
+
+    with tasks_on(workers, ray, partial(code_of, reporter.run.variant)) as tasks:
+        run_stages(reporter, tasks, show)
+    return reporter.ending()
 
 
-def prove_safety(certificate: Path | None, write_certificate: Path | None, tasks: Tasks) -> tuple[TheoremResult, ...]:
-    """Prove Raft's safety, with the stored proofs of a certificate if there is one."""
-    known = load_certificate(certificate) if certificate else {}
-    started = time.monotonic()
-    with status_on_stderr("prove") as status:
-
-        def progress(done: int, count: int, obligation: str) -> None:
-            status.show(f"{done} of {count} queries, {time.monotonic() - started:.0f} s")
-
-        proof = prove_raft(known, progress=progress, tasks=tasks)
-        if write_certificate:
-            status.show("minimizing the proofs before they are stored", at_once=True)
-            write_file(write_certificate, json_text(certificate_document(proof.certificate())))
-    return proof.outcomes
+def run_stages(reporter: Reporter, tasks: Tasks, show: Callable[[list[str]], None]) -> None:
+    """Prove the stages of a run and show their results as they finish. Ctrl-C only marks the run as interrupted."""
+    running = None
+    try:
+        with interruptible_z3():
+            show(reporter.opening_lines())
+            for stage in reporter.run.stages:
+                running = stage
+                stage.prove(tasks, lambda outcome: show(reporter.theorem_lines(outcome)))
+                show(reporter.stage_lines(stage))
+                running = None
+                if stage.ends_the_run:
+                    break
+    except KeyboardInterrupt:
+        reporter.run.is_interrupted = True
+        if running:
+            show(reporter.stage_lines(running))

@@ -7,9 +7,10 @@ from raftproof.cli import options as o
 from raftproof.cli.prove.report import ProofReport
 from raftproof.files import require_directory
 from raftproof.prove import collect_queries
-from raftproof.wording import counted
+from raftproof.wording import counted, listed_briefly
+from raftproof.wrapping import wrapped
 
-SMTLIB = o.OUTPUT.option("DIR", "Write each theorem's queries to this directory, in SMT-LIB, for another solver.")
+SMTLIB = o.OUTPUT.option("DIR", "Export each theorem's queries to this directory in SMT-LIB, for another solver.")
 
 
 def prove_and_export(prove: Callable[[], ProofReport], directory: Path | None) -> ProofReport:
@@ -32,8 +33,8 @@ def prove_and_export(prove: Callable[[], ProofReport], directory: Path | None) -
     if report.verdict != "proved":
         lines.append(f"The verdict is {report.verdict}, so the exported queries are not a complete proof.")
     if without_queries:
-        lines.append("These theorems were proved without a solver query, so another solver cannot confirm them:")
-        lines += [f"- {name}" for name in without_queries]
+        names = listed_briefly(without_queries)
+        lines += wrapped(f"Another solver cannot confirm the theorems that needed no query: {names}.")
     summary = {
         "files": [{"theorem": file.theorem, "path": str(file.path), "queries": file.queries} for file in files],
         "proved_without_queries": without_queries,

@@ -1,44 +1,55 @@
-"""The reports of `raftproof prove`: for theorems and for the code."""
+"""The report of `raftproof prove`. Its parts are printed while the proof runs, and the verdict comes last."""
 
-import linecache
-import shlex
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from enum import Enum
-from pathlib import Path
-from textwrap import wrap
+from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
-import msgspec
 import z3
-from rich.text import Text
 
-from raftimpl.core import types as core
-from raftproof.prove import CodeProof, TheoremResult, verdict_of
-from raftproof.prove.code.assumptions import ASSUMPTIONS as SAFETY_ASSUMPTIONS
-from raftproof.prove.code.assumptions import OPTIONS
+from raftproof.cli.prove.assumptions import CRASH_FAULTS, PREMISES, assumptions_of, scope_lines
+from raftproof.cli.prove.refutation import advice_lines, refutation_document, refutation_lines
+from raftproof.cli.prove.stages import ProofRun, ProofStage, RulesStage, Subject
+from raftproof.prove import CodeProof, TheoremResult
 from raftproof.prove.code.replay import Refutation
-from raftproof.prove.liveness.assumptions import ASSUMPTIONS as LIVENESS_ASSUMPTIONS
-from raftproof.prove.liveness.assumptions import SCOPE as LIVENESS_SCOPE
+from raftproof.prove.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
 from raftproof.raft.rules import variant_options
-from raftproof.report.tables import number_column, plain_table, table_text
 from raftproof.verdict import Verdict
-from raftproof.wording import counted
-from raftproof.wrapping import wrapped
+from raftproof.wording import counted, listed, listed_briefly
+from raftproof.wrapping import wrapped, wrapped_list
+from raftspec.proof import RAFT
 
 SYMBOLS = {"proved": "✓", "refuted": "✗", "deviates": "≠", "inconclusive": "?"}
 
-RAFT_ASSUMPTION = (
-    "quorums at most one configuration change apart share a server, unless both only commit; "
-    "raftproof prove quorum proves this"
-)
-"""The assumption of the proof of Raft's safety."""
+INDENT = " " * 4
 
-QUORUM_ASSUMPTION = "each voter has one vote, and servers may crash, but are not Byzantine"
+TITLES = {"quorum": "Quorums", "raft": "Specification", "code": "Code", "liveness": "Liveness"}
 
-EARLIER_PROOF = {
-    "code": "the specification is safe; raftproof prove raft proves this",
-    "liveness": "the rules refine the specification; raftproof prove code proves this",
+CLAIMS = {
+    "quorum": "for every number of servers",
+    "raft": "safe for any number of servers, terms and entries",
+    "code": "every step of {rules} follows the specification",
+    "liveness": "a live quorum elects a leader and answers all requests",
 }
+"""What a stage has shown if all its theorems are proved."""
+
+HIGHLIGHTS = {
+    "quorum": (TWO_QUORUMS_SHARE_A_SERVER, "2k+1 servers survive k failures", "2k servers survive k-1 failures"),
+    "raft": ("Election Safety", "Log Matching", "Leader Completeness", "State Machine Safety", "Linearizable Reads"),
+}
+"""The theorems that a run of all subjects has room to name."""
+
+MAIN_THEOREMS = {
+    "raft": [proposition.name for proposition in (*RAFT.safety, *RAFT.steps)],
+    "liveness": [
+        "Stable leader",
+        "Replication",
+        "Membership changes",
+        "Writes",
+        "Reads",
+        "Transfers",
+        "Fault tolerance",
+    ],
+}
+"""The theorems that a run of one subject names. The other theorems are steps of the proof."""
 
 
 class ProofReport(NamedTuple):
@@ -62,185 +73,172 @@ def proof_document(subject: str, verdict: Verdict, outcomes: Iterable[TheoremRes
     }
 
 
-# Theorems
+def theorems_report(subject: Subject, outcomes: Sequence[TheoremResult], verbose: bool = False) -> ProofReport:
+    """Return the whole report on theorems that are already decided."""
+    stage = ProofStage(subject, [outcome.name for outcome in outcomes])
+    stage.outcomes += outcomes
+    reporter = Reporter(ProofRun(subject, [stage]), verbose)
+    lines = [line for outcome in outcomes for line in reporter.theorem_lines(outcome)]
+    lines += reporter.stage_lines(stage)
+    ending = reporter.ending()
+    return ending._replace(text="\n".join([*lines, ending.text]))
 
 
-def theorems_report(subject: str, outcomes: Sequence[TheoremResult]) -> ProofReport:
-    """Return the report on the theorems of a subject: "quorum" or "raft"."""
-    verdict = verdict_of(outcomes)
-    lines = [theorems_table(outcomes)]
-    lines += counterexample_lines(outcomes)
-    lines.append(theorems_verdict_line(verdict, outcomes))
-    assumption = RAFT_ASSUMPTION if subject == "raft" else QUORUM_ASSUMPTION
-    lines.append(f"Assumed: {assumption}.")
-    return ProofReport(
-        verdict,
-        proof_document(subject, verdict, outcomes, assumption=assumption, assumptions=[assumption]),
-        "\n".join(lines),
-    )
+class Reporter:
+    """Describes a run: its opening, each finished theorem, each finished stage, and its ending."""
 
+    def __init__(self, run: ProofRun, verbose: bool) -> None:
+        self.run = run
+        self.verbose = verbose
 
-def counterexample_lines(outcomes: Sequence[TheoremResult]) -> list[str]:
-    return [f"\n{each.name}: refuted.\n{each.counterexample}\n" for each in outcomes if each.counterexample]
+    @property
+    def verdict(self) -> Verdict:
+        return self.run.verdict
 
+    @property
+    def premise(self) -> str:
+        """The assumption that links this run to the other proofs."""
+        return PREMISES.get(self.run.subject, CRASH_FAULTS)
 
-def theorems_table(outcomes: Sequence[TheoremResult]) -> str:
-    table = plain_table("", "theorem", "meaning", number_column("queries"), number_column("seconds"))
-    for outcome in outcomes:
-        meaning = f"{outcome.meaning}\n→ {outcome.detail}" if outcome.detail else outcome.meaning
-        table.add_row(
-            SYMBOLS[outcome.verdict],
-            Text(outcome.name),  # in a plain string, rich would read brackets as markup
-            Text(meaning),
-            str(outcome.queries or ""),
-            f"{outcome.seconds:.3f}",
-        )
-    return table_text(table)
+    @property
+    def rules(self) -> str:
+        return (self.run.variant or "the core") + self.run.quorums
 
+    @property
+    def subjects(self) -> list[str]:
+        return [stage.subject for stage in self.run.stages]
 
-def theorems_verdict_line(verdict: Verdict, outcomes: Sequence[TheoremResult]) -> str:
-    if verdict == "proved":
-        seconds = sum(outcome.seconds for outcome in outcomes)
-        return f"PROVED: all {len(outcomes)} theorems, by Z3 {z3.get_version_string()} in {seconds:.1f} s."
-    names = ", ".join(outcome.name for outcome in outcomes if outcome.verdict == verdict)
-    if verdict == "deviates":
-        return f"DEVIATES: {names}. The proof does not cover these rules."
-    return f"REFUTED: {names}." if verdict == "refuted" else f"INCONCLUSIVE: not proved: {names}."
+    @property
+    def refutation(self) -> Refutation | None:
+        return next(filter(None, (proof.refutation for proof in self.run.code_proofs.values())), None)
 
+    # While the proof runs
 
-# The code
-
-
-def code_report(
-    subject: str,
-    earlier: Sequence[TheoremResult],
-    proofs: Mapping[str, CodeProof],
-    rules: str | None,
-    quorums: str = "",
-) -> ProofReport:
-    """Return the report on the proofs "code" and "liveness" of some rules. `earlier` has the theorems before them."""
-    results = [result for proof in proofs.values() for result in proof.results]
-    outcomes = [*earlier, *(result.outcome for result in results)]
-    verdict = verdict_of(outcomes)
-    lines = [theorems_table(outcomes), *counterexample_lines(earlier)]
-    for name, proof in proofs.items():
-        if proof.refutation:
-            advice = advice_lines(name, proof.refutation, rules)
-            lines += ["", *refutation_lines(proof.refutation), *advice, ""]
-    extensions = next(iter(proofs.values())).extensions
-    if extensions:
-        lines += ["The theorems are about:", *(line for text in extensions for line in wrapped(text, "- ")), ""]
-    lines.append(theorems_verdict_line(verdict, outcomes))
-    first = next(iter(proofs.values())).results  # both proofs follow the same code
-    paths = sum(result.paths for result in first)
-    examples = sum(result.examples for result in first)
-    if verdict == "proved":
-        lines += wrapped(LIVENESS_SCOPE) if "liveness" in proofs else []
-        lines.append(f"The code of {rules or 'the core'}{quorums} has {counted(paths, 'path')}.")
-        if examples:
-            lines.append(f"CPython agrees on an example of {examples:,} of them; the others are proved impossible.")
-    assumptions = assumptions_of(subject)
-    found = next(filter(None, (proof.refutation for proof in proofs.values())), None)
-    if verdict != "refuted" and not found:
-        for heading, texts in assumptions.items():
-            lines += ["", f"Assumed {heading}:", *(line for text in texts for line in wrapped(text, "- "))]
-    more = {
-        "assumption": EARLIER_PROOF.get(subject),
-        "assumptions": [text for texts in assumptions.values() for text in texts],
-        "rules": rules,
-        "extensions": extensions,
-        "paths": paths,
-        "compared_paths": examples,
-        "refutation": found and refutation_document(found),
-    }
-    return ProofReport(verdict, proof_document(subject, verdict, outcomes, **more), "\n".join(lines))
-
-
-def assumptions_of(subject: str) -> dict[str, list[str]]:
-    """Return the assumptions of "code", "liveness" or "all", under their headings."""
-    of_safety = [EARLIER_PROOF.get(subject, QUORUM_ASSUMPTION)]
-    of_safety += [f"{name}: {text}" for name, text in SAFETY_ASSUMPTIONS.items()]
-    of_liveness = [f"{each.name}: {each.text}" for each in LIVENESS_ASSUMPTIONS]
-    return {"for safety": of_safety} | ({} if subject == "code" else {"for liveness, too": of_liveness})
-
-
-def advice_lines(proof: str, found: Refutation, rules: str | None) -> list[str]:
-    """Return the limits of a counterexample, and the command that searches for a real bug."""
-    if found.rests_on:
-        advice = [
-            f"The step depends on {' and '.join(found.rests_on)}.",
-            "The proof allows any value there, also one that no cluster reaches. To search for a real bug:",
-        ]
-    elif proof == "liveness":
-        advice = ["The law is sufficient for liveness, not necessary. To search for a real standstill:"]
-    elif found.is_deviation:
-        advice = ["A deviation may be safe for another reason than Raft's. To search for a violated property:"]
-    else:
+    def opening_lines(self) -> list[str]:
         return []
-    advice.append("  " + shlex.join(["raftproof", "check", *variant_options(rules)]))
-    if own := [f"{name}={value!r}" for name, value in found.replay.options.items() if name not in OPTIONS]:
-        advice.append(f"That command uses the defaults of your options. This step has {', '.join(own)}.")
-    return ["", *advice]
 
+    def theorem_lines(self, outcome: TheoremResult) -> list[str]:
+        """Describe a finished theorem. Without --verbose, only a theorem that is not proved needs lines of its own."""
+        if outcome.verdict == "proved" and not self.verbose:
+            return []
+        text = f"{outcome.name}: {outcome.meaning}"
+        if self.verbose:
+            queries = f"{counted(outcome.queries, 'query', 'queries')}, " if outcome.queries else ""
+            text += f" ({queries}{outcome.seconds:.2f} s)"
+        lines = wrapped(text, f"{SYMBOLS[outcome.verdict]} ", INDENT)
+        if self.refutation and outcome.detail == self.refutation.condition:
+            return lines  # the counterexample follows, and starts with this condition
+        return [*lines, *wrapped(outcome.detail, f"{INDENT}→ ")]
 
-def refutation_lines(found: Refutation) -> Iterator[str]:
-    replay = found.replay
-    yield f"{shown_path(found.place.file)}:{found.place.line}: in {found.place.function}"
-    yield f"    {linecache.getline(found.place.file, found.place.line).strip()}"
-    yield from labelled("Broken", found.condition)
-    yield ""
-    yield "This step was replayed on CPython. Its state satisfies the invariant, but may be unreachable."
-    yield from labelled("Options", ", ".join(f"{name}={value}" for name, value in replay.options.items()))
-    yield from labelled("State", brief(replay.before))
-    label = "Disk" if isinstance(replay.given, core.DurableState) else "Input"
-    yield from labelled(label, brief(replay.given) if replay.given else "a crash and a restart")
-    decisions = [call for call in replay.calls if type(call.result) in (bool, int)]
-    if decisions:
-        texts = (f"{call.place.function.rpartition('.')[2]} → {call.result}" for call in decisions)
-        yield from labelled("Rules", ", ".join(dict.fromkeys(texts)))
-    if isinstance(replay.result, core.Step) and isinstance(replay.result.state, core.ServerState):
-        after = msgspec.structs.asdict(replay.result.state)
-        before = msgspec.structs.asdict(replay.before)
-        changes = [f"{name}={brief(value)}" for name, value in after.items() if (name, value) not in before.items()]
-        yield from labelled("Changes", ", ".join(changes) or "none")
-        yield from labelled("Outputs", brief(replay.result.outputs))
-    elif not replay.error:
-        yield from labelled("Result", brief(replay.result))
+    def stage_lines(self, stage: ProofStage) -> list[str]:
+        """Summarize a stage that has finished or was cut short."""
+        title = f"{SYMBOLS[stage.verdict]} {TITLES[stage.subject]}"
+        count = counted(len(stage.theorems), "theorem")
+        if stage.verdict == "proved":
+            claim = CLAIMS[stage.subject].format(rules=self.rules)
+            lines = wrapped(f"{title}: {claim} ({count})", rest=INDENT)
+            return lines if self.verbose else [*lines, *self._main_theorem_lines(stage)]
+        proved = [outcome.name for outcome in stage.outcomes if outcome.verdict == "proved"]
+        lines = [f"{title}: {len(proved)} of {count} proved"]
+        if self.run.is_interrupted and not self.verbose:
+            lines += wrapped_list(proved, ",", INDENT)
+        return lines
 
+    def _main_theorem_lines(self, stage: ProofStage) -> list[str]:
+        if self.run.subject == "all" and stage.subject == "raft":
+            return wrapped_list(HIGHLIGHTS["raft"], ",", INDENT)
+        names: Sequence[str] = MAIN_THEOREMS.get(stage.subject, ())
+        if self.run.subject == "all":
+            names = HIGHLIGHTS.get(stage.subject, ())
+        elif stage.subject == "quorum":
+            names = stage.theorems
+        return [line for name in names for line in wrapped(name, INDENT)]
 
-def labelled(label: str, text: str) -> list[str]:
-    return wrap(text, 100, initial_indent=f"  {label + ':':11}", subsequent_indent=" " * 13, break_on_hyphens=False)
+    # After the proof
 
+    def ending(self) -> ProofReport:
+        """Return the verdict, the JSON document of the whole run, and the text that has not been printed yet."""
+        lines = self._counterexample_lines()
+        if self.verdict == "proved" or (self.verbose and not lines):
+            lines += ["", *self._extension_lines(), *self.scope_lines()]
+        lines += ["", *wrapped(self.verdict_text())]
+        return ProofReport(self.verdict, self.document(), "\n".join(lines))
 
-def brief(value: Any) -> str:
-    """Return a value of the core as Python code, without the fields that have their default."""
-    if isinstance(value, msgspec.Struct):
-        fields = [each for each in msgspec.structs.fields(value) if getattr(value, each.name) != each.default]
-        return (
-            f"{type(value).__name__}({', '.join(f'{each.name}={brief(getattr(value, each.name))}' for each in fields)})"
-        )
-    if isinstance(value, frozenset) and value:
-        return "{" + ", ".join(map(str, sorted(value))) + "}"
-    if type(value) is tuple:
-        return f"({', '.join(map(brief, value))}{',' if len(value) == 1 else ''})"
-    return str(value) if isinstance(value, Enum) else repr(value)
+    def scope_lines(self) -> list[str]:
+        lines = scope_lines(self.premise, self.subjects, self.verbose)
+        return lines if self.verbose else [*lines, "Add --verbose to see every theorem and assumption in full."]
 
+    def check_options(self) -> list[str]:
+        """Return the options with which `raftproof check` searches for the bug behind a counterexample."""
+        return variant_options(self.run.variant)
 
-def shown_path(file: str) -> str:
-    return str(Path(file).relative_to(Path.cwd())) if Path(file).is_relative_to(Path.cwd()) else file
+    def verdict_text(self) -> str:
+        outcomes = self.run.outcomes
+        if self.verdict == "proved":
+            seconds = sum(outcome.seconds for outcome in outcomes)
+            return f"PROVED: all {len(outcomes)} theorems, by Z3 {z3.get_version_string()} in {seconds:.1f} s."
+        if self.verdict == "inconclusive":
+            return f"INCONCLUSIVE: {self.open_theorems_text()}."
+        names = listed([outcome.name for outcome in outcomes if outcome.verdict == self.verdict])
+        place = f", by a step through {self.refutation.place.function}" if self.refutation else ""
+        if self.verdict == "deviates":
+            return f"DEVIATES: {names}{place}. The proof does not cover these rules."
+        return f"REFUTED: {names}{place}."
 
+    def open_theorems_text(self) -> str:
+        """Say what is not proved, and whether Ctrl-C is the reason."""
+        failed = [outcome.name for outcome in self.run.outcomes if outcome.verdict != "proved"]
+        if not self.run.is_interrupted:
+            return f"not proved: {listed_briefly(failed)}"
+        parts = [listed_briefly(failed)] if failed else []
+        for stage in self.run.stages:
+            if stage.unfinished:
+                count = counted(len(stage.theorems), "theorem")
+                parts.append(f"{TITLES[stage.subject]} ({len(stage.unfinished)} of {count} left)")
+        return f"interrupted; not proved: {', '.join(parts)}" if parts else "interrupted after the last theorem"
 
-def refutation_document(found: Refutation) -> dict[str, Any]:
-    replay = found.replay
-    return {
-        "condition": found.condition,
-        "rests_on": list(found.rests_on),
-        **found.place._asdict(),
-        "options": {
-            name: each if isinstance(each, int | None) else repr(each) for name, each in replay.options.items()
-        },
-        "state": repr(replay.before),
-        "input": replay.given and repr(replay.given),
-        "result": None if replay.error else repr(replay.result),
-        "error": replay.error or None,
-    }
+    def _counterexample_lines(self) -> list[str]:
+        lines = []
+        for outcome in self.run.outcomes:
+            if outcome.counterexample:
+                lines += ["", f"{outcome.name}: refuted.", *wrapped(outcome.counterexample)]
+        for subject, proof in self.run.code_proofs.items():
+            if proof.refutation:
+                lines += ["", *refutation_lines(proof.refutation)]
+                lines += ["", *advice_lines(subject, proof.refutation, self.check_options())]
+        return lines
+
+    def _code_facts(self) -> dict[str, Any]:
+        """Return what the interpreter has seen. The proofs of code and liveness follow the same source."""
+        proof = next(iter(self.run.code_proofs.values()), CodeProof((), 0))
+        return {
+            "extensions": proof.extensions,
+            "paths": sum(result.paths for result in proof.results),
+            "compared_paths": sum(result.examples for result in proof.results),
+        }
+
+    def _extension_lines(self) -> list[str]:
+        facts = self._code_facts()
+        lines = []
+        if facts["extensions"]:
+            lines.append("The theorems also cover:")
+            lines += [line for text in facts["extensions"] for line in wrapped(text, "- ")]
+        if facts["paths"] and (self.verbose or facts["compared_paths"]):
+            lines += wrapped(f"The code of {self.rules} has {counted(facts['paths'], 'path')}.")
+        if facts["compared_paths"] and self.verdict == "proved":
+            examples = f"{facts['compared_paths']:,}"
+            lines += wrapped(f"CPython agrees on an example of {examples} of them; the others are proved impossible.")
+        return lines
+
+    def document(self) -> dict[str, Any]:
+        assumptions = assumptions_of(self.premise, self.subjects)
+        more: dict[str, Any] = {
+            "assumption": None if self.run.subject == "all" else self.premise,
+            "assumptions": [text for texts in assumptions.values() for text in texts],
+            "interrupted": self.run.is_interrupted,
+            "unfinished": self.run.unfinished,
+        }
+        if any(isinstance(stage, RulesStage) for stage in self.run.stages):
+            refutation = self.refutation and refutation_document(self.refutation)
+            more |= {"rules": self.run.variant, **self._code_facts(), "refutation": refutation}
+        return proof_document(self.run.subject, self.verdict, self.run.outcomes, **more)

@@ -10,6 +10,7 @@ from raftproof.cli import options as o
 from raftproof.cli.exits import EXIT_CODES
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.prove.export import SMTLIB, prove_and_export
+from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.cli.prove.report import ProofReport, theorems_report
 from raftproof.cli.prove_quorum.report import (
     add_input_notes,
@@ -178,7 +179,8 @@ def prove_quorum(
     rules = {name: given.pop(name) for name in kinds if name in given}
     rules |= {name: "n // 2 + 1" for name, text in rules.items() if text.strip() in ("majority", "majority(n)")}
     require_writable(json, picture)
-    report = prove_and_export(partial(answer, rules, given, verbose), smtlib)
+    with interruptible_z3():
+        report = prove_and_export(partial(answer, rules, given, verbose), smtlib)
     write_document("proof", report.document, json)
     print_text(keep_verdict_on_screen(report.text) if rules or given else report.text, json)
     return EXIT_CODES[report.verdict]
@@ -187,7 +189,7 @@ def prove_quorum(
 def answer(rules: Mapping[str, Any], options: Mapping[str, Any], verbose: bool) -> ProofReport:
     """Answer the question on the command line. Both mappings contain only the given options. Raises UsageError."""
     if not (rules or options):
-        return theorems_report("quorum", prove_quorums())
+        return theorems_report("quorum", prove_quorums(), verbose)
     question = question_of(rules, options)
     for name in options:
         if name not in OPTIONS_OF[question]:

@@ -1,0 +1,186 @@
+"""A run of `raftproof prove` is a list of stages. Each stage records its results as they arrive."""
+
+import time
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import closing
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Literal
+
+from raftimpl.core.raft import Raft
+from raftproof.cli.progress import status_on_stderr
+from raftproof.files import write_file
+from raftproof.prove import CodeOptions, TheoremResult, prove_raft, verdict_of
+from raftproof.prove.code import theorems as code
+from raftproof.prove.liveness import theorems as liveness
+from raftproof.prove.queries import Theorem
+from raftproof.prove.safety import induction
+from raftproof.prove.safety.portfolio import Certificate, certificate_document
+from raftproof.report.json_text import json_text
+from raftproof.tasks import Tasks
+from raftproof.verdict import Verdict
+from raftspec.logic import Specification
+
+Subject = Literal["quorum", "raft", "code", "liveness"]
+
+OnResult = Callable[[TheoremResult], None]
+
+PROVERS_OF_RULES = {"code": code.prove_theorem, "liveness": liveness.prove_theorem}
+
+
+@dataclass
+class ProofStage:
+    """The theorems about one subject.
+
+    Attributes:
+        theorems: The names of all planned theorems, in order.
+        outcomes: The results so far. There are fewer than planned after Ctrl-C or a counterexample.
+    """
+
+    subject: Subject
+    theorems: list[str]
+    outcomes: list[TheoremResult] = field(default_factory=list, init=False)
+
+    @property
+    def unfinished(self) -> list[str]:
+        return self.theorems[len(self.outcomes) :]
+
+    @property
+    def verdict(self) -> Verdict:
+        verdict = verdict_of(self.outcomes)
+        return "inconclusive" if verdict == "proved" and self.unfinished else verdict
+
+    @property
+    def ends_the_run(self) -> bool:
+        """Whether the later stages are pointless after the results of this stage."""
+        return False
+
+    def prove(self, tasks: Tasks, on_result: OnResult) -> None:
+        raise NotImplementedError
+
+    def _record(self, on_result: OnResult, outcome: TheoremResult) -> None:
+        self.outcomes.append(outcome)
+        on_result(outcome)
+
+
+class QuorumStage(ProofStage):
+    """Theorems about the quorum functions."""
+
+    def __init__(self, theorems: Sequence[Theorem]) -> None:
+        super().__init__("quorum", [theorem.name for theorem in theorems])
+        self._arguments = theorems
+
+    def prove(self, tasks: Tasks, on_result: OnResult) -> None:
+        for theorem in self._arguments:
+            self._record(on_result, theorem.prove())
+
+
+class CustomQuorumStage(ProofStage):
+    """The overlap of user-defined quorums. Which theorems these need is known only when they are proved."""
+
+    def __init__(self, prove_overlap: Callable[[], Sequence[TheoremResult]]) -> None:
+        super().__init__("quorum", ["Quorum overlap"])
+        self._prove_overlap = prove_overlap
+
+    @property
+    def ends_the_run(self) -> bool:
+        return self.verdict != "proved"
+
+    def prove(self, tasks: Tasks, on_result: OnResult) -> None:
+        outcomes = self._prove_overlap()
+        self.theorems = [outcome.name for outcome in outcomes]
+        for outcome in outcomes:
+            self._record(on_result, outcome)
+
+
+class SpecificationStage(ProofStage):
+    """The safety of a specification. Its proofs start from `certificate`, and are stored in `output` if given."""
+
+    def __init__(self, specification: Specification, certificate: Certificate, output: Path | None = None) -> None:
+        names = [theorem.name for theorem in induction.theorems(specification)]
+        super().__init__("raft", [*names, induction.NOT_VACUOUS])
+        self._specification = specification
+        self._certificate = certificate
+        self._output = output
+
+    def prove(self, tasks: Tasks, on_result: OnResult) -> None:
+        started = time.monotonic()
+        with status_on_stderr("prove raft") as status:
+
+            def progress(done: int, count: int, obligation: str) -> None:
+                status.show(f"{done} of {count} queries, {time.monotonic() - started:.0f} s")
+
+            proof = prove_raft(
+                self._certificate, self._specification, progress, tasks, partial(self._record, on_result)
+            )
+            if self._output:
+                status.show("minimizing the proofs before they are stored", at_once=True)
+                write_file(self._output, json_text(certificate_document(proof.certificate())))
+
+
+class RulesStage(ProofStage):
+    """Theorems about the Python source of some rules, up to the first counterexample."""
+
+    def __init__(
+        self, subject: Subject, theorems: Iterable[str], rules: Callable[[], type[Raft]], options: CodeOptions
+    ) -> None:
+        super().__init__(subject, list(theorems))
+        self._prove_theorem = partial(PROVERS_OF_RULES[subject], rules, options)
+        self._results: list[code.CodeOutcome] = []
+
+    @property
+    def proof(self) -> code.CodeProof:
+        return code.CodeProof(tuple(self._results), len(self.theorems))
+
+    @property
+    def ends_the_run(self) -> bool:
+        return self.proof.refutation is not None
+
+    def prove(self, tasks: Tasks, on_result: OnResult) -> None:
+        started = time.monotonic()
+        count = len(self.theorems)
+        running = code.results_in_turn(self._prove_theorem, self.theorems, tasks)
+        with status_on_stderr(f"prove {self.subject}") as status, closing(running):
+            status.show(f"0 of {count} theorems", at_once=True)
+            for result in running:
+                self._results.append(result)
+                self._record(on_result, result.outcome)
+                last = f"{result.outcome.name} ({result.outcome.verdict})"
+                seconds = time.monotonic() - started
+                status.show(f"{len(self.outcomes)} of {count} theorems in {seconds:.0f} s; last: {last}")
+
+
+@dataclass
+class ProofRun:
+    """All stages of a command.
+
+    Attributes:
+        subject: What the user asked for: "all", a subject, or the name of a property.
+        variant: The name of the mutant or the custom rules, if there are any.
+        quorums: A description of custom quorums, to follow the name of the rules.
+    """
+
+    subject: str
+    stages: list[ProofStage]
+    variant: str | None = None
+    quorums: str = ""
+    is_interrupted: bool = False
+
+    @property
+    def outcomes(self) -> list[TheoremResult]:
+        return [outcome for stage in self.stages for outcome in stage.outcomes]
+
+    @property
+    def unfinished(self) -> list[str]:
+        return [name for stage in self.stages for name in stage.unfinished]
+
+    @property
+    def code_proofs(self) -> dict[str, code.CodeProof]:
+        """The results about the rules, by subject, for the stages that have any."""
+        return {stage.subject: stage.proof for stage in self.stages if isinstance(stage, RulesStage) and stage.outcomes}
+
+    @property
+    def verdict(self) -> Verdict:
+        verdict = verdict_of(self.outcomes)
+        return "inconclusive" if verdict == "proved" and (self.unfinished or self.is_interrupted) else verdict
