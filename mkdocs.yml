@@ -52,6 +52,7 @@ nav:
   - Tutorials:
       - Check a cluster: tutorials/check.md
       - Step through a cluster: tutorials/explorer.md
+      - Prove Election Safety: tutorials/prove.md
       - Run a cluster: tutorials/run.md
       - Replicate a job queue: tutorials/job-queue.md
       - Judge a history: tutorials/judge.md
