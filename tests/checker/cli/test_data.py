@@ -30,6 +30,9 @@ def test_the_library_has_no_store_and_intact_directories_need_nothing(
     heading, *rows = capsys.readouterr().out.splitlines()
     assert heading == f"{tmp_path / 'a'}: intact"
     assert [row.split()[0] for row in rows] == ["server", "term", "readable"]
+    assert main(["data", "inspect", *[str(tmp_path / "a")] * 9]) == 0
+    lines = capsys.readouterr().out.splitlines()
+    assert (len(lines), lines[-2]) == (13, "INTACT: all 9 directories.")
 
 
 @pytest.mark.parametrize(

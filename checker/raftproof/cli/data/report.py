@@ -151,7 +151,7 @@ def conclusion(reports: Sequence[DirectoryReport]) -> list[str]:
     elif not best and any(report.last_index for report in reports):
         lines += wrapped("The directories belong to different clusters, so their logs cannot be compared.")
     if damaged:
-        lines += wrapped("If a majority of the servers is intact, replace the damaged ones to lose nothing.")
+        lines += wrapped("If most servers are intact, replace the damaged ones, which loses nothing.")
         lines.append(f"Otherwise, {last_resort(best)}")
     return lines
 

@@ -173,7 +173,7 @@ def headline(table: FailureTable, variant: str | None) -> str:
         return f"INCONCLUSIVE{subject}: the table is not complete ({table.limit})."
     rule = MAJORITY_RULE if table.rows[0].bounds.changes else FIXED_MEMBERS_RULE
     sizes = listed([str(row.bounds.servers) for row in table.rows])
-    return f"HOLDS{subject}: {rule}, in clusters of {sizes}."
+    return f"HOLDS{subject}: {rule}.\nCluster sizes checked: {sizes}."
 
 
 def describe_cell(row: FailureRow, cell: Cell) -> str:
