@@ -14,6 +14,7 @@ from raftproof.cli.check.levels import LevelResult
 from raftproof.cli.check.levels_report import level_words
 from raftproof.cli.exits import EXIT_CODES, INCONCLUSIVE, SUCCESS, VIOLATED
 from raftproof.cli.progress import status_on_stderr
+from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.engine import PropertyResult
 from raftproof.engine.checking import run_check
 from raftproof.model import PropertyKind
@@ -96,7 +97,7 @@ def demo(workers: o.WorkersOption = None) -> int:
         "judge": judge_faulty_raft,
     }
     exit_codes = []
-    with tasks_on(workers) as tasks:
+    with interruptible_z3(), tasks_on(workers) as tasks:
         sections = tasks.map(call, uses.values())
         for use in uses:
             typer.echo("\n".join(wrapped(SUBJECTS[use], f"{use}: ")))

@@ -181,12 +181,10 @@ def check(
         return check_model(context, model, settings or (), options, graph_options)
     refuse_given({"--set": settings}, "needs a user-defined model: give the model's file")
     if options.mode == "variables":
-        raise UsageError("--mode variables is for a model of `shared_variables`: give its file, or leave out the mode")
+        raise UsageError("--mode variables needs a model with shared variables: give its file, or omit the mode")
     of_one = {"--graph": graph, "--cases": cases, "--checkpoint": checkpoint}
     if (named := named_bounds(context)) and not list_only:
-        refuse_given(
-            {"--exploration": exploration}, "cannot be combined with bounds, because each exploration has its own"
-        )
+        refuse_given({"--exploration": exploration}, "cannot be combined with bounds: an exploration has its own")
         return check_bounds(bounds, named, options, graph_options)
     refuse_given(of_one, "is for one exploration, not for the suite: give a bound, such as --servers 3")
     return check_suite(options, exploration or (), list_only)

@@ -92,7 +92,8 @@ def timer_follows_leader(call: CoreCall) -> Iterator[str]:
     if core.ResetElectionTimer() not in call.outputs:
         if hears_leader:
             yield "it hears from its leader, but does not reset its election timer"
-        if call.sender is not None and after.voted_for == call.sender and core.durable(after) != core.durable(before):
+        has_new_vote = (after.current_term, after.voted_for) != (before.current_term, before.voted_for)
+        if has_new_vote and call.sender is not None and after.voted_for == call.sender:
             yield "it votes, but does not reset its election timer"
         if after.current_term > before.current_term and call.sent(core.RequestVote):
             yield "it starts an election, but does not reset its election timer"
