@@ -1,5 +1,5 @@
 site_name: raftproof
-site_description: A model-checked Raft in Python, and the tools to check yours.
+site_description: A Raft in Python that is model-checked and proved with Z3, and the tools to find the bugs in yours.
 strict: true
 use_directory_urls: false  # so that the pages also open without a web server
 exclude_docs: |
@@ -26,7 +26,7 @@ markdown_extensions:
   - attr_list
   - md_in_html
   - toc: {permalink: true, toc_depth: 3}
-  - pymdownx.highlight
+  - pymdownx.highlight: {pygments_lang_class: true}
   - pymdownx.superfences
 plugins:
   - search
@@ -48,7 +48,7 @@ plugins:
 validation:
   links: {anchors: warn, unrecognized_links: warn}
 nav:
-  - Start here: README.md
+  - Home: README.md
   - Tutorials:
       - Check a cluster: tutorials/check.md
       - Step through a cluster: tutorials/explorer.md

@@ -1,21 +1,42 @@
-"""Hooks of the site: help of the commands, the Python API, short names of tests."""
+"""MkDocs hooks that build the home page, embed counterexamples, and add the commands' help and the Python API."""
 
+import io
 import json
+import os
 import re
 import shlex
+import shutil
+from contextlib import redirect_stdout
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
+from unittest.mock import patch
 
 from mkdocs.structure.files import File
 
 from raftproof.cli.catalogue import COMMANDS
+from raftproof.cli.exits import VIOLATED
 from raftproof.cli.help import program_help
 from raftproof.cli.main import main, parser_of
+from raftproof.wrapping import DEFAULT_COLUMNS
 
 PICTURE = re.compile(r'<picture>\s*<source [^>]* srcset="(.*?)">\s*<img src="(.*?)"(.*?)>\s*</picture>')
 STORY = re.compile(r"```sh\nraftproof (explorer [^`]*--html) (\S+)\n```\n\n```text\n[^`]*```")
-SOURCE_FILE = re.compile(r"\]\(\.\./\.\./((?:adapters|examples|tests)/[^)]+)\)")
-FRAME = '<iframe class="story" src="{0}" title="{0}"></iframe>\n<p><a href="{0}">Open it in the whole window</a></p>'
+SOURCE_FILE = re.compile(r"\]\(\.\./\.\./((?:adapters|examples|impl|tests)/[^)]+)\)")
+FRAME = '<iframe class="story" src="{0}" title="{1}"></iframe>\n<p><a href="{0}">Open it in its own window</a></p>'
+USE = re.compile(r"(?P<text>### (?:Check|Prove|Judge)\n.*?)(?P<example>```sh\n.*?```text\n.*?```\n)", re.DOTALL)
+TWO_COLUMNS = r"""<div class="use" markdown>
+<div markdown>
+
+\g<text></div>
+<div markdown>
+
+\g<example>
+</div>
+</div>
+"""
+SAVING_COMMAND = re.compile(r"```sh\nraftproof (check [^`]*--save) found\n```")
+HOME_COUNTEREXAMPLE = "counterexample.html"
 WORKER_SHIM = "search/worker_from_disk.js"
 WORKER_FROM_TEXT = """if (location.protocol === "file:") {
   const url = URL.createObjectURL(new Blob([%s], { type: "text/javascript" }));
@@ -36,11 +57,37 @@ def on_files(files: Any, config: Any) -> None:
 
 
 def on_post_build(config: Any) -> None:
-    """Execute the commands of stories.md, which write the embedded pages, and prepare the search."""
+    """Run the commands that write the embedded pages, and prepare the search."""
     write_offline_search(Path(config.site_dir))
+    write_home_counterexample(read_readme(config), Path(config.site_dir))
     for command, name in STORY.findall(Path(config.docs_dir, "design/stories.md").read_text(encoding="utf-8")):
-        if main([*shlex.split(command.replace("\\\n", "")), str(Path(config.site_dir, "design", name))]):
+        if main([*split_command(command), str(Path(config.site_dir, "design", name))]):
             raise RuntimeError(f"cannot write {name}")
+
+
+def split_command(command: str) -> list[str]:
+    return shlex.split(command.replace("\\\n", ""))
+
+
+def read_readme(config: Any) -> str:
+    return Path(config.docs_dir).with_name("README.md").read_text(encoding="utf-8")
+
+
+def write_home_counterexample(readme: str, site: Path) -> None:
+    """Run the README's failing check, so that the home page embeds what this version really finds."""
+    [command] = SAVING_COMMAND.findall(readme)
+    with TemporaryDirectory() as directory, redirect_stdout(io.StringIO()):
+        if main([*split_command(command), directory]) != VIOLATED:
+            raise RuntimeError(f"raftproof {command} has found no counterexample")
+        [page] = Path(directory).glob("*.html")
+        shutil.copy(page, site / HOME_COUNTEREXAMPLE)
+
+
+def home_page(readme: str) -> str:
+    """Turn the project's README into the home page, with a counterexample that visitors can step through."""
+    text, _, _ = readme.rpartition("[All documents]")  # the site has its own navigation
+    text = USE.sub(TWO_COLUMNS, text.replace("](docs/", "]("))
+    return PICTURE.sub(FRAME.format(f"{HOME_COUNTEREXAMPLE}#0", "A counterexample that you can step through"), text)
 
 
 def write_offline_search(site: Path) -> None:
@@ -55,8 +102,11 @@ def write_offline_search(site: Path) -> None:
     (site / WORKER_SHIM).write_text(WORKER_FROM_TEXT % json.dumps(worker.read_text(encoding="utf-8")), encoding="utf-8")
 
 
-def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
+def on_page_markdown(markdown: str, page: Any, config: Any, **_: Any) -> str:
     """Convert what Markdown on GitHub shows in another way, or not at all."""
+    if page.file.src_uri == "README.md":  # on GitHub, this file is the index of the documents
+        page.meta["hide"] = ["navigation", "toc"]
+        return home_page(read_readme(config))
     # The site has a switch for dark mode, which <picture> does not know.
     markdown = PICTURE.sub(r'<img src="\2#only-light"\3><img src="\1#only-dark"\3>', markdown)
     markdown = SOURCE_FILE.sub(r"](../\1.txt)", markdown)
@@ -65,12 +115,18 @@ def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
             return markdown + commands()
         case "design/stories.md":
             page.meta["hide"] = ["navigation", "toc"]
-            return STORY.sub(lambda found: f"{FRAME.format(found[2])}\n\n{found[0].partition('```text')[0]}", markdown)
+            return STORY.sub(embed_story, markdown)
         case "design/claims.md":
             return re.sub(r"`([^`\n]+)`(, )?", lambda found: short(found[1]) + ("<br>" if found[2] else ""), markdown)
         case "reference/python.md":
             return re.sub(r"^- `(raft\w+\.[\w.]+)`$", lambda found: api(found[1]), markdown, flags=re.MULTILINE)
     return markdown
+
+
+def embed_story(story: re.Match[str]) -> str:
+    """Show the page that a command writes, followed by the command without its output."""
+    command, _, _ = story[0].partition("```text")
+    return f"{FRAME.format(story[2], story[2])}\n\n{command}"
 
 
 def api(name: str) -> str:
@@ -93,7 +149,8 @@ def short(reference: str) -> str:
 
 def commands() -> str:
     """Return the help of each command, as the program prints it."""
-    helps = {"raftproof": program_help()}
-    for name, command in COMMANDS.items():
-        helps[f"raftproof {name}"] = parser_of(command).help_text()
+    with patch.dict(os.environ, COLUMNS=str(DEFAULT_COLUMNS)):  # the site must not depend on the builder's terminal
+        helps = {"raftproof": program_help()}
+        for name, command in COMMANDS.items():
+            helps[f"raftproof {name}"] = parser_of(command).help_text()
     return "".join(f"\n## {title}\n\n```text\n{text}\n```\n" for title, text in helps.items())

@@ -2,7 +2,7 @@
 
 import re
 
-MEASURED = re.compile(r"\b(took|peak memory|by Z3)\b.*|\d+\.\d+ s\b.*|(?<=states) +\d+ s\b| +\d+\.\d{3}$")
+MEASURED = re.compile(r"\b(took|peak memory|by Z3)\b.*|\d+\.\d+ s\b.*|(?<=states),? +\d+ s\b| +\d+\.\d{3}$")
 
 
 def is_shown(shown: str, out: str) -> bool:

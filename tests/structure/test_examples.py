@@ -2,7 +2,7 @@
 
 The output of a block is the next block of text below the same heading. A line "..." in it stands for any lines. A
 comment before a block may say that it is slow (executed when THOROUGH is set) or why it is not run. By default, only
-the README and the tutorials run: new readers start with them. A block marked "continues" runs after the last one.
+the quickest tutorials run, and `.ci/run` adds the README. A block marked "continues" runs after the last one.
 """
 
 import contextlib
@@ -43,7 +43,7 @@ INSTEAD = {
     "make test": "true",  # this is one of its tests
     "source .venv/bin/activate": "true",
 }
-QUICK_DOCUMENTS = ("README", "run", "job-queue", "judge")
+QUICK_DOCUMENTS = ("run", "job-queue", "judge")
 VOLATILE_NUMBER = re.compile(
     r"\d+ (?:theorems|queries|states)|after \d+ steps|(?:[Ss]tep|request|walk) \d+|^ *\d+\. [sp]?\d", re.MULTILINE
 )
