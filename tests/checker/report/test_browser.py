@@ -147,14 +147,16 @@ def test_a_server_that_is_down_and_a_cut_link_bind_clicks_play_and_the_search(pa
     assert not re.search("s1 |s2 votes", page.inner_text("#options"))
     assert "no path leads there" in search(page, "s0 is leader")
     assert_fits(page, "faults")
-    page.get_by_role("button", name="Random step").click()
-    expect(page.locator("#steps li")).to_have_count(4)
     page.get_by_role("button", name="Play").click()
     expect(page.locator("#play")).to_have_text("Play")  # it pauses, because --terms 1 allows no further election
     expect(page.locator("#notices")).to_contain_text("--terms 1")
     assert "becomes leader" not in page.inner_text("#steps")
     page.keyboard.press("Home")
     expect(page.get_by_label("Keep s1 down")).to_have_attribute("aria-pressed", "false")
+    page.get_by_role("button", name="Random step").click()
+    expect(page.locator("#steps li")).to_have_count(1)
+    page.keyboard.press("Home")
+    expect(page.locator("#steps li")).to_have_count(0)
     assert "a shortest path" in search(page, "s0 is leader")
 
 
@@ -194,7 +196,7 @@ def test_a_loop_is_drawn_and_reopens_in_the_explorer(
 ) -> None:
     model = f"{ROOT}/examples/textbook/token_ring.py --set N=4 --set M=2"
     assert main(["check", *model.split(), "--save", str(tmp_path)]) == 1
-    options = capsys.readouterr().out.partition("To explore it: raftproof explorer ")[2]
+    options = capsys.readouterr().out.partition("To explore it: raftproof explorer ")[2].splitlines()[0]
     with served(options) as live:
         for name, address in (("loop", (tmp_path / "token-ring-stabilizes.html").as_uri()), ("live-loop", live)):
             page.goto(address)

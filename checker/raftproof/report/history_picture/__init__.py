@@ -31,9 +31,18 @@ body {{ margin: 0 auto; max-width: 1240px; font: 14px/20px system-ui, sans-serif
 figure {{ margin: 0; overflow-x: auto; }}
 h2 {{ margin: 24px 20px 8px; font-size: 14px; }}
 pre {{ margin: 0 20px 32px; font-size: 12px; white-space: pre-wrap; overflow-wrap: anywhere; }}
+header {{ display: none; margin: 16px 20px 8px; }}
+h1 {{ margin: 0 0 8px; font-size: 18px; line-height: 24px; }}
+/* On a narrow screen, the picture shrinks to an overview until the reader asks for its full size. */
+@media screen and (max-width: 900px) {{
+  header {{ display: block; }}
+  figure {{ border-block: 1px solid light-dark(#d9dce0, #363b41); }}
+  body:not(:has(:checked)) figure > svg {{ max-width: 100%; height: auto; }}
+}}
 </style>
+<header><h1>{title}</h1><label><input type="checkbox"> Show the picture at full size</label></header>
 <figure>{picture}</figure>
-<h2>The full report</h2>
+<h2>Full report</h2>
 <pre>{report}</pre>
 </html>
 """

@@ -78,7 +78,7 @@ class Limits:
         events = [name.replace("_", " ") for name in names]
         return (
             f"You started the explorer with {listed(options)}, so no further {listed(events, 'or')} are possible. "
-            f"To go on without {'these limits' if names[1:] else 'this limit'}, restart it with other options."
+            f"To allow more, restart it without {'these options' if names[1:] else 'this option'}."
         )
 
     def describe_optional(self) -> str:
