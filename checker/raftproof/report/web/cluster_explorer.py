@@ -19,7 +19,7 @@ from raftproof.report.narration.behaviour import ExecutedEvent
 from raftproof.report.narration.narrator import Narrator
 from raftproof.report.narration.records import NarratedStep
 from raftproof.report.web.addresses import Cursor, SteppingSemantics
-from raftproof.report.web.limits import Limits
+from raftproof.report.web.limits import ExplorerLimits
 from raftproof.report.web.system_explorer import Explorer
 
 PHRASES = {
@@ -82,7 +82,7 @@ class ClusterExplorer(Explorer, ABC):
     """A cluster of any Raft. `rules` decide which servers are a quorum."""
 
     def __init__(
-        self, system: System, properties: Sequence[Property], narrator: Narrator, limits: Limits, rules: Raft
+        self, system: System, properties: Sequence[Property], narrator: Narrator, limits: ExplorerLimits, rules: Raft
     ) -> None:
         super().__init__(system, properties, narrator)
         self._limits = limits

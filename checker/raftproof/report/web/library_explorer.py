@@ -47,7 +47,7 @@ from raftproof.raft.process import CrashWithin
 from raftproof.report.narration.library import LibraryNarrator
 from raftproof.report.web.addresses import Cursor
 from raftproof.report.web.cluster_explorer import LEADER_GOALS, ClusterExplorer, ClusterSemantics, InputKind
-from raftproof.report.web.limits import Limits
+from raftproof.report.web.limits import ExplorerLimits
 from raftproof.report.web.page import Page
 from raftproof.wording import counted
 
@@ -130,7 +130,7 @@ class LibraryExplorer(ClusterExplorer):
         self.title = f"Explore {begun.implementation}"
         self._library = Library(adapter, begun, setup.servers)
         self._library.on_new_state = partial(replay_new_state, self._library)
-        limits = Limits(bounds, named)
+        limits = ExplorerLimits(bounds, named)
         self._steps = ExplorerSteps(self._library, limits.for_inputs(), schedule)
         properties = library_properties(bounds)
         subject = ", ".join([str(begun.implementation), *(setup.options.describe() if schedule else ())])

@@ -31,7 +31,7 @@ class OpenBounds(Bounds):
 
 
 @dataclass(frozen=True)
-class Limits:
+class ExplorerLimits:
     """The `bounds` of the command line or of a saved file. Only those `named` by the user apply while stepping."""
 
     bounds: Bounds

@@ -15,7 +15,7 @@ from raftproof.raft.rules import variant_named
 from raftproof.raft.system import BoundsConstraint, HistoryVariables
 from raftproof.report.narration.raft import RaftNarrator
 from raftproof.report.web.cluster_explorer import LEADER_GOALS, ClusterExplorer, ClusterSemantics, InputKind
-from raftproof.report.web.limits import Limits
+from raftproof.report.web.limits import ExplorerLimits
 
 INPUT_KINDS: dict[type, InputKind] = {
     core.ElectionTimeout: "timeout",
@@ -50,7 +50,7 @@ class RaftExplorer(ClusterExplorer):
         self, bounds: Bounds, variant: str | None = None, focus: str | None = None, named: Collection[str] = ()
     ) -> None:
         self._variant = variant_named(variant)
-        limits = Limits(bounds, named)
+        limits = ExplorerLimits(bounds, named)
         properties = [checked for checked in raft_properties(bounds, self._variant) if checked.name != focus]
         narrator_footer = RaftNarrator(limits.for_display(), variant, ()).footer
         if focus and focus != RAISED:
