@@ -133,8 +133,8 @@ def _mermaid_lines(found: Counterexample, narration: Narration) -> Iterator[str]
     yield f"Note over {lanes[0]}: {_escaped(found.violated)} is violated"
     if narration.stuck_run:
         for line in (narration.explanation, *narration.stuck_run, *narration.remarks):
-            note = wrapped(line.strip(), columns=MAX_COLUMNS)
-            yield f"Note over {lanes[0]},{lanes[-1]}: {'<br>'.join(map(_escaped, note))}"
+            rows = wrapped(line.strip(), columns=MAX_COLUMNS)
+            yield f"Note over {lanes[0]},{lanes[-1]}: {'<br>'.join(map(_escaped, rows))}"
 
 
 def _escaped(text: str) -> str:
