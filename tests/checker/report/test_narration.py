@@ -83,14 +83,13 @@ def test_a_property_that_cannot_judge_a_state_does_not_hide_the_violation() -> N
     [
         "check --mode reference --mutant half-rounded-down --terms 1",
         "simulate --mutant half-rounded-down --seed 1 --servers 3",
-        "mutants half-rounded-down",
+        "mutants half-rounded-down --verbose",
     ],
 )
 def test_commands_explain_within_100_columns(command: str, capsys: pytest.CaptureFixture[str]) -> None:
     main(command.split())
     out = capsys.readouterr().out
-    below_the_table = out[out.find("Violated action") :] if command.startswith("mutants") else out
-    assert "requires that a quorum" in unwrapped(below_the_table)
+    assert "requires that a quorum" in unwrapped(out)
 
 
 def test_an_acknowledged_write_on_too_few_disks_is_named() -> None:
