@@ -12,8 +12,8 @@ from raftproof.verdict import Verdict
 from raftproof.wording import counted, printable
 
 UNSAFE_MEANS = (
-    "unsafe means that the safety proof relies on the guard, so a longer run may violate a property; "
-    "--allow accepts such a guard only by its own name"
+    "A deviation is unsafe if the safety proof relies on its guard, so a longer run may violate a property. "
+    "To accept an unsafe deviation, pass its exact name to --allow."
 )
 
 
@@ -57,11 +57,17 @@ class Deviation:
     is_allowed: bool = False
 
     def __str__(self) -> str:
+        return "\n".join(self.lines())
+
+    def lines(self) -> Iterator[str]:
+        """Yield how often the deviation occurred, its first event, and the reason."""
         first = self.first
         kind = "unsafe" if self.is_unsafe else "harmless"
         allowed = ", allowed" if self.is_allowed else ""
         times = f"{self.count:,} times, first in" if self.count > 1 else "once, in"
-        return f"{self.guard} ({kind}{allowed}): {first.rule}: {first.reason} ({times} {first.where}): {first.event}"
+        yield f"{self.guard} ({kind}{allowed}) occurred {times} {first.where}:"
+        yield f"  {first.event}"
+        yield f"  This deviates from {first.rule}: {first.reason}."
 
 
 @dataclass(frozen=True)
@@ -179,34 +185,52 @@ class Judgement:
         yield from self.body_lines()
 
     def body_lines(self, is_brief: bool = False) -> Iterator[str]:
-        """Yield the lines of the report below the headline. A brief report summarizes the statistics."""
+        """Yield the paragraphs below the headline, each after an empty line. A brief report has fewer statistics."""
+        for paragraph in (
+            self._stop_lines(),
+            self.details.evidence(),
+            self._deviation_lines(is_brief),
+            self._scope_lines(is_brief),
+        ):
+            if lines := list(paragraph):
+                yield from ("", *lines)
+
+    def _stop_lines(self) -> Iterator[str]:
+        """Yield the violation that ended the check, or how far an inconclusive check got."""
         checked = self._checked_text
         is_one = self.checked == 1
         if self.violation:
-            yield f"  {self.violation.event}"
-            yield f"  violates {self.violation.rule}: {self.violation.reason}"
+            yield self.violation.event
+            # No full stop, because the reason may end with an option to copy, such as "--initial 0".
+            yield f"  This violates {self.violation.rule}: {self.violation.reason}"
             yield from self._state_lines(self.violation)
             if self.checked and self.deviations:
-                yield f"  the {checked} before it {'violates' if is_one else 'violate'} no property"
+                yield f"  The {checked} before it {'violates' if is_one else 'violate'} no property."
             elif self.checked:
-                yield f"  the {checked} before it {'is' if is_one else 'are'} allowed"
+                yield f"  The {checked} before it {'is' if is_one else 'are'} allowed."
         elif self.inconclusive_reason:
-            yield f"  {checked} {'was' if is_one else 'were'} checked before that"
-        yield from self.details.evidence()
-        if self.deviations and is_brief and self.is_accepted:
-            yield f"allowed deviations: {', '.join(deviation.guard for deviation in self.deviations)}"
-        elif self.deviations:
-            yield from titled("deviations from the specification", map(str, self.deviations))
-        if self.unsafe and not self.violation:
-            yield UNSAFE_MEANS
-        yield f"checked against {self.against}"
-        yield from (f"assuming {assumption}" for assumption in self.assumptions)
-        yield from self.details.overview() if is_brief else self.details.lines()
+            yield f"{checked} {'was' if is_one else 'were'} checked before that."
 
     def _state_lines(self, violation: Violation) -> Iterator[str]:
-        for title, values in (("state before it", violation.before), ("reported state", violation.after)):
+        for title, values in (("State before this event", violation.before), ("Reported state", violation.after)):
             if values:
                 yield f"  {title}: " + ", ".join(f"{name} {value}" for name, value in values.items())
+
+    def _deviation_lines(self, is_brief: bool) -> Iterator[str]:
+        if self.deviations and is_brief and self.is_accepted:
+            yield f"Allowed deviations: {', '.join(deviation.guard for deviation in self.deviations)}"
+        elif self.deviations:
+            lines = [line for deviation in self.deviations for line in deviation.lines()]
+            yield from titled("Deviations from the specification", lines)
+        if self.unsafe and not self.violation:
+            yield UNSAFE_MEANS
+
+    def _scope_lines(self, is_brief: bool) -> Iterator[str]:
+        """Yield what was checked, against what, and under which assumptions."""
+        yield from self.details.overview() if is_brief else self.details.lines()
+        yield f"Checked against {self.against}."
+        if self.assumptions:
+            yield from titled("Assuming", (f"- {assumption}" for assumption in self.assumptions))
 
 
 class JudgeInterrupt(KeyboardInterrupt):

@@ -264,5 +264,5 @@ def judgement_of_replay(run: FinishedRun, baseline: tuple[BaselineEntry, ...]) -
         deviation_counts=dict(counts),
         baseline=baseline,
         adapter_errors=errors,
-        gaps=("only one schedule ran",),
+        gaps=("the test was limited to one schedule",),
     )

@@ -115,7 +115,7 @@ class Behaviours(ABC, Generic[Label]):
         path = shortest_path(self.starts, self.edges, is_deadlock)
         if path is None:
             return None
-        text = "no action changes the state" if variables_of(self.semantics.system) else "no process can do anything"
+        text = "no action changes the state" if variables_of(self.semantics.system) else "no process can take a step"
         if any(states[target] != states[path.end] for _, target in self.edges(path.end)):
             text += ", unless a message is duplicated"
         return replace(self._replay(checked.name, path.start, path.labels), explanation=text)

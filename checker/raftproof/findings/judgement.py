@@ -61,7 +61,7 @@ class SuiteJudgement(Judgement, Generic[R]):
             "deviates": with_gaps(f"{found}; no property is violated in {counted(self.checked, 'step')}", self.gaps),
             "inconclusive": self.inconclusive_reason,
             "vacuous": "a situation that should occur never did",
-        }.get(self.verdict, with_gaps("no finding", gaps))
+        }.get(self.verdict, with_gaps("no problems found", gaps))
 
     def _lines(self) -> Iterator[str]:
         yield self.headline

@@ -116,9 +116,9 @@ class AnomalyDetails:
     dependencies: tuple[str, ...]
 
     def lines(self) -> Iterator[str]:
-        yield from titled("operations of the anomaly", self.operations)
+        yield from titled("Operations involved in the anomaly", self.operations)
         if self.dependencies:
-            yield from titled("dependencies", self.dependencies)
+            yield from titled("Dependencies", self.dependencies)
 
 
 @dataclass(frozen=True)
@@ -144,12 +144,12 @@ class ContradictionDetails:
     def lines(self) -> Iterator[str]:
         """Yield the counterexample."""
         if not self.is_first:
-            yield "an earlier event may already be impossible: the search for the first one stopped at its limit"
+            yield "An earlier event may already be impossible: the search for the first one stopped at its limit."
         if self.outcomes:
-            title = "minimal counterexample" if self.is_minimal else "counterexample"
+            title = "Minimal counterexample" if self.is_minimal else "Counterexample"
             yield from titled(f"{title} (these outcomes contradict each other)", self.outcomes)
             if not self.is_minimal:
-                yield f"it may not be minimal: {NOT_MINIMAL}"
+                yield f"The counterexample may not be minimal: {NOT_MINIMAL}."
 
     def search_lines(self) -> Iterator[str]:
         """Yield how far the search for a linearization got."""
@@ -157,9 +157,9 @@ class ContradictionDetails:
             tried = "the writes and their reads cannot be ordered"
             if self.configurations is not None:
                 tried = f"the search failed after {counted(self.configurations, 'configuration')}"
-            yield f"first impossible event: the history is linearizable before this event; with it, {tried}"
+            yield f"The history is linearizable before the rejected event. With that event, {tried}."
         earlier = ["..."] if self.longest_order_length > len(self.longest_order) else []
-        title = f"longest valid order before the event ({counted(self.longest_order_length, 'operation')})"
+        title = f"Longest valid order before the event ({counted(self.longest_order_length, 'operation')})"
         yield from titled(title, [*earlier, *self.longest_order])
 
 
@@ -225,34 +225,34 @@ class HistoryDetails(Details):
             "allowed to be stale": self.stale_reads,
         }
         outcomes = ", ".join(f"{count:,} {outcome}" for outcome, count in counts.items() if count)
-        yield f"history: {counted(self.operations, 'operation')}{keys}" + (f" ({outcomes})" if outcomes else "")
+        yield f"History: {counted(self.operations, 'operation')}{keys}" + (f" ({outcomes})" if outcomes else "")
 
     def lines(self) -> Iterator[str]:
         if self.contradiction:
             yield from self.contradiction.search_lines()
-        yield f"operations: {self.operations}"
+        yield f"Operations: {self.operations}"
         if self.keys:
-            yield f"keys: {self.keys}"
+            yield f"Keys: {self.keys}"
         if self.judged_together:
-            yield f"all keys were checked together: {self.judged_together}"
+            yield f"All keys were checked together: {self.judged_together}"
         elif self.groups > 1:
             largest = counted(self.largest_group, "operation")
-            yield f"checked separately: {self.groups} groups of keys, with at most {largest} each"
+            yield f"Checked separately: {self.groups} groups of keys, with at most {largest} each"
         unfinished = f", {self.unfinished} of them without a completion" if self.unfinished else ""
-        yield f"unknown outcome: {self.unknown}{unfinished}"
-        yield f"failed (no effect): {self.failed}"
+        yield f"Unknown outcome: {self.unknown}{unfinished}"
+        yield f"Failed (no effect): {self.failed}"
         unless_zero = {
-            "refusals that reveal the state, and were checked like results": self.refused,
-            "reads that may return any earlier state": self.stale_reads,
-            "watches": self.watches,
-            "watch events": self.watch_events,
-            "lines that are not client events": self.other_lines,
-            **{f"events of {name}, which is not a client": count for name, count in self.other_processes.items()},
-            "keys that are inconclusive": self.inconclusive_groups if self.contradiction else 0,
+            "Refusals that reveal the state, and were checked like results": self.refused,
+            "Reads that may return any earlier state": self.stale_reads,
+            "Watches": self.watches,
+            "Watch events": self.watch_events,
+            "Lines that are not client events": self.other_lines,
+            **{f"Events of {name}, which is not a client": count for name, count in self.other_processes.items()},
+            "Keys that are inconclusive": self.inconclusive_groups if self.contradiction else 0,
         }
         yield from (f"{title}: {count}" for title, count in unless_zero.items() if count)
         if self.groups:
-            yield f"configurations searched: {self.configurations}"
+            yield f"Configurations searched: {self.configurations}"
 
 
 def details(judgement: HistoryJudgement) -> HistoryDetails:

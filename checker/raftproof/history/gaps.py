@@ -73,6 +73,6 @@ def unread_writes(history: ClientHistory, model: Model) -> Iterator[str]:
     if unread_keys:
         yield f"{counted(unread_keys, 'written key was', 'written keys were')} never read"
     if unread > (0 if FINAL_READS in model.consistencies else MAX_UNREAD_SHARE * total):
-        yield f"no read follows {counted(unread, 'acknowledged write')}"
+        yield f"{counted(unread, 'acknowledged write was', 'acknowledged writes were')} not checked by a later read"
     if all(model.is_read(call.operation, call.result) for call in history.calls):
         yield "nothing was written"

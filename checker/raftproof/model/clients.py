@@ -303,7 +303,7 @@ def linearizable(model: Model, name: str = "Linearizable") -> Property:
 
     invariant = always(name, holds, "cluster", view=lambda _: None, ghost_view=calls_in, explain=explain)
     # Operations that are never answered are linearizable too, so a server that never answers must not pass.
-    reachability = dataclasses.replace(answered(), name=f"{name!r} has an answer to judge")
+    reachability = dataclasses.replace(answered(), name=f"{name!r} checks at least one completed operation")
     return dataclasses.replace(invariant, reachability=reachability)
 
 

@@ -119,8 +119,8 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str], verbose
         return
     yield from _statistics_lines(result) if verbose else row("explored", _summary_text(result))
     if result.stuck:
-        nothing = "no action changes the state" if result.mode == "variables" else "no process can do anything"
-        yield from row("ends", f"{nothing} in {counted(result.stuck, 'state')}")
+        nothing = "no action changes the state" if result.mode == "variables" else "no process can take a step"
+        yield from row("terminal", f"{counted(result.stuck, 'state')}, in which {nothing}")
     yield from row("unused", _unused_text(result.unused or (), MAX_UNUSED_LINES if verbose else 2))
     recoverable = "recoverable, even if all messages are lost" if result.loses_messages else "recoverable"
     titles = {kind: kind.value for kind in PropertyKind} | {
@@ -230,7 +230,7 @@ def _abridged_properties(
         if verdict in ("holds", "met", "not violated"):
             lines += abridged(names, prefix)
         elif verdict == "never met":
-            lines += abridged(names, f"{prefix}never met: ")
+            lines += abridged(names, f"{prefix}not reached: ")
         else:
             lines += [line for checked in group for line in wrapped(checked.name + status_text(checked), prefix)]
     if len(title) < TITLE_WIDTH:
@@ -270,7 +270,7 @@ def _simulation_lines(found: Simulation, bounds: str, verbose: bool) -> Iterator
         yield from _violated_lines(found.properties, titles, verbose)
         return
     yield from _event_lines(found, verbose)
-    statuses = {"not violated": "", "never met": ": never met"}
+    statuses = {"not violated": "", "never met": ": not reached"}
     yield from _property_lines(
         found.properties,
         titles,

@@ -46,14 +46,14 @@ def last_paragraph(text: str) -> str:
 
 @pytest.mark.parametrize(
     ("command", "detail"),
-    [(f"history {GOOD}", "configurations searched"), ("trace traces/cases/20-base.jsonl", "actions: ")],
+    [(f"history {GOOD}", "Configurations searched"), ("trace traces/cases/20-base.jsonl", "Actions: ")],
 )
 def test_an_accept_fits_the_screen_and_verbose_has_the_rest(command: str, detail: str, capsys: Capture) -> None:
     code, out = run_on_screen(f"judge {command}", capsys)
     assert code == 0
     assert_fits_the_screen(out)
     assert "Not covered: " in out
-    assert "assuming " in out
+    assert "\nAssuming:\n  - " in out
     assert detail not in out
     assert detail in run_on_screen(f"judge {command} --verbose", capsys)[1]
 
@@ -62,11 +62,17 @@ def test_an_accept_fits_the_screen_and_verbose_has_the_rest(command: str, detail
     ("command", "verdict"),
     [(f"history {STALE}", "REJECT"), ("trace traces/cases/32e-commit-with-the-old-majority.jsonl", "DEVIATES")],
 )
-def test_a_failure_ends_with_its_verdict(command: str, verdict: str, capsys: Capture) -> None:
+def test_a_short_failure_states_its_verdict_once(command: str, verdict: str, capsys: Capture) -> None:
     _, out = run_on_screen(f"judge {command}", capsys)
     assert_fits_the_screen(out)
     assert out.startswith(verdict)
-    assert last_paragraph(out).startswith(verdict)
+    assert out.count(verdict) == 1
+
+
+def test_a_report_that_scrolls_repeats_its_verdict(capsys: Capture) -> None:
+    _, out = run_on_screen(f"judge history {STALE} --verbose", capsys)
+    assert out.startswith("REJECT")
+    assert last_paragraph(out).startswith("REJECT")
 
 
 def test_an_accepted_suite_fits_the_screen(monkeypatch: pytest.MonkeyPatch) -> None:

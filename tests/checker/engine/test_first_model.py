@@ -115,7 +115,7 @@ def test_only_the_changed_items_of_a_mapping_are_shown() -> None:
 @pytest.mark.parametrize("mode", ["subsumption", "bfs", "reference"])
 def test_stuck_states_are_counted(mode: Mode) -> None:
     result = check(alone(Mine(lambda state, input: Step(state or input), inputs=(1, 2, 3))), [], mode=mode)
-    assert "no process can do anything in 3 states" in describe(result)
+    assert "3 states, in which no process can take a step" in describe(result)
 
 
 @pytest.mark.parametrize("mode", ["bfs", "reference"])

@@ -152,7 +152,7 @@ class Moves:
         ([Moves("az", "zb")], leads_to("p", "b".__eq__, "z".__eq__), "VIOLATED"),
         ([Moves("az")], leads_to("p", "B".__eq__, "z".__eq__), "VACUOUS"),
         ([Moves("ab", "ba")], no_deadlock(), "HOLDS"),
-        ([Moves("ab", "bb")], no_deadlock(), "Step 1: no process can do anything"),
+        ([Moves("ab", "bb")], no_deadlock(), "Step 1: no process can take a step"),
         ([Moves("az")] * 2, no_deadlock(unless="z".__eq__), "HOLDS"),
         ([Moves("az"), Moves("ab")], no_deadlock(unless="z".__eq__), "Step 2: no process"),
     ],

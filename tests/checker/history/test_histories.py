@@ -89,7 +89,7 @@ def test_a_reject_tells_states_and_contradiction() -> None:
     text = str(judgement)
     assert "process 0: write 1 (lines 1-2)" in text
     assert "process 0: write 2 (lines 3-4)" in text
-    assert "minimal counterexample" in text
+    assert "Minimal counterexample" in text
     assert judgement.violation.reason == "stale read: 1 had been overwritten by 2"
 
 

@@ -41,9 +41,9 @@ def test_the_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None
     assert main(command) == 1
     out = " ".join(capsys.readouterr().out.split())
     assert "; the history would be linearizable with the initial value 0: if that is correct, use --initial 0 " in out
-    assert "assuming a register that was never written holds nil" in out
+    assert "- a register that was never written holds nil" in out
     assert main([*command, "--initial", "0"]) == 0
-    assert "assuming a register that was never written holds 0" in capsys.readouterr().out
+    assert "- a register that was never written holds 0" in capsys.readouterr().out
     assert main([*command, "--initial", "1"]) == 1
     for bad in ("[", "1 2", "", "]["):
         assert main([*command, "--initial", bad]) == 2

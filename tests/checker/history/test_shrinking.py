@@ -79,7 +79,7 @@ def test_at_a_limit_the_impossible_operation_is_shown_with_the_nearest(monkeypat
     lines = judgement.details.contradiction.outcomes
     assert lines[0] == "(401 operations; only the impossible one and the 19 nearest to it are listed)"
     assert lines[-1] == f"{judgement.impossible} (line 0-), which is impossible"
-    assert "it may not be minimal: the contradiction is certain" in str(judgement)
+    assert "The counterexample may not be minimal: the contradiction is certain" in str(judgement)
 
     svg = ElementTree.fromstring(picture(judgement))
     assert int(svg.attrib["height"]) <= 800

@@ -146,7 +146,7 @@ def test_the_reports_name_unreached_situations(capsys: pytest.CaptureFixture[str
     assert main(["simulate", "--seed", "1", "--steps", "3", "--walks", "2", "--verbose"]) == 0
     out = capsys.readouterr().out
     assert out.endswith("NOT VIOLATED: no violation found in 2 walks; a simulation proves nothing.\n")
-    assert "✗ A linearizable read is answered: never met" in out
+    assert "✗ A linearizable read is answered: not reached" in out
     assert "    - Election Safety\n" in out
     assert "6 steps in all" in out
     assert "  seed      1\n" in out

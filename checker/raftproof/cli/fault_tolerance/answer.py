@@ -220,7 +220,7 @@ def forecast_cells(forecast: Forecast) -> dict[str, str]:
         "clients served by": "\n".join(conditional if len(conditional) > 1 else leaders_by_group),
         "later outages": f"in {counted(relapses, 'run')}" if relapses else "none" if forecast.times else "",
         "runs that recover": f"{len(forecast.times):,} of {len(forecast.runs):,}",
-        "method": "sampled" if forecast.exact_mean is None else "exact",
+        "verdict based on": "random runs" if forecast.exact_mean is None else "exact analysis",
     }
 
 
@@ -247,11 +247,12 @@ def alternative_lines(answer: FaultAnswer) -> Iterator[str]:
             starts = [other.scenario for other in setting.differing if other.outcome == outcome]
             for condition in conditions_of(starts, answer.scenario):
                 settings_by_clause[f"If {condition}, {words}"].append(SETTING_NAMES[setting.pre_vote])
-    effort = f"{RUNS_PER_ALTERNATIVE} runs per case"
+    effort = f"{RUNS_PER_ALTERNATIVE} runs of each case"
     if settings_by_clause:
         yield f"The outcome depends on the state when the fault begins ({effort}):"
     elif all(setting.alternatives and setting.forecast.outcome != "may not resume" for setting in answer.settings):
-        yield f"The outcome is the same with another first leader, or with one more stale log ({effort})."
+        server = "one more server" if answer.scenario.stale else "a server"
+        yield f"The outcome is the same if another server leads at first, or if {server} has missed a write ({effort})."
     for clause, names in settings_by_clause.items():
         yield f"  - {clause}." if len(names) == len(answer.settings) else f"  - {clause} {names[0]}."
 

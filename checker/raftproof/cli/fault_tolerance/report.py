@@ -109,9 +109,9 @@ def coverage_lines(table: FailureTable) -> Iterator[str]:
     if first.changes:
         yield from wrapped(f"Each run also includes up to {counted(first.changes, 'membership change')}.")
         excluded = "failures of a majority"
-    later_terms = counted(more_terms(first), "more term")
+    terms = counted(more_terms(first), "term")
     yield from wrapped(
-        f"Not covered: restarts, {excluded}, recoveries that need over {later_terms}, and how long a recovery takes. "
+        f"Not covered: restarts, {excluded}, recoveries that need more than {terms}, and how long a recovery takes. "
         "For details, add --verbose."
     )
 

@@ -99,7 +99,7 @@ def lab(
     about a minute on two cores, and needs Go 1.26 or 1.27. `raftproof docs tutorials/lab` explains the findings.
 
     Exit codes:
-      0  accept: no finding in these runs
+      0  accept: no problems found in these runs
       1  reject: a property is violated, a server fails, or a majority does not recover
       2  invalid options, or a folder that is not a lab or does not build
       3  inconclusive: Ctrl-C, a limit, or a run that is not reproducible
@@ -157,7 +157,7 @@ def threads(
     about a minute on two cores, and needs Go 1.26 or 1.27.
 
     Exit codes:
-      0  accept: no finding in these runs
+      0  accept: no problems found in these runs
       1  reject: a property is violated, a server fails, or a majority does not recover
       2  invalid options, or a folder that does not build
       3  inconclusive: Ctrl-C, a limit, or a run that is not reproducible

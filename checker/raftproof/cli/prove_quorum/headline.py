@@ -53,18 +53,19 @@ def has_failed_voters(deployment: Deployment) -> bool:
 
 
 def describe_tolerance(result: DeploymentResult, required: int = 0) -> str:
-    """Return a clause such as "6 servers tolerate 2 failures, the same as 5; a quorum is 4"."""
+    """Return a clause such as "6 servers tolerate 2 failures, just like 5 servers; a quorum is 4"."""
     deployment = result.deployment
     tolerated = result.tolerated_failures
     voters = len(deployment.voters)
     is_degraded = has_failed_voters(deployment)
     noun = "more failure" if is_degraded else "failure"
-    subject = counted(voters, "voter" if deployment.learners else "server")
+    member = "voter" if deployment.learners else "server"
+    subject = counted(voters, member)
     text = f"{subject} tolerate{'s' if voters == 1 else ''} {counted(tolerated, noun) if tolerated else f'no {noun}s'}"
     if required and tolerated:
         text += f", not {required}"
     elif voters % 2 == 0 and is_like_etcd(deployment) and not is_degraded:
-        text += f", the same as {voters - 1}"
+        text += f", just like {counted(voters - 1, member)}"
     if is_degraded:
         text = f"while {down_text(deployment)}, {text}"
     return text + describe_quorum(deployment)

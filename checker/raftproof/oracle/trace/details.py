@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from raftproof.judgement import Details
-from raftproof.wording import counted
+from raftproof.wording import counted, sentence
 
 
 @dataclass(frozen=True)
@@ -20,15 +20,15 @@ class TraceDetails(Details):
     steps_beyond_queue_model: int = 0
 
     def overview(self) -> Iterator[str]:
-        yield f"servers: {self.servers}"
+        yield f"The trace involves {counted(self.servers, 'server')}."
         if self.steps_beyond_queue_model:
-            yield f"pending writes: {beyond_queue_model_text(self.steps_beyond_queue_model)}"
+            yield f"Pending writes: {beyond_queue_model_text(self.steps_beyond_queue_model)}"
 
     def lines(self) -> Iterator[str]:
-        yield f"servers: {self.servers}"
-        yield f"actions: {counts_text(self.actions) or 'none'}"
+        yield f"Servers: {self.servers}"
+        yield f"Actions: {counts_text(self.actions) or 'none'}"
         for label, text in queue_model_rows(self.steps_within_queue_model, self.steps_beyond_queue_model):
-            yield f"{label}: {text}"
+            yield sentence(f"{label}: {text}")
 
 
 @dataclass(frozen=True)
@@ -39,11 +39,11 @@ class EtcdTraceDetails(Details):
     events: Mapping[str, int]
 
     def overview(self) -> Iterator[str]:
-        yield f"servers: {self.servers}"
+        yield f"The trace involves {counted(self.servers, 'server')}."
 
     def lines(self) -> Iterator[str]:
-        yield f"servers: {self.servers}"
-        yield f"events: {counts_text(self.events)}"
+        yield f"Servers: {self.servers}"
+        yield f"Events: {counts_text(self.events)}"
 
 
 def beyond_queue_model_text(steps: int) -> str:

@@ -4,7 +4,7 @@ import textwrap
 
 from raftproof.judgement import Judgement
 from raftproof.wording import printable
-from raftproof.wrapping import text_columns
+from raftproof.wrapping import keep_verdict_on_screen, text_columns
 
 VERBOSE_HINT = "For the full report, add --verbose."
 
@@ -16,14 +16,12 @@ def judgement_text(judgement: Judgement, not_covered: str, is_brief: bool) -> st
     """Return the report, wrapped to the terminal. `not_covered` says what an accepted input cannot show."""
     lines = verdict_lines(judgement)
     for line in judgement.body_lines(is_brief):
-        lines += hanging_lines(line)
+        lines += hanging_lines(line) or [""]
     if judgement.is_accepted:
         lines += hanging_lines(f"Not covered: {not_covered}.")
     if is_brief:
         lines.append(VERBOSE_HINT)
-    if not judgement.is_accepted or not is_brief:
-        lines += ["", *verdict_lines(judgement)]
-    return "\n".join(lines)
+    return keep_verdict_on_screen("\n".join(lines))
 
 
 def verdict_lines(judgement: Judgement) -> list[str]:

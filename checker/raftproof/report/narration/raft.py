@@ -152,7 +152,11 @@ class RaftNarrator(Narrator):
         told.actions = [f"{name} ({RAFT.action(name).source})" for name in self._refinement.actions(node, input, step)]
         forbidden = next((note for note in told.notes if note.property == NAME), None)
         if forbidden and isinstance(violation := self._refinement.violation(node, input, step), GuardViolation):
-            forbidden.text = f"{violation.action} requires that {violation.guard}."
+            # The condition of a guard "where A, B" is true whenever the guard is false, so only B needs to be said.
+            requirement = (
+                violation.guard.partition(", ")[2] if violation.guard.startswith("where ") else violation.guard
+            )
+            forbidden.text = f"{violation.action} requires that {requirement}."
         if isinstance(input, Crash):
             told.kind = "crash"
         elif node.crash_after is not None:

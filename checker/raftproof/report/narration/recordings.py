@@ -224,7 +224,8 @@ def add_violation(narration: Narration, rule: str, reason: str) -> None:
     narration.title = f"Step {narration.skipped + len(narration.steps)} breaks {rule}"
     if narration.steps:
         step = narration.steps[-1]
-        narration.explanation = f"Server {narration.lanes[step.lane]}: {reason}."
+        predicate = reason.removeprefix("it") if reason.startswith("it ") else f": {reason}"
+        narration.explanation = f"Server {narration.lanes[step.lane]}{predicate}."
         others = [note for note in step.notes if note.text != reason]
         step.notes = [Note(rule, f"This step breaks {rule}", reason, [Place(step.lane)]), *others]
 

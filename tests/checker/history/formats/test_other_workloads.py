@@ -54,7 +54,7 @@ def test_the_only_model_that_fits_is_taken(name: str, model: str | None, tmp_pat
         with pytest.raises(FormatError, match="choose --model bank or overdraft-bank"):
             judge_history(file)
     else:
-        assert f"assuming the model {model}, because no other model" in str(judge_history(file))
+        assert f"- the model {model}, because no other model" in str(judge_history(file))
 
 
 def test_an_inferred_model_judges_the_reasons_of_failures() -> None:

@@ -240,7 +240,7 @@ def test_actions_stand_for_their_harmless_guards(what: str, tmp_path: Path) -> N
 def test_an_allowed_deviation_is_still_called_unsafe(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     command = ["judge", "trace", str(written(tmp_path, BEHIND)), "--allow", "no-up-to-date-check"]
     assert main(command) == 0
-    headline = " ".join(capsys.readouterr().out.partition("\nallowed deviations")[0].split())
+    headline = " ".join(capsys.readouterr().out.partition("\nAllowed deviations")[0].split())
     assert headline.partition(".jsonl: ")[2].startswith("unsafe: no-up-to-date-check (allowed); no property violated")
     assert main([*command, "--json", "-"]) == 0
     (deviation,) = json.loads(capsys.readouterr().out)["deviations"]
