@@ -4,6 +4,9 @@ import re
 
 MEASURED = re.compile(r"\b(took|peak memory|by Z3)\b.*|\d+\.\d+ s\b.*|(?<=states),? +\d+ s\b| +\d+\.\d{3}$")
 
+FINAL_DURATION = re.compile(r"\s+\(\d+\.\d+\s+s\)$", re.MULTILINE)
+"""The end of a verdict, such as "(9.8 s)". On a busy machine it is longer, and may wrap to the next line."""
+
 
 def is_shown(shown: str, out: str) -> bool:
     """Return whether an output is as a document shows it, but for measured figures and omissions.
@@ -20,4 +23,4 @@ def line_pattern(line: str) -> str:
 
 
 def lines_of(text: str) -> list[str]:
-    return [MEASURED.sub("", line).rstrip() for line in text.rstrip().splitlines()]
+    return [MEASURED.sub("", line).rstrip() for line in FINAL_DURATION.sub("", text).rstrip().splitlines()]

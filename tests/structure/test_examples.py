@@ -182,6 +182,11 @@ def test_a_renewed_output_marks_the_lines_that_it_leaves_out() -> None:
     assert renew("head\n...\ntail\nno longer printed\n", out) == "head\n...\ntail\n"
 
 
+@pytest.mark.parametrize("duration", [" (9.8 s)", " (19.8\n  s)", "\n  (119.8 s)"])
+def test_a_duration_may_wrap(duration: str) -> None:
+    assert is_shown("ACCEPT: all is well (0.1 s)\n", f"ACCEPT: all is well{duration}\n")
+
+
 def test_dots_within_a_line_stand_for_a_number() -> None:
     shown = "all ... theorems\n...\n"
     assert is_shown(shown, "all 27 theorems\n")
