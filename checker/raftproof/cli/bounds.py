@@ -51,7 +51,7 @@ BOUND_OPTIONS = {
     "promotions_only": FEATURES.flag("Limit membership changes to adding a spare as a learner, and then promoting it."),
     "joint": FEATURES.flag("Let a membership change replace several voters at once, by joint consensus."),
     "replacements_only": FEATURES.flag("Limit membership changes to replacing one voter with a spare. Needs --joint."),
-    "redundant_changes": FEATURES.flag("Let leaders replicate a membership change that has already been made."),
+    "redundant_changes": FEATURES.flag("Let leaders replicate a membership change even if it is already in effect."),
     "crash_points": CRASHES.flag("Let a server crash in the middle of a step, after only some writes and messages."),
     "saved_commits": CRASHES.flag("Let a server restart with any commit index that it had before the crash."),
     "lost_entries": CRASHES.flag("Let a leader crash after sending entries, but before writing them to its own disk."),
@@ -61,7 +61,8 @@ BOUND_OPTIONS = {
         "RULE", "Elect leaders with these quorums instead of majorities, written as for `raftproof prove quorum`."
     ),
     "commit_rule": SETTINGS.option(
-        "RULE", "Commit entries with these quorums. With either rule, properties that count majorities are skipped."
+        "RULE",
+        "Commit entries with these quorums instead of majorities. Properties that assume majorities are skipped.",
     ),
     "network": NETWORK.option(
         "NAME",

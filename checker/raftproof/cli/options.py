@@ -42,8 +42,8 @@ OUTPUT = OptionGroup("Output")
 CandidatesOption = Annotated[
     str | None, CLUSTER.option("TERM:SERVER,...", "Let only the given server start an election in each listed term.")
 ]
-MutantOption = Annotated[str | None, SUBJECT.option("NAME", "Use a Raft with a known bug from `mutants --list`.")]
-MODEL_HELP = "Use your own model instead of Raft: a file such as lock.py, or lock.py:NAME for another system in it."
+MutantOption = Annotated[str | None, SUBJECT.option("NAME", "Inject a known bug from `raftproof mutants --list`.")]
+MODEL_HELP = "Use your own model instead of Raft: a file such as lock.py, or lock.py:NAME for its system called NAME."
 SetOption = Annotated[
     list[str] | None,
     SUBJECT.option("NAME=VALUE", "Change a constant in the model file, such as N=4. May be repeated.", "--set"),
@@ -59,14 +59,17 @@ MaxSecondsOption = Annotated[float | None, LIMITS.option("SECONDS", "Stop after 
 WorkersOption = Annotated[int | None, PARALLEL.option("N", "Use N cores of this machine. [default: all]")]
 RayOption = Annotated[
     str | None,
-    PARALLEL.option("ADDRESS", "Run on the Ray cluster at HOST:PORT or auto, or start one here with local[:WORKERS]."),
+    PARALLEL.option(
+        "ADDRESS",
+        "Run on a Ray cluster: HOST:PORT, auto to find a running cluster, or local[:WORKERS] to start one here.",
+    ),
 ]
 JsonOption = Annotated[
     str | None,
     OUTPUT.option("FILE", 'Write the result to FILE as JSON. With "-", print the JSON instead of the report.'),
 ]
 VerboseOption = Annotated[bool, OUTPUT.flag("Print the full report instead of a summary.", "-v", "--verbose")]
-SaveOption = Annotated[Path | None, OUTPUT.option("DIR", "Save counterexamples, to view and to replay.")]
+SaveOption = Annotated[Path | None, OUTPUT.option("DIR", "Save counterexamples in DIR, to view or replay.")]
 
 SEED_HELP = "Seed for the random choices. [default: random]"
 

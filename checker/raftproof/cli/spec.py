@@ -12,7 +12,7 @@ from raftproof.report.markdown_text import reflow_markdown
 FORMATS = ("text", "markdown", "tla", "tla-config")
 
 FORMAT = o.OUTPUT.option(
-    "FORMAT", "text (wrapped for the terminal), markdown, tla (a TLA+ module), or tla-config (a small model for TLC)."
+    "FORMAT", "The output format: text, markdown, tla (a TLA+ module), or tla-config (a small model for TLC)."
 )
 OUTPUT = o.OUTPUT.option("FILE", "Write to this file instead of stdout. A TLA+ module is named after its file.")
 

@@ -65,13 +65,15 @@ MODE = SEARCH.option(
 )
 SYMMETRY = SEARCH.flag("Treat states that differ only in the servers' names as one state.")
 MAX_STATES = o.LIMITS.option(
-    "N", "Stop after this many states. The limit applies separately to each case and each exploration of the suite."
+    "N", "Stop after this many states, counted separately for each exploration and each sub-search (see --cases)."
 )
 MAX_MEMORY = o.LIMITS.option(
-    "SIZE", "Split the search into cases that fit in this much memory, such as 8G. [default: 3/4 of the memory]"
+    "SIZE", "Split the search into sub-searches that fit in this much memory, such as 8G. [default: 3/4 of the memory]"
 )
-CASES = o.PARALLEL.option("N", "Split the search into at least N independent cases, if the bounds allow it.")
-CHECKPOINT = o.PARALLEL.option("DIR", "Record finished cases in DIR, so that a later run can skip them.")
+CASES = o.PARALLEL.option(
+    "N", "Split the search into at least N independent sub-searches (cases), if the bounds allow it."
+)
+CHECKPOINT = o.PARALLEL.option("DIR", "Record finished sub-searches (cases) in DIR, so that a later run can skip them.")
 EXPLORATION = SEARCH.option("NAME", "Run only this exploration of the suite (see --list). May be repeated.")
 LIST = o.OUTPUT.flag("Print the suite's explorations as commands, without running them.", "--list")
 GRAPH = o.OUTPUT.option(
@@ -114,7 +116,7 @@ def check(
     json: o.JsonOption = None,
     save: o.SaveOption = None,
     graph: Annotated[Path | None, GRAPH] = None,
-    graph_max_states: Annotated[int, o.OUTPUT.option("N", "Refuse to write a graph with more states.")] = 2_000,
+    graph_max_states: Annotated[int, o.OUTPUT.option("N", "Refuse to write a --graph of over N states.")] = 2_000,
     **bound_options: Any,
 ) -> int:
     """Check Raft's properties in every behaviour of small clusters.
@@ -125,11 +127,13 @@ def check(
     With any bound, such as --servers, a single cluster is explored, in every order of timeouts, requests, deliveries,
     losses, duplications and crashes. Liveness and availability are then checked only if --property names them.
 
-    Unless you set them, --terms, --writes and --crashes grow to their defaults in a few levels. So after a limit or
-    Ctrl-C, the report can still name the largest bounds that hold. All levels share --max-seconds and --max-states.
+    If you do not set --terms, --writes or --crashes, the check starts with smaller values and raises them to their
+    defaults level by level. If a limit or Ctrl-C stops it, the report can then still name the largest bounds that were
+    fully checked. --max-seconds and --max-states apply to all levels together.
 
-    Without --reads, --forwarding, --candidates and --cut, the search explores one term at a time. A bound above 0 for
-    crashes, heartbeats, compactions, transfers or quorum timeouts then covers any number of these events.
+    The search explores one term at a time, unless you use --reads, --forwarding, --candidates or --cut. Such a search
+    does not count crashes, heartbeats, compactions, transfers or quorum timeouts, so any bound above 0 allows an
+    unlimited number of them.
 
     If the code takes a step that the specification forbids, the search goes on, even beyond the bounds, to find a
     property that this step violates.

@@ -22,7 +22,9 @@ def cluster(
     data_dir: Annotated[Path | None, DATA_DIR] = None,
     client_port: Annotated[int, CLUSTER.option("PORT", "The first server's client port.")] = 2379,
     peer_port: Annotated[int, CLUSTER.option("PORT", "The first server's peer port.")] = 2380,
-    port_spacing: Annotated[int, CLUSTER.option("N", "Add N to the ports for each further server.")] = 10_000,
+    port_spacing: Annotated[
+        int, CLUSTER.option("N", "The difference between the port numbers of consecutive servers.")
+    ] = 10_000,
 ) -> int:
     """Run an etcd-compatible cluster on this machine until you press Ctrl-C.
 

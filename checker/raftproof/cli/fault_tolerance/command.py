@@ -23,9 +23,12 @@ CLUSTER = o.OptionGroup("The cluster")
 FAULT = o.OptionGroup("A lasting fault")
 TABLE = o.OptionGroup("The table of failures")
 
-SERVERS = CLUSTER.option("N", "The number of servers. [default: 3 with a fault; otherwise each size in turn]")
+SERVERS = CLUSTER.option(
+    "N", "The number of servers. [default: 3 if you give a fault such as --cut, otherwise every size]"
+)
 PRE_VOTE = CLUSTER.flag(
-    "Use PreVote: a server starts an election only if it could win. [default: try both with a fault; otherwise off]"
+    "Use PreVote: a server starts an election only if it could win. "
+    "[default: compare on and off if you give a fault, otherwise off]"
 )
 CUT = FAULT.option("LINKS", "Cut these links: 0-2 cuts both directions, and '1>0' only the messages from s1 to s0.")
 LINKS = FAULT.option("LINKS", "Cut all links except these, such as 0-1,1-2.")

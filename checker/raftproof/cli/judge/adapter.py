@@ -48,8 +48,14 @@ SERVERS = SUITE.option(
     "N", "Test only clusters that start with N servers. [default: 1 to 7, or 3 in a single exploration]"
 )
 SEED = SUITE.option("N", "The random seed. The same seed produces the same requests.")
-BASELINE = JUDGING.option("FILE", "Accept the deviations listed in this file. Violations are never accepted.")
-WRITE_BASELINE = JUDGING.option("FILE", "Add this run's deviations to a baseline file, for review.", "--write-baseline")
+BASELINE = JUDGING.option(
+    "FILE", "Accept the deviations from the specification that this file lists. Violations are never accepted."
+)
+WRITE_BASELINE = JUDGING.option(
+    "FILE",
+    "Add this run's deviations from the specification to FILE, to review and then pass to --baseline.",
+    "--write-baseline",
+)
 COVERAGE = o.OUTPUT.option(
     "PACKAGE", "Report the code of this Python package that never ran (repeatable). For Go, build with -cover."
 )

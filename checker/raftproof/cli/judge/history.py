@@ -84,8 +84,9 @@ def history(
 ) -> int:
     """Check whether a recorded history of client operations is linearizable or serializable.
 
-    If the history is rejected, the report lists the operations that contradict each other. With several files, each
-    gets one line, followed by a summary. The exit code is then the first of 1, 2 and 3 that applies to any file.
+    If the history is rejected, the report lists the operations that contradict each other. With several files, the
+    report has one line per file and a summary. The exit code is then the lowest non-zero code of any file, or 0 if all
+    are accepted.
 
     Exit codes:
       0  accept

@@ -18,7 +18,8 @@ AllowOption = Annotated[
     list[str] | None,
     JUDGING.option(
         "GUARD",
-        "Accept deviations from this guard of the specification, named as in the report (repeatable). An action's "
-        "name, such as Timeout, accepts all its harmless guards.",
+        "Accept steps that break this guard (a precondition in the specification), named as in the report "
+        "(repeatable). An action's name, such as Timeout, stands for all its guards that the safety proof does not "
+        "need.",
     ),
 ]

@@ -38,7 +38,7 @@ MAIN_FOLDER = typer.Argument(
     metavar="FOLDER",
     help="The folder of a Go main package that calls simulation.Main; see `raftproof docs guides/threads`.",
 )
-PART = SUITE.option("A|B|C|D", "Test only up to this part: A elections, B log, C persistence, D snapshots.")
+PART = SUITE.option("A|B|C|D", "Test the lab only up to this part: A elections, B log, C persistence, D snapshots.")
 FIELD = o.OUTPUT.option(
     "VAR=NAME", "Name the struct field that holds your term, vote, commit or log, if a report asks for it (repeatable)."
 )

@@ -21,7 +21,9 @@ FORMAT = JUDGING.option(
     "The trace format: raftproof (see `raftproof docs reference/traces`), or etcd for etcd's raft library. "
     "[default: detected]",
 )
-STRICT = JUDGING.flag("Reject the trace at the first deviation that --allow does not accept.", "--strict")
+STRICT = JUDGING.flag(
+    "Reject the trace at its first deviation from the specification, unless --allow accepts it.", "--strict"
+)
 
 NOT_COVERED = "liveness, and any behaviour that this trace does not record"
 

@@ -53,7 +53,7 @@ SEED = CODE.option("N", "Seed for the solver's random choices. [default: 0]")
 COMPARE = CODE.flag("Test the prover by also running an example of each code path on CPython.", "--compare")
 ELECTION_RULE = QUORUMS.option("FORMULA", "Size of an election quorum among n voters. [default: a majority]")
 COMMIT_RULE = QUORUMS.option("FORMULA", "Size of a commit quorum among n voters. [default: a majority]")
-FIXED_MEMBERS = QUORUMS.flag("Refuse all membership changes, so that smaller quorums are safe.", "--fixed-members")
+FIXED_MEMBERS = QUORUMS.flag("Disable membership changes, which makes smaller quorums safe.", "--fixed-members")
 COLD = STORED_PROOFS.flag("Search for every proof from scratch, instead of replaying the stored proofs.", "--cold")
 CERTIFICATE = STORED_PROOFS.option("FILE", "Replay the proofs stored in this file, instead of the built-in ones.")
 WRITE_CERTIFICATE = STORED_PROOFS.option("FILE", "Store the proofs in this file, for later use with --certificate.")
@@ -123,14 +123,16 @@ def prove(
     `prove raft` proves that the specification is safe: an invariant holds initially, every action preserves it, and it
     implies the safety properties. Stored proofs make this take seconds, but Z3 still checks every query.
 
-    `prove code` proves that every step of the core's Python source, or of your rules, follows the specification,
-    raises nothing, writes to disk first, and applies committed entries in order.
+    `prove code` proves that the Python source of the Raft core, or of your --rules subclass, follows the specification
+    in every step. It also proves that the code raises no exception, writes its state to disk before relying on it, and
+    applies committed entries in order.
 
     `prove liveness` proves that a live, fully connected quorum elects a leader and answers all requests, given partial
     synchrony and randomized timeouts. Rules with custom timers are inconclusive.
 
-    `prove PROPERTY` proves one of the theorems that these commands name, and lists the lemmas that it rests on. With
-    --rules or --mutant, it also proves that their code follows the specification, or satisfies the step lemmas.
+    `prove PROPERTY` proves a single theorem, such as election-safety, and lists the lemmas that it depends on. With
+    --rules or --mutant, it also proves that the changed code follows the specification or, for liveness, that each step
+    meets the conditions for progress.
 
     Exit codes:
       0  proved

@@ -60,7 +60,9 @@ ZONES = SERVERS.option(
     "The servers in each zone, such as 2,2,1 or east=2,west=1 or east=a+b,west=c, or a file from"
     " `kubectl get nodes -o json`. A name may be REGION/ZONE or REGION/ZONE/RACK, as in eu/a=2,us/a=1.",
 )
-WEIGHTS = SERVERS.option("W,W,...", "The number of votes of each server. In a formula, n is then the total of votes.")
+WEIGHTS = SERVERS.option(
+    "W,W,...", "The number of votes of each server. In a rule's formula, n is then the total number of votes."
+)
 WITNESS = SERVERS.option("SERVER", "Make this server a witness, which votes but stores no data (repeatable).")
 LEARNER = SERVERS.option("SERVER", "Make this server a learner, which does not vote (repeatable).")
 DOWN = FAILURES.option(
@@ -73,19 +75,25 @@ SERVER_FAILURE = FAILURES.option(
     "P", "Compute the availability if each server is down with this probability, such as 0.01, 1% or 1%,s4=5%."
 )
 ZONE_FAILURE = FAILURES.option(
-    "P", "Compute the availability if each zone is down with this probability. 1%,eu=0.1% also covers a region."
+    "P",
+    "Compute the availability if each zone is down with this probability, such as 1%. "
+    "With 1%,eu=0.1%, the whole region eu is also down with probability 0.1%.",
 )
 SMALLEST = FAILURES.flag("Find the smallest deployment that survives the losses in --survive.", "--smallest")
 MAX_ZONES = FAILURES.option("N", "The maximum number of zones for --smallest. [default: 5]")
 REPLACE = CHANGE.option("SERVER", "Plan to replace this server; OLD=NEW names the new one (repeatable).", "--replace")
 TO = CHANGE.option(
-    "ZONES", "Plan a change to these servers or zones. A zone that is given as a number keeps running servers first."
+    "ZONES",
+    "Plan a change to this new layout, written as for --zones or --servers. "
+    "If a zone shrinks to a given count, its failed servers are removed first.",
 )
 TO_RULE = CHANGE.option("RULE", "Plan a change to this quorum rule for elections and commits.")
 PROMOTE = CHANGE.option("SERVER", "Plan to make this learner a voter (repeatable).")
 NO_JOINT = CHANGE.flag("Change one server at a time, without joint consensus, as etcd's API does.", "--no-joint")
 TEMPORARY = CHANGE.option(
-    "ZONES", "Let a plan add one temporary server in each of these zones, which may be new; or none. [default: all]"
+    "ZONES",
+    "The zones, existing or new, in which a plan may add one temporary server each. "
+    "'none' forbids temporary servers. [default: all zones]",
 )
 PICTURE = o.OUTPUT.option("FILE", "Draw the zones, failed servers and disjoint quorums in this SVG file.")
 
