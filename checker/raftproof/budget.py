@@ -62,7 +62,10 @@ def used_memory() -> int:
 
 @dataclass(frozen=True)
 class SearchProgress:
-    """A report on a running search. In subsumption mode, the statistics restart with each `round`."""
+    """A progress report from a running search.
+
+    Subsumption mode may start the search again several times. Each restart increments `round` and resets the counts.
+    """
 
     states: int
     transitions: int
@@ -72,7 +75,7 @@ class SearchProgress:
 
     seconds: float
     note: str = ""
-    """A slow task other than the search itself, such as compiling. A report with a note has no statistics."""
+    """Names a slow task that is running instead of the search, such as compiling. If set, ignore the statistics."""
 
     round: int = 1
 

@@ -148,7 +148,7 @@ class Judgement:
 
     @property
     def unsafe(self) -> tuple[Deviation, ...]:
-        """The deviations that violate a guard which the safety proof needs, even if `allow` accepted them."""
+        """The deviations that break a precondition on which the safety proof relies, even if `allow` accepts them."""
         return tuple(deviation for deviation in self.deviations if deviation.is_unsafe)
 
     @property

@@ -37,9 +37,10 @@ unreported_gaps: list[str] = []
 
 
 class Judge:
-    """Runs the judges from a test, and fails the test with a report on a rejection, a deviation or an invalid file.
+    """The `judge` fixture, which checks a history, a trace or a Raft library from within a pytest test.
 
-    An inconclusive verdict also fails the test, unless you pass `allow_inconclusive=True`.
+    A rejection, a deviation from the specification or an invalid file fails the test with a report. An inconclusive
+    verdict also fails the test, unless you pass `allow_inconclusive=True`.
     """
 
     def history(

@@ -54,21 +54,21 @@ class SampledPart(NamedTuple):
 
 @dataclass(frozen=True)
 class AdapterJudgement(SuiteJudgement[Reproduction]):
-    """The result of `judge_adapter`. Its `findings` exclude deviations that the baseline accepts.
+    """The result of `judge_adapter`. Its `findings` omit the deviations that the baseline file lists as accepted.
 
     Attributes:
         command: The command that starts the adapter.
-        questions: The results of the adapter's self-check.
+        questions: The results of the self-check, which tests the adapter itself before the library.
         explorations: The explorations that ran, including incomplete ones.
         sampled: Summaries of the scripts and the random runs.
         sent_inputs: How often each kind of input was sent in the scripts, the random runs and their recovery attempts.
         unseen_inputs: The kinds of input that were never sent or always refused, each with the reason.
         code_coverage: The library's functions and branches that never ran. None for a replay, or if only the self-check
             ran.
-        queue_steps: For runs with pending writes, how many steps the proved model of write queues covers (under the key
-            True) and does not cover (under False).
+        queue_steps: Step counts for runs with asynchronous disk writes. The key True counts the steps that the proved
+            model of a write queue covers, and the key False counts the other steps.
         deviation_counts: The number of steps with each kind of deviation, including accepted deviations.
-        baseline: The accepted deviations.
+        baseline: The known deviations from the specification, which are accepted.
         adapter_errors: The ways in which the adapter itself broke the adapter protocol.
         is_vacuous: Whether the exploration selected with `explore` never reached an expected situation.
     """
@@ -89,7 +89,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
 
     @property
     def verdict(self) -> Verdict:
-        """The overall verdict. Stalls and library failures count as violations."""
+        """The overall verdict. A cluster that stops making progress, or a library that fails, counts as a violation."""
         verdict = super().verdict
         return "vacuous" if verdict == "accept" and self.is_vacuous else verdict
 

@@ -83,7 +83,7 @@ class Counterexample:
 
     @property
     def length(self) -> int:
-        """Number of events."""
+        """The number of events in the counterexample."""
         return len(self.events)
 
 
@@ -119,7 +119,8 @@ class Result:
 
     verdict: Verdict
     mode: str
-    """The engine that reached the verdict: a `Mode`, or "tour"."""
+    """The search algorithm that reached the verdict: a `Mode` such as "bfs", or "tour" if only one long fixed run and
+    the single steps that leave it were checked."""
 
     complete: bool
     """Whether every reachable state was visited."""
@@ -139,8 +140,8 @@ class Result:
     """The number of enabled inputs, deliveries and losses in all expanded states, excluding no-ops."""
 
     depth: int
-    """The greatest distance from the initial state; after a violation, the length of the counterexample. Mode
-    "subsumption" does not count steps that only send."""
+    """The greatest number of steps from the initial state to a visited state, or the length of the counterexample if
+    there is one. In mode "subsumption", steps that only send messages are not counted."""
 
     local_states: int
     """The number of distinct process states."""
@@ -149,8 +150,9 @@ class Result:
     """The number of distinct (process state, input) pairs that were executed."""
 
     local_vectors: int | None
-    """The number of distinct combinations of process states and ghost, including permutations. All modes report the
-    same number, except "abstraction", which reports None."""
+    """The number of distinct global states if the network is ignored, so that only process states and history variables
+    count. Symmetry reduction does not lower this number. It is the same in all modes except "abstraction", where it is
+    None."""
 
     seconds: float
     peak_memory: int
@@ -160,8 +162,8 @@ class Result:
     """Whether symmetry was used."""
 
     loses_messages: bool
-    """Whether the network may lose messages. If so, a `recoverable` goal is reachable from every state even if all
-    messages are lost there."""
+    """Whether the network may lose messages. If so, a `recoverable` property holds only if its goal stays reachable
+    even after all messages in flight are lost."""
 
     properties: tuple[PropertyResult, ...]
     counterexample: Counterexample | None
@@ -169,11 +171,12 @@ class Result:
     """The description of the model's bounds that was passed to `check`."""
 
     deviation: Counterexample | None = None
-    """A behaviour that deviates from the model's specification, if it has one and no `counterexample` was found."""
+    """A behaviour with a step that the model's specification forbids. None if the model has no specification, if no
+    such step was found, or if there is a `counterexample`."""
 
     stuck: int | None = None
-    """The number of visited states in which no process can act, excluding those that are `cut_off`. None if the
-    search is not `complete` or cannot count them, as in mode "abstraction"."""
+    """The number of visited states in which no process can act, not counting states that violate the state constraint.
+    None if the search is incomplete, or if its mode (such as "abstraction") cannot count these states."""
 
     warning: str | None = None
     """A description of a likely mistake in the model, or None."""
@@ -192,15 +195,21 @@ class Result:
     in TLC, `states` includes them. None if the model has no state constraint, or if the search is not `complete`."""
 
     cases: int = 1
-    """The number of cases that were explored separately. If there are several, the state and transition counts are
-    sums, so anything shared between cases is counted more than once, and `peak_memory` is the highest of any case."""
+    """The number of independent sub-searches (cases) into which the search was split.
+
+    The state and transition counts are sums over the cases, so a state that occurs in two cases counts twice.
+    `peak_memory` is the maximum over the cases.
+    """
 
     fingerprints: bytes = field(default=b"", repr=False)
-    """If requested, each local vector's hash and number of permutations, 8 bytes each. They are used to count
-    `local_vectors` across cases; no verdict depends on them."""
+    """Internal data for computing `local_vectors` when a search is split up. No verdict depends on it.
+
+    If requested, it contains two 8-byte numbers for each combination of process states and history variables: a hash,
+    and the number of permutations of that combination.
+    """
 
     covered: Covered = field(default=frozenset(), repr=False)
-    """The coverage of a complete exploration, if it was requested."""
+    """The code and the situations that a complete exploration covered. Empty unless coverage was requested."""
 
     unused: tuple[Unused, ...] | None = None
     """The inputs and messages that never had an effect. None if the search is incomplete or `System.audit` is off."""
@@ -215,11 +224,11 @@ class Result:
     """Why the search that used `System.clock` gave up and fell back to another search, if it did."""
 
     counts: dict[str, int] = field(default_factory=dict)
-    """Statistics from properties that run their own searches, summed over all cases."""
+    """Statistics, by name, from properties that run their own searches. If the search was split up, they are sums."""
 
     @property
     def arcs(self) -> frozenset[Arc]:
-        """The line-to-line jumps in the model's code that a complete exploration executed, if coverage was measured."""
+        """The jumps between source lines of the model that a complete exploration executed, for branch coverage."""
         return frozenset(each for each in self.covered if not isinstance(each, str))
 
     def has_reached(self, kind: LimitKind) -> bool:

@@ -141,7 +141,7 @@ class ClientCall:
 
     @property
     def lines(self) -> str:
-        """The lines of the invocation and the completion as text."""
+        """The operation's line numbers in the history file, as text such as "lines 3-7"."""
         if self.completion_line and self.completion_line != self.line:
             return f"lines {self.line}-{self.completion_line}"
         return f"line {self.line}" if self.completion_line else f"line {self.line}-"
@@ -173,8 +173,8 @@ class ClientHistory:
         name: The name of the file, for reports.
         calls: The operations that have a result or may have taken effect, in the order of their invocations.
         failed: The operations that had no effect and reveal nothing about the store.
-        attempted: The number of operations with each function.
-        succeeded: The number of operations with each function that were neither refused nor failed nor timed out.
+        attempted: For each function, such as "read", the number of operations that were invoked.
+        succeeded: For each function, the number of operations that were not refused, and did not fail or time out.
         unanswered_final_reads: How many reads are marked as final, but have no result.
         refused: How many of the `calls` were refused by the store, and so have the reason as their result.
         unfinished: How many operations have no completion.
@@ -182,14 +182,15 @@ class ClientHistory:
         other_lines: The number of log lines that are not client events.
         other_processes: The number of events of each process that is not a client, such as :nemesis.
         initial: The initial value of the store in the form of its model, or UNKNOWN.
-        independent: Whether Jepsen's values are pairs [key value]; None lets the reader decide.
-        assumptions: What the reader had to guess.
-        gaps: What the reader skipped, as clauses such as "2 files were not read". If the history is accepted, they
-            appear in the report's first line.
+        independent: Whether Jepsen's values are [key value] pairs, or None to detect this from the history.
+        assumptions: What the parser had to guess about the file.
+        gaps: What the parser skipped, as clauses such as "2 files were not read". If the history is accepted, these
+            clauses appear in the report's first line.
         times: The time of each event, or None.
         ordered_by: Whether the events are ordered by line number or by timestamp.
         watches: The recorded watches.
-        has_split_reads: Whether each stale read is only the second half of a recorded read at an earlier revision.
+        has_split_reads: Whether each read at an earlier revision was split into two calls, the second of them a stale
+            read.
     """
 
     name: str
@@ -213,15 +214,18 @@ class ClientHistory:
     has_split_reads: bool = False
 
     def count(self, calls: Iterable[ClientCall]) -> int:
-        """Return the number of recorded operations that the given calls represent."""
+        """Return how many operations of the history file these calls represent. A read split in two counts once."""
         return sum(map(self.is_recorded, calls))
 
     def is_recorded(self, call: ClientCall) -> bool:
-        """Return whether a call counts as a recorded operation, rather than as the second half of a split read."""
+        """Return whether a call counts as an operation of the history file.
+
+        The etcd-robustness format splits a read at an earlier revision into two calls, and the second does not count.
+        """
         return not (self.has_split_reads and call.is_stale)
 
     def add(self, invocation: Invocation, completion: ClientEvent | None) -> None:
-        """Add an operation. Its completion, if it has one, is the next event."""
+        """Add an operation to the history. If `completion` is given, it must be the next event of the history."""
         request = invocation.event
         call = ClientCall(
             number=0,

@@ -1,4 +1,4 @@
-"""The gaps of an accepted history: input that was not checked, and faults that the history could not have shown."""
+"""What an "accept" verdict does not cover: input that was not checked, and faults that the history cannot reveal."""
 
 from collections.abc import Hashable, Iterator, Mapping
 from typing import Any

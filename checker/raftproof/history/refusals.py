@@ -7,7 +7,7 @@ from raftproof.history.values import MappingItems, name_of, to_hashable
 
 
 class Refusal(Enum):
-    """Why a store that was reachable refused an operation. `Model.refusals` turns these into results."""
+    """The reason that a store gave for refusing an operation, such as "not found". See `Model.refusals`."""
 
     NOT_FOUND = "not found"
     MISMATCH = "mismatch"

@@ -1,4 +1,4 @@
-"""Find a few operations whose outcomes make an event impossible.
+"""Shrink a rejected history to a few operations that contradict each other.
 
 Operations are not removed; only their outcomes are forgotten. (Without a write, a read of its value would be impossible
 for that reason alone.) A set of operations is a *contradiction* if the search rejects the history with their outcomes

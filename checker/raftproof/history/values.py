@@ -1,4 +1,4 @@
-"""Values in histories as hashable Python values that also compare by type.
+"""Represent the values in a history as hashable Python values, whose comparison takes their types into account.
 
 Numbers, strings and None stay as they are. Lists become tuples, mappings `MappingItems`, sets frozensets, and
 keywords `Name`s.

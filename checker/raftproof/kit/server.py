@@ -1,4 +1,4 @@
-"""The two sides of a server in an adapter: the calls into the library, and the calls out of it."""
+"""The two interfaces of an adapter: `Server` for calls into the library, and `Host` for calls from the library."""
 
 import math
 from abc import ABC, abstractmethod
@@ -73,7 +73,10 @@ class Host:
             self.sent.append(Sent(self.name, to, message))
 
     def answer(self, read: str, applied: int) -> None:
-        """Report that the read named `read` was answered by a state machine that had applied `applied` entries."""
+        """Report that a linearizable read has completed.
+
+        `read` is the read's name, and `applied` is the number of entries that the state machine had applied.
+        """
         if self._effects_left >= 0:
             self.answers.append({"read": read, "applied": applied})
 
@@ -108,14 +111,19 @@ class Server(ABC):
     """
 
     header: ClassVar[Mapping[str, str]] = {}
-    """Further fields of the trace's header: "network" and "configuration_from"."""
+    """Extra fields for the header of the recorded trace: "network" or "configuration_from". See
+    docs/reference/traces.md for their values."""
 
     can: ClassVar[Sequence[str]] = ("run",)
-    """Capabilities that are not inferred from methods: "run" and "learners", plus "crash_after", "pre_vote", "batch"
-    and "hears_leader" if the server honours the corresponding `Host` features."""
+    """The capabilities that the adapter declares explicitly, because the kit cannot infer them from your methods.
+
+    These include "run" and "learners". Add "crash_after", "pre_vote", "batch" or "hears_leader" if the server honours
+    the corresponding feature of its `Host`.
+    """
 
     declared_options: ClassVar[Mapping[str, Sequence[int]]] = {}
-    """The values that a run may choose for each library option, with the default first. Include very small limits."""
+    """Maps each of the library's options to the values to test, with the default first. For an option that is a size
+    limit, include very small values."""
 
     declared_clock: ClassVar[Mapping[str, float]] = {}
     """The library's timers: "heartbeat_ticks", "min_election_ticks", "max_election_ticks" and "max_drift"."""

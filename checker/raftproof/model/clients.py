@@ -308,7 +308,7 @@ def linearizable(model: Model, name: str = "Linearizable") -> Property:
 
 
 def answered(function: str | None = None) -> Property:
-    """Return the property that some operation gets an answer. If `function` is given, only its operations count."""
+    """Return the property that some client operation, or some call of `function` if given, can get an answer."""
 
     def holds(_: Any, calls: tuple[RecordedCall, ...]) -> bool:
         return any(function in (None, call.operation.function) and call.result is not UNKNOWN for call in calls)

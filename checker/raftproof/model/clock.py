@@ -18,26 +18,29 @@ def _nothing(state: Any) -> None:
 
 @dataclass(frozen=True)
 class Voting:
-    """How the processes choose the winner of a round, such as its proposer.
+    """Describes how the processes vote for the winner of a round (a term or ballot), such as a Paxos proposer.
 
-    Declaring this lets the search leave the votes out of abstraction keys.
+    If a `Clock` includes this description, `System.abstraction_key` does not need to include the votes.
 
     Raises:
         ModelError: The quorum is not a positive integer.
     """
 
     vote_of: Callable[[Any], int | None]
-    """Returns the pid that a process voted for in its current round, or None. A vote must not change within a round."""
+    """Returns the pid that a process voted for in its current round (term or ballot), or None if it has not voted. A
+    vote must not change within a round."""
 
     leads: Callable[[Any], bool]
-    """Returns whether a process in the given state has won its current round."""
+    """Returns whether a process in the given state has won the vote in its current round (term or ballot)."""
 
     quorum: int | None = None
     """The number of votes usually needed to win, including the winner's own vote, or None if the number varies."""
 
     is_evidence: Callable[[Any], bool] = _everything
-    """Returns whether safety depends on a given message to the winner, such as an acknowledgement. To save time, the
-    search delivers other messages, such as refusals, even in states in which nobody has sent them."""
+    """Returns whether the winner of a vote relies on a given message for safety, as with an acknowledgement.
+
+    To save time, the search assumes that any other message, such as a refusal, may arrive even if nobody has sent it.
+    """
 
     def __post_init__(self) -> None:
         if self.quorum is not None and (type(self.quorum) is not int or self.quorum < 1):
@@ -46,31 +49,37 @@ class Voting:
 
 @dataclass(frozen=True)
 class Clock:
-    """Lets abstraction mode explore one round at a time (communication closure: Elrad and Francez, 1982).
+    """Assigns each state to a round (a term, ballot or view), so that abstraction mode can explore one round at a time.
 
-    This works if no process returns to an earlier round, if a message affects a process only once the process has
-    reached the sender's round, and if the constraint gives the same ghost for any order of different rounds' steps.
-    The search verifies these conditions, and explores without the clock if one is false. So a wrong clock costs time,
-    but cannot cause a wrong verdict.
+    The technique is communication closure (Elrad and Francez, 1982), and has three conditions. No process returns to an
+    earlier round. A message affects a process only once the process has reached the sender's round. Reordering steps of
+    different rounds does not change the history variables of the system's `ActionConstraint`.
+
+    The search verifies these conditions, and explores without the clock if one is false. A wrong clock therefore costs
+    time, but cannot cause a wrong verdict.
 
     Raises:
         ModelError: An argument has the wrong type.
     """
 
     round_of: Callable[[Any], int]
-    """Returns the round of a process's state. All processes must start in the same round."""
+    """Returns the round (term, ballot or view) of a process's state. All processes must start in the same round."""
 
     voting: Voting | None = None
 
     remembered: Callable[[Any], Hashable] = _nothing
-    """Returns the facts about a state that later rounds need in addition to its abstraction key and the properties'
-    views. States from earlier rounds that agree on all of these may be treated as equal, which can cause a false
-    alarm."""
+    """Returns extra facts about a process's state that still matter in later rounds (terms or ballots).
+
+    The search may merge states from earlier rounds if they have the same extra facts, the same abstraction key, and the
+    same `Property.view` values. Omitting a fact that matters can therefore cause a false alarm.
+    """
 
     audits_a_sample: bool = False
-    """Whether the determinism and symmetry audits and the coverage measurement replay only a sample of cross-round
-    deliveries. Unlike the other fields, this can hide a mistake, so set it only for code that has passed the full
-    audits."""
+    """Whether to replay only a sample of the deliveries that cross rounds (terms or ballots), to save time.
+
+    Sampling applies to the determinism audit, the symmetry audit and the coverage measurement. It can hide a mistake in
+    the model, so use it only for code that has passed the full audits.
+    """
 
     def __post_init__(self) -> None:
         if not callable(self.round_of):

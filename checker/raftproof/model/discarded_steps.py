@@ -1,4 +1,4 @@
-"""Finds a forgotten `return` before a step in the source code of a process.
+"""Finds a `Step` that a process's source code creates but forgets to return.
 
 No search can find this mistake: a `step` that returns None is the normal way to say that the input is not enabled. The
 states after the lost step would stay unexplored, and the verdict would be a wrong "holds".

@@ -50,21 +50,22 @@ class Property:
 
     - "process": one process's state.
     - "pair": the states of two different processes, in both orders.
-    - "cluster": the tuple of all states by pid, and the ghost.
+    - "cluster": the tuple of all states by pid, and the history variables (the ghost).
     - "step": a process's state before the step, the input, and the resulting Step.
     """
 
     function: Predicate
-    """The user's function. Engines call it through `predicate` or `says`."""
+    """The predicate as the user wrote it. To evaluate it, call the method `predicate` or `says`."""
 
     source: str = ""
     """Where the property comes from, such as a section of a paper."""
 
     view: View | None = None
-    """Applied to each process state before the predicate. Engines evaluate the predicate once per distinct view."""
+    """A function that reduces a process's state to the part that the predicate receives. The checker evaluates the
+    predicate only once for each distinct result."""
 
     ghost_view: View | None = None
-    """Applied to the ghost before it is passed to the predicate."""
+    """A function that reduces the history variables (the ghost) to the part that the predicate receives."""
 
     symmetric: bool = False
     """Whether the predicate is independent of process names, so that a search need not try all their permutations."""
@@ -79,13 +80,14 @@ class Property:
     """Selects the inputs and deliveries that are exempt from fairness; see `eventually`."""
 
     stays: bool = False
-    """Whether the goal must remain true: see `eventually_always`."""
+    """Whether the goal must eventually become true and then stay true, as in `eventually_always`."""
 
     recurs: bool = False
     """Whether the goal must be true infinitely often: see `always_eventually`."""
 
     reachability: "Property | None" = None
-    """A reachability property that must hold for this property not to be vacuous. `check` checks both."""
+    """A companion `sometimes` property, which `check` also checks. If it is never satisfied, this property is
+    vacuous."""
 
     def __post_init__(self) -> None:
         if not isinstance(self.name, str) or not self.name.strip() or self.name == RAISED:
@@ -102,28 +104,28 @@ class Property:
 
     @property
     def goal_scope(self) -> str | None:
-        """The text "some process" or "some pair" if only one needs to reach the goal; otherwise None.
+        """ "some process" or "some pair" if a single process or pair is enough to reach the goal, otherwise None.
 
-        This is spelled out because users may expect a goal to apply to all processes.
+        Reports show this text, because users may expect a goal to apply to all processes.
         """
         is_goal = self.kind is PropertyKind.RECOVERABLE or (self.kind is PropertyKind.LIVENESS and self.trigger is None)
         return f"some {self.over}" if is_goal and self.over != "cluster" else None
 
     def predicate(self, *arguments: Any) -> bool:
-        """Evaluate the predicate on process states (and the ghost) or on a step, after applying the views."""
+        """Apply `view` and `ghost_view` to the arguments, and evaluate the predicate on the results."""
         if self.view is None and self.ghost_view is None:
             return self.says(*arguments)
         return self.says(*self.viewed(*arguments))
 
     def viewed(self, *arguments: Any) -> tuple[Any, ...]:
-        """Apply the views to the arguments, and return the values that the predicate receives."""
+        """Apply `view` and `ghost_view` to the arguments, and return the values that the predicate receives."""
         if self.over != "cluster":
             return tuple(map(self._seen, arguments))
         states, ghost = arguments
         return tuple(map(self._seen, states)), self.ghost_view(ghost) if self.ghost_view else ghost
 
     def says(self, *seen: Any) -> bool:
-        """Evaluate the predicate on arguments to which the views have already been applied.
+        """Evaluate the predicate on values to which `view` and `ghost_view` have already been applied.
 
         Raises ModelError if the predicate raises an exception or does not return a truth value.
         """
@@ -143,7 +145,10 @@ class Property:
         return truth_value(answer, f"the predicate of {self.name!r}")
 
     def explanation(self, *arguments: Any) -> str | None:
-        """Return why the predicate is false for these arguments. An error in `explain` must not hide the violation."""
+        """Return the description of a violation from the `explain` function, or None if there is no such function.
+
+        If `explain` raises an exception, the result describes that exception, so that the violation is still reported.
+        """
         if self.over == "step":
             arguments = (arguments[0], as_named(arguments[1]), arguments[2])
         try:
@@ -182,7 +187,7 @@ def always(
         predicate: Returns True if the invariant holds for its arguments, and False otherwise.
         over: What the predicate receives. With "process", it is called with each process's state; with "pair", with the
             states of every two processes, in both orders; and with "cluster", with the tuple of all states (indexed by
-            pid) and the ghost.
+            pid) and the history variables.
         source: Where the property comes from, such as a section of a paper.
         view: Reduces a process state to the part that the predicate receives. The fewer distinct views there are, the
             faster the check runs.

@@ -83,44 +83,48 @@ class ActionConstraint(Protocol):
     process ignore a message, return None from `Process.step`.
 
     If a process raises an exception, there is no step to observe. The exception counts as a violation, unless `observe`
-    returns FORBID without reading its `step` argument.
+    forbids the input by returning FORBID without reading its `step` argument.
     """
 
     @property
     def initial(self) -> Value:
-        """Return the initial value of the ghost, which must not be None."""
+        """Return the initial value of the constraint's history variables (the ghost). The value must not be None."""
 
     def observe(self, ghost: Any, pid: int, before: Any, input: Any, step: Step) -> Value:
-        """Return the ghost after the step, or FORBID to exclude the step."""
+        """Return the new value of the history variables (`ghost`) after a step, or FORBID to exclude the step."""
 
 
 class LabelledConstraint(ABC):
-    """An action constraint split into two methods, which a search can call much less often than `observe`.
+    """An `ActionConstraint` that is faster to check, because `observe` is split into `label` and `update`.
 
-    `label` returns a step's *action label*: the facts about the step that matter to the constraint, independent of the
-    ghost. `update` applies a label to a ghost.
+    `label` returns a step's *action label*: the facts about the step that matter to the constraint, independent of its
+    history variables (the ghost). `update` applies a label to the history variables. A search needs to call these two
+    methods much less often than `observe`.
     """
 
     initial: Value
 
     @abstractmethod
     def label(self, pid: int, before: Any, input: Any, step: Step) -> Value | None:
-        """Return the facts that `update` needs, or None if the step is always allowed and never changes the ghost."""
+        """Return the facts about a step that `update` needs.
+
+        Return None if the step is always allowed and never changes the history variables.
+        """
 
     @abstractmethod
     def update(self, ghost: Any, label: Any) -> Value:
-        """Return the ghost after a step, or FORBID to exclude the step."""
+        """Return the history variables (`ghost`) after a step with this label, or FORBID to exclude the step."""
 
     def observe(self, ghost: Any, pid: int, before: Any, input: Any, step: Step) -> Value:
-        """Return the ghost after the step, or FORBID to exclude the step."""
+        """Return the new value of the history variables (`ghost`) after a step, or FORBID to exclude the step."""
         label = self.label(pid, before, input, step)
         return ghost if label is None else self.update(ghost, label)
 
     def forbids(self, ghost: Any, pid: int, before: Any, input: Any) -> bool:
         """Return whether an input is forbidden regardless of the step that it produces.
 
-        This method is called only when the process raises an exception. Override it if `label` reads the step even for
-        inputs that are forbidden anyway.
+        The checker calls this method only when a process raises an exception, which is not a violation if the input is
+        forbidden. Override the method if `label` reads its `step` argument even for inputs that are always forbidden.
         """
         try:
             return self.observe(ghost, pid, before, input, UnknownStep(before)) is FORBID
@@ -181,17 +185,18 @@ class System:
     constraint: ActionConstraint | None = None
 
     permute: Callable[[Any, tuple[int, ...]], Any] | None = None
-    """`permute(value, permutation)` replaces each pid i in a state, input, message or ghost by permutation[i].
+    """`permute(value, permutation)` replaces each pid i in a value with `permutation[i]`.
 
-    Providing it declares pids with the same process object interchangeable, so that the checker may explore states up
-    to permutation.
+    The value may be a state, an input, a message, or the history variables. Providing this function enables symmetry
+    reduction: it declares that pids with the same process object are interchangeable.
     """
 
     abstraction_key: Callable[[Any, Any], Value] | None = None
-    """For abstraction mode: `abstraction_key(key, state)` returns a process's new key after it enters `state`.
+    """A function that tells abstraction mode which states of a process to merge: those with equal keys.
 
-    `key` is the previous key, or None at the start. States with equal keys are explored together. A poor choice of key
-    costs time, but cannot cause a wrong verdict. `permute` must accept keys too.
+    `abstraction_key(key, state)` returns a process's key after it enters `state`, where `key` is its previous key, or
+    None at the start. A poor choice of key costs time, but cannot cause a wrong verdict. `permute` must accept keys
+    too.
     """
 
     audit: bool = True
@@ -208,19 +213,19 @@ class System:
     """
 
     fair_inputs: bool = False
-    """Whether liveness checks assume that every input that stays enabled eventually happens. By default, they assume
-    only that the process eventually takes one of its inputs."""
+    """Whether liveness checks assume weak fairness for each input, so that every input that stays enabled eventually
+    happens. By default, fairness is per process: a process eventually takes one of its enabled inputs."""
 
     permute_outputs: Callable[[Any, tuple[int, ...]], Any] | None = None
-    """Like `permute`, for the tuple of a step's outputs. It may leave out details that no property reads.
+    """Renames the pids in a step's `outputs`, as `permute` does for states. It may omit details that no property reads.
 
-    Providing it saves time in abstraction mode, because symmetric properties can skip permutations of steps that they
-    have already checked.
+    Providing this function saves time in abstraction mode, because symmetric properties can skip permutations of steps
+    that they have already checked.
     """
 
     clock: Clock | None = None
-    """Tells abstraction mode which round each state belongs to. With a clock, `abstraction_key` needs to include only
-    the facts that later rounds rely on, such as a log or an accepted value."""
+    """Tells abstraction mode which round (term, ballot or view) each state belongs to. With a clock, `abstraction_key`
+    needs to include only the facts that later rounds rely on, such as a log or an accepted value."""
 
     @property
     def loses_messages(self) -> bool:

@@ -14,9 +14,13 @@ MAX_NAMES = 12
 class TheoremResult:
     """The result of proving one theorem.
 
-    `meaning` is the theorem in one sentence, `source` its reference, `seconds` the duration. `detail` is a message for
-    the user: the counterexample of a refuted theorem, the reason for "inconclusive", or a witness. `counterexample` is
-    a counterexample that needs several lines. `queries` is the number of queries to Z3, if counted.
+    Attributes:
+        meaning: The statement of the theorem, in one sentence.
+        source: Where the theorem comes from, such as a section of a paper.
+        seconds: How long the proof took.
+        detail: A message for the user: a short counterexample, the reason for an inconclusive verdict, or a witness.
+        counterexample: The text of a counterexample that needs several lines.
+        queries: The number of queries to Z3, or None if they were not counted.
     """
 
     name: str

@@ -122,7 +122,10 @@ class Bounds:
 
     @property
     def is_symmetric(self) -> bool:
-        """Whether the bounds treat all servers alike; crash points do not, as they order messages."""
+        """Whether the bounds treat all servers alike, so that symmetry reduction applies.
+
+        Bounds that name servers are not symmetric. Nor is `crash_points`, because it makes the order of sends matter.
+        """
         has_names = names_servers(self.election_rule) or names_servers(self.commit_rule)
         return not (self.candidates or self.cut or self.crash_points or has_names)
 
@@ -140,9 +143,10 @@ class Bounds:
     def in_words(
         self, by_terms: bool = False, name: Callable[[int], str] = "s{}".format, with_batch: bool = True
     ) -> str:
-        """Return the bounds in words, as shown with the verdict. A search `by_terms` does not count some events.
+        """Return the bounds in words, as shown with the verdict.
 
-        `name` converts a server's index to its name, and `with_batch` includes the limit of entries per message.
+        Set `by_terms` for a search that explores one term at a time, and so allows any number of crashes and similar
+        events. `name` converts a server's index to its name, and `with_batch` adds the limit on entries per message.
         """
 
         def number(count: int, one: str, many: str) -> str:
@@ -188,7 +192,7 @@ class Bounds:
         return ", ".join(part for part in parts if part)
 
     def in_brief(self, by_terms: bool = False) -> str:
-        """Return a summary of the non-zero bounds. A star means that elections or links are restricted."""
+        """Return a short summary of the non-zero bounds. It ends with " *" if `candidates` or `cut` is set."""
         unlimited = ("crashes", "snapshots", "transfers") if by_terms else ()
         numbers = [
             (self.all_servers, "server", "servers"),

@@ -1,4 +1,4 @@
-"""Split a Raft check into cases, by fixing the terms of the writes, then the membership changes, then the crashes.
+"""Split a Raft check into independent cases, which fix the terms in which writes, changes and crashes occur.
 
 No case names a server, so symmetry is kept. An event that never happens fits every case.
 """

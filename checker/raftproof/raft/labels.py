@@ -59,7 +59,7 @@ def command_text(command: bytes | None) -> str:
 
 
 class RaftLabels:
-    """Labels for `raftproof.report`."""
+    """Tells reports how to display the states, inputs and messages of the Raft model."""
 
     def process(self, pid: int) -> str:
         """Return a server's name."""
@@ -130,7 +130,7 @@ class RaftLabels:
         ]
 
     def input(self, input: Any) -> str:
-        """Describe an input as the rest of a sentence that begins with the server's name."""
+        """Describe an input as a verb phrase, which reports print after the server's name."""
         if isinstance(input, ExtraRequest):
             return self.input(input.request)
         if isinstance(input, Deliver):
@@ -152,7 +152,7 @@ class RaftLabels:
         return INPUT_TEXTS[type(input)].format(input)
 
     def sends(self, sends: Any) -> list[str]:
-        """Return nothing: most messages of a leader do not matter, and the others are shown when they arrive."""
+        """Return an empty list, because Raft reports show a message when it arrives, not when it is sent."""
         return []
 
     def state(self, state: ModelNode) -> str:
@@ -167,7 +167,10 @@ class RaftLabels:
         return ", ".join([*texts, *self._deviations(state)])
 
     def changes(self, before: ModelNode, after: ModelNode) -> list[str]:
-        """Return the differences between two states. The disk and state machine appear only if out of sync."""
+        """Return the differences between two states of a server, one text per difference.
+
+        The disk and the state machine are shown only if they do not match the server's state in memory.
+        """
         texts = [
             f"{name}: {self.field(name, old)} → {self.field(name, new)}"
             for name, old, new in changed_fields(before.server, after.server)

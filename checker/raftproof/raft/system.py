@@ -33,15 +33,14 @@ from raftproof.raft.symmetry import (
 
 
 def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftProcess] = RaftProcess) -> System:
-    """Return a cluster of real servers as a system for `check` or `simulate`.
+    """Return a cluster of servers that run the real Raft implementation, as a system for `check` or `simulate`.
 
     Args:
         bounds: The size of the cluster, its network, and the limits of its behaviours.
         variant: The rules: `Raft`, the `variant` of a mutant, or your own subclass.
         process: The class that gives inputs to a server and executes its outputs.
 
-    Returns:
-        The system. Its states have a `ModelNode` for each server, and `HistoryVariables` as the ghost.
+    The system. Each of its states contains a `ModelNode` for each server, and the `HistoryVariables`.
 
     Raises:
         UsageError: The constructor of `variant` refuses the bounds.

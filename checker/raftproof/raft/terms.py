@@ -1,4 +1,4 @@
-"""Raft for the term-by-term search: the term as a clock, and a history that ignores the order of different terms.
+"""Adapts the Raft model to the search that explores one term at a time, with the term as its `Clock`.
 
 `HistoryVariables` records events in real time, which sorting by term would change. `TermHistory` records the same facts
 as sets. It allows every behaviour within the bounds, and whenever such a behaviour violates a property, the sorted

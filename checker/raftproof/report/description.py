@@ -22,7 +22,7 @@ def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost
         result: The result of `check` or `simulate`.
         labels: How to display the processes, states and messages of a user-defined model. By default, they are shown
             the way people would write them.
-        ghost: Whether to also show changes to the constraint's ghost.
+        ghost: Whether to also show changes to the history variables of the system's `ActionConstraint`.
 
     Returns:
         The verdict, the statistics, the properties, and the steps of the counterexample if there is one. A report that

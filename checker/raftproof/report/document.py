@@ -26,7 +26,8 @@ def result_document(
     Args:
         result: The result of `check` or `simulate`.
         labels: How to show the values of the model.
-        counterexample: Replaces the generic form of the counterexample, for models that can read their inputs back.
+        counterexample: A JSON form of the counterexample to use instead of the default form. Pass it if your model has
+            its own format, from which it can replay the inputs.
     """
     found = result.counterexample
     if counterexample is None and found is not None:
@@ -127,10 +128,10 @@ def counterexample_document(found: Counterexample, narration: Narration) -> dict
 
 
 def itf_document(found: Counterexample, narration: Narration) -> dict[str, Any]:
-    """Return the states of a counterexample as an ITF trace.
+    """Return the states of a counterexample in ITF, the JSON trace format of Apalache and Quint.
 
-    The variables are `processes` (a map from pid to state), `network`, `ghost` and `event` (in words, the event that
-    led to the state). A step that raised has no state of its own.
+    The variables are `processes` (a map from pid to state), `network`, `ghost` (the history variables) and `event` (a
+    description of the event that led to the state). A step that raised an exception adds no state.
     """
     reached = ["initial state", *(narration.sentence(step, step.input) for step in narration.steps)]
     return {

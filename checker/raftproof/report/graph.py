@@ -74,9 +74,9 @@ def graphml(graph: "nx.MultiDiGraph[int]", labels: Labels) -> str:
 def dot(graph: "nx.MultiDiGraph[int]", labels: Labels) -> str:
     """Return a state graph as DOT source for Graphviz.
 
-    A box shows the number of a state, its processes, the messages in flight and the ghost; or, for a model of
-    `shared_variables`, its variables. Initial states have a double border. States that violate a property are red, and
-    name it. States that a state constraint has cut off are grey, and say so.
+    Each state is a box that shows its number, the state of each process, the messages in flight and the history
+    variables. For a `shared_variables` model, the box shows the variables instead. Initial states have a double border.
+    States that violate a property are red and name that property. States that violate the state constraint are grey.
     """
     return "\n".join(["digraph states {", *(f"  {line};" for line in _statements(graph, labels)), "}"]) + "\n"
 

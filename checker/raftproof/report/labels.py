@@ -41,14 +41,14 @@ class Labels(Protocol):
         return self.value(state)
 
     def input(self, input: Any) -> str:
-        """Return an input as the rest of a sentence that begins with the process."""
+        """Describe an input as a phrase that follows the process's name, such as "receives Ping from p0"."""
         if isinstance(input, Deliver):
             return f"receives {self.value(input.message)} from {self.process(input.sender)}"
         named = as_named(input)
         return named if isinstance(named, str) else self.value(named)
 
     def sends(self, sends: Sequence[Send]) -> list[str]:
-        """Return the messages of a step, one text for each distinct message."""
+        """Describe the messages that a step sends, with one text for each distinct message and its receivers."""
         receivers: dict[str, list[str]] = {}
         for to, message in sends:
             receivers.setdefault(self.value(message), []).append(self.process(to))
@@ -60,7 +60,7 @@ class Labels(Protocol):
 
 
 class PlainLabels(Labels):
-    """Labels for any model."""
+    """The default `Labels`, which can display the states, inputs and messages of any model."""
 
 
 class ActionLabels(PlainLabels):

@@ -57,7 +57,7 @@ def judge_threads(
         servers: The cluster size. By default, clusters of 3, 4 and 5 servers are tested.
         without: The kinds of faults to skip, chosen from "writes", "crashes", "snapshots", "pauses", "late-requests",
             "held-replies" and "transfers".
-        fail_fast: Stop after the first round of runs with a violation.
+        fail_fast: Stop after the first batch of runs that finds a violation.
         max_seconds: The time limit. If it is reached without a finding, the verdict is inconclusive.
         workers: The number of processes. By default, one for each core.
         progress: Called with a status line while the suite runs.

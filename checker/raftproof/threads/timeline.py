@@ -1,4 +1,4 @@
-"""Selects the moments worth reporting, since even a short run has hundreds of heartbeats, and failed elections."""
+"""Selects the steps of a run that are worth reporting, because even a short run has hundreds of heartbeats."""
 
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace

@@ -31,8 +31,8 @@ class ThreadsJudgement(SuiteJudgement[RunReproduction]):
     """The result of `judge_threads` or `judge_lab`. Its `checked` attribute is the number of runs.
 
     Attributes:
-        sampled: The number of runs of each part of the suite.
-        occurrences: The number of runs with each symptom.
+        sampled: How many runs each part of the test suite made.
+        occurrences: For each symptom (a way in which a run failed), the number of runs that showed it.
         simulated_seconds: The total virtual time of all runs.
         repeated_runs: The number of runs that were executed twice to check that they are reproducible.
         log: For a replay, all events and the program's own output.

@@ -453,7 +453,7 @@ class Node(Generic[Machine]):
                 logger.warning("failed to transfer leadership", error=str(error))
 
     async def ask_leader(self, question: int) -> float:
-        """Call the leader's `answer` hook with `question`, and return the result. See `set_hooks`.
+        """Send `question` to the leader, and return the result of its `answer` callback (see `set_hooks`).
 
         Use this for values that only the leader knows, such as the time left on a lease.
         """
@@ -473,7 +473,7 @@ class Node(Generic[Machine]):
             raise OutcomeUnknownError(Reason.TIMED_OUT) from None
 
     def set_hooks(self, answer: Callable[[int], float | None], on_sync: Callable[[float], None]) -> None:
-        """Install the node's two callbacks.
+        """Install the callbacks that answer `ask_leader` and that observe the duration of each fsync.
 
         Args:
             answer: Answers a question from `ask_leader`. If the callback returns None, the question is asked again.

@@ -111,7 +111,7 @@ class SteppedMachine(Protocol):
         """
 
     def snapshot_in_pieces(self) -> Iterator[bytes]:
-        """Return the current state as an iterator, which another thread consumes while the machine keeps changing."""
+        """Return a snapshot as an iterator of bytes, which another thread reads while the machine keeps changing."""
 
     def restore_from_pieces(self, pieces: Iterable[bytes]) -> None:
         """Load a snapshot like `StateMachine.restore`. The instance is created and restored in another thread.

@@ -1,4 +1,4 @@
-"""Compare the dumps of a library's servers, so that a report can name the fields that matter."""
+"""Compare dumps of the internal state of a library's servers, so that a report can name the fields that matter."""
 
 from collections import Counter
 from typing import Any

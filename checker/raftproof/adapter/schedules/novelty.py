@@ -1,4 +1,4 @@
-"""Find the input that a server has least often received in a state like its present one.
+"""Find the input that a server has received least often in states similar to its current state.
 
 Many bugs are a missing case: a message or a request in a state that the author did not expect, such as a request to
 campaign at a server that was just removed. Such a state is brief, and one of hundreds of old messages fits it, so a

@@ -68,14 +68,14 @@ class ScriptedCluster(AdapterCluster):
     # Single requests
 
     def ask(self, do: Any, server: str, **fields: Any) -> None:
-        """Send a protocol request, such as `ask("propose", "1", value="a")`, or an adapter-specific request."""
+        """Send a request to the adapter, such as `ask("propose", "1", value="a")`. Custom requests work too."""
         data = fields.pop("value", None) or fields.pop("read", None)
         known: dict[str, Any] = {name: fields.pop(name) for name in ("member", "to", "crash_after") if name in fields}
         known |= {name: tuple(fields.pop(name)) for name in ("add", "remove") if name in fields}
         self.execute(ClusterEvent(self.next_number, do, server, data=data, **known), fields)
 
     def execute(self, event: ClusterEvent, extra: Mapping[str, Any] | None = None) -> bool:
-        """Execute an event. A message to a crashed server is lost; any other event must be possible."""
+        """Execute an event, which must be possible in the current state. A message to a crashed server is lost."""
         is_executed = super().execute(event, extra)
         if not self.supports(event.do):
             reason = self.unsupported.get(event.do, 'it is not in "can"')
@@ -130,7 +130,7 @@ class ScriptedCluster(AdapterCluster):
         return macro_steps.campaign(self, server, group)
 
     def elect(self, server: str, group: Sequence[str]) -> None:
-        """Run `campaign`, and raise InconclusiveError if the server does not win."""
+        """Make `server` win an election within `group`, as `campaign` does. Raises InconclusiveError if it loses."""
         if not self.campaign(server, group):
             raise InconclusiveError(f"server {server} is not elected after {macro_steps.ELECTION_ATTEMPTS} timeouts")
 

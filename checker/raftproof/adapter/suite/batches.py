@@ -1,4 +1,4 @@
-"""A *batch* is a few seconds of one part of the suite, for one worker.
+"""A *batch* is the unit of work for one worker: a few seconds of runs from one part of the test suite.
 
 A batch executes its runs, tests recovery from their most unusual states, and returns any new failures. The result
 depends only on the batch's fields and on the adapter.

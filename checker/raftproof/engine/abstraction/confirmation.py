@@ -1,4 +1,4 @@
-"""Looks for a real behaviour behind an alarm or a witness of the abstract search.
+"""Confirms a violation or witness from the abstract search, by finding a real behaviour that reaches it.
 
 The abstract search leaves a map: which *waypoints* (round, ghost and keys) lead to which. Random walks of the real
 system follow that map towards the finding. They must guess the details that the map lacks, such as votes. So

@@ -1,4 +1,4 @@
-"""Evaluates a state property on an abstract state, by checking every vector of the abstract state's nodes."""
+"""Evaluates a state property on an abstract state, by checking every combination of its process states."""
 
 from collections.abc import Callable
 from functools import cache

@@ -1,4 +1,4 @@
-"""The names of abstract states, and the choice of one name from each orbit."""
+"""The names of abstract states, and the choice of one canonical name among those that are equal under symmetry."""
 
 from collections.abc import Callable
 from functools import cache

@@ -1,4 +1,4 @@
-"""One round of a search: the effects that belong to it, and the side conditions that justify sorting steps by round.
+"""One round (term or ballot) of an abstraction search, and the conditions for exploring rounds separately.
 
 A step belongs to the round in which it ends. Earlier rounds leave two things behind, and neither is assumed harmless:
 

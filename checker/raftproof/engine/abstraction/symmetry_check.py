@@ -1,4 +1,4 @@
-"""Verifies that a search was right to use permuted effects, by executing the permuted steps.
+"""Verifies the steps that a search derived by symmetry, by executing them.
 
 The properties see these steps too, unless all of them are symmetric and `System.permute_outputs` finds no difference.
 """

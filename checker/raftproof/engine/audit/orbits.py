@@ -1,4 +1,4 @@
-"""Verifies a symmetry under every permutation, where the search has only tried some of them.
+"""Verifies that a model is symmetric under every permutation, because the search tries only some of them.
 
 The *orbit* of a call is the set of its permutations. If each call of an orbit gives the permuted result under the
 generators (a few permutations from which all others can be composed), it does so under all permutations. This costs as

@@ -1,4 +1,4 @@
-"""Inboxes, and the choices that they give a process.
+"""Kernels for inboxes (the messages in flight to a process), and for the deliveries and losses that they enable.
 
 An *inbox* is the list of messages in flight to one process. Each distinct list is stored once, and has a number. The
 order within a list is canonical, so that equal contents give equal lists. After the sends 5, 2, 5 by one sender:

@@ -97,7 +97,8 @@ class Simulation:
 
     properties: tuple[SimulatedProperty, ...]
     counterexample: Counterexample | None = None
-    """The shrunk walk that violates a property. None if there is no violation, or if Ctrl-C came too early."""
+    """The walk that violates a property, after shrinking. None if there is no violation, or if Ctrl-C interrupted the
+    simulation before the counterexample was built."""
 
     deviation: Counterexample | None = None
     """A behaviour that deviates from the model's specification; see `Result.deviation`."""

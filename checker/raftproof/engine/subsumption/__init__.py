@@ -1,4 +1,4 @@
-"""The subsumption search (mode "subsumption"): only states with maximal networks.
+"""The subsumption search (mode "subsumption"), which skips a state if another differs only by having more messages.
 
 - `search`: the idea, the loop over rounds and levels, and the paths to violations. Start here.
 - `kernels`, `bit_kernels`: the inner loops, which compute successors and keep those that are not subsumed.

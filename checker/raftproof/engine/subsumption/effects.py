@@ -1,4 +1,4 @@
-"""Executes deliveries in advance, to learn the *effect* of each message in each node.
+"""Executes deliveries in advance, to learn the *effect* of each message in each process state (node).
 
 An effect is a number. Two deliveries have the same effect if they give the same next state, messages and label; a
 delivery that changes nothing has NO_EFFECT. `relevance_kernels` compares these numbers, and documents the arrays.

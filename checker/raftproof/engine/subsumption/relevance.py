@@ -1,4 +1,4 @@
-"""Guesses which messages are irrelevant to each node, and verifies the guess.
+"""Guesses which messages can no longer matter to each process state (node), and verifies the guess.
 
 A message is irrelevant if it has no effect in any node that its receiver can still reach; `relevance_kernels` defines
 the exact rule. But these nodes are known only at the end of the search. So a *guess* takes them from the steps that the

@@ -1,4 +1,4 @@
-"""Computes which messages can no longer matter to a node.
+"""Computes which messages can no longer matter to a process state (node).
 
 The *effect* of a message in a node is the result of its delivery there, as a number (see `effects`). An effect that
 only sends messages is a *reply*. For one node, the kernels build a table of the effects in all nodes that it can still

@@ -1,4 +1,4 @@
-"""The subsumption search: for each vector, it keeps only the states with maximal networks.
+"""The subsumption search: of the states that differ only in their networks, it keeps those with maximal networks.
 
 A duplicating network never removes a message, so a state with more messages can do all that one with fewer can. Of
 these three states with the same vector, the first is *subsumed* by the second, and is dropped:

@@ -158,25 +158,27 @@ class Model:
 
     name: ClassVar[str] = "a model"
     functions: ClassVar[frozenset[str]] = frozenset()
-    """The supported functions."""
+    """The names of the operations that the model supports, such as "read" and "write"."""
 
     consistencies: ClassVar[tuple[str, ...]] = (LINEARIZABLE, SEQUENTIAL)
     """The consistency models that can be checked, the default first."""
 
     needs_search: bool = True
-    """False if `anomalies` finds all violations."""
+    """Whether checking a history requires a search for a linearization. False if `anomalies` finds all violations."""
 
     without_value: ClassVar[frozenset[str]] = frozenset()
-    """Functions whose argument `step` ignores. A history must not pass a value to these functions."""
+    """The names of the operations that take no argument, such as "read". A history must not pass them a value."""
 
     blind: ClassVar[frozenset[str]] = frozenset()
-    """Functions whose results `step` ignores. A history may record only an acknowledgement for these functions."""
+    """The names of the operations whose results `step` ignores, such as "write". For these operations, a history may
+    record only an acknowledgement."""
 
     together: str = ""
-    """Why all operations must be judged together; "" if keys can be judged separately."""
+    """The reason why this model cannot check each key separately, or "" if it can."""
 
     search_cost: int = 1
-    """The cost of searching one configuration, relative to a register. A higher cost lowers the shrinking limit."""
+    """How expensive one search step is for this model, relative to a register. The higher the cost, the fewer steps the
+    checker spends on shrinking a violation."""
 
     def initial(self) -> State:
         """Return the initial state. States must be hashable and immutable."""
@@ -196,10 +198,10 @@ class Model:
         raise NotImplementedError
 
     def keys(self, operation: Operation) -> Iterable[Hashable] | None:
-        """Return the keys that an operation reads or writes, None for all keys.
+        """Return the keys that an operation reads or writes, or None if it may touch every key.
 
-        Groups of operations without common keys, even indirectly, are judged separately, each from the initial state
-        (P-compositionality: Horn & Kroening 2015).
+        The checker splits a history into groups of operations that share no key, and checks each group separately from
+        the initial state (P-compositionality: Horn & Kroening 2015).
         """
         return (operation.key,)
 
@@ -212,7 +214,7 @@ class Model:
         return distinct(state)
 
     def guided(self, calls: Sequence[ClientCall]) -> "Model | None":
-        """Return a model that skips steps which later results rule out. It is tried first, and can only accept."""
+        """Return a faster, stricter model to try first, or None. If that model rejects `calls`, this one decides."""
         return None
 
     def hints(self, calls: Sequence[ClientCall]) -> SearchHints | None:
@@ -220,19 +222,19 @@ class Model:
         return None
 
     def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """Leave out operations of unknown outcome that no linearization needs. This makes explanations smaller."""
+        """Drop the calls whose outcome is unknown and that no linearization needs, to shorten explanations."""
         return calls
 
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """Return easier-to-search calls, with the same numbers, that are linearizable exactly if `calls` are."""
+        """Return calls that are faster to search, keep their numbers, and are linearizable exactly if `calls` are."""
         return self.without_unseen_writes(calls)
 
     def is_plainly_stale(self, call: ClientCall, calls: Sequence[ClientCall]) -> bool:
-        """Return whether an operation sees a value that was certainly overwritten before, or never written."""
+        """Return whether `call` saw a value that was never written, or was overwritten before the call began."""
         return False
 
     def unique_values(self, calls: Sequence[ClientCall]) -> UniqueValues | None:
-        """Return the reads and writes if the calls only read and write one register, and no value is written twice."""
+        """Return the calls as reads and writes of one register with no value written twice, or None if they are not."""
         return None
 
     def anomalies(self, calls: Sequence[ClientCall], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
@@ -240,7 +242,10 @@ class Model:
         return iter(())
 
     def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
-        """Return why a clean history is inconclusive: a store that loses all data could also have produced it."""
+        """Return why a history without violations is too weak to accept, or "" if it is strong enough.
+
+        A history is too weak if a store that loses all its data could also have produced it.
+        """
         answered: list[Any] = [call for call in history.calls if call.completed is not None]
         ends = [call.completed for call in answered if self.observes(call)]
         if not ends:
@@ -263,14 +268,14 @@ class Model:
         return iter(())
 
     def key_access(self, call: ClientCall) -> KeyAccess:
-        """Return the keys that a completed operation read and wrote, used to find writes that no read checked."""
+        """Return the keys that a completed operation read and wrote, to find writes that were never read back."""
         if call.is_stale or self.observes(call):
             keys = self.keys(call.operation)
             return KeyAccess(spans=[ALL_KEYS]) if keys is None else KeyAccess(read=list(keys))
         return KeyAccess(written=[] if isinstance(call.result, Refusal) else list(self.keys(call.operation) or ()))
 
     def shows_no_write(self, call: ClientCall) -> bool:
-        """Return whether a completed operation is a read that the initial state explains."""
+        """Return whether a completed operation is a read whose result is also possible in the initial state."""
         is_read = self.is_read(call.operation, call.result)
         return is_read and self.step(self.initial(), call.operation, call.result) is not None
 
@@ -282,11 +287,11 @@ class Model:
         return function not in self.blind and (call.result is not None or function not in SILENT - {"acquire"})
 
     def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
-        """Map each (function, refusal) pair to the result that `step` receives. Other failures reveal nothing."""
+        """Return the result that `step` receives when an operation is refused, keyed by (operation name, `Refusal`)."""
         return {}
 
     def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterable[int]:
-        """Yield for each stale read a position before which it cannot take effect. This makes the search faster."""
+        """Return, for each stale read, the earliest position in the history at which the read could take effect."""
         # Negative positions precede all events, and differ from each other like those of real events.
         return range(-len(stale), 0)
 
@@ -294,7 +299,7 @@ class Model:
         """Raise ValueError, with the reason, if an operation or its result is invalid."""
 
     def seen(self, operation: Operation, result: Any) -> Hashable:
-        """Return the value that an operation has observed, UNKNOWN if `result` does not show it."""
+        """Return the stored value that an operation observed, or UNKNOWN if `result` does not reveal it."""
         return UNKNOWN
 
     def with_initial_value(self, value: Any) -> "Model":
@@ -302,9 +307,10 @@ class Model:
         raise ValueError(f"the {self.name} model does not support an initial value")
 
     def fitted(self, history: ClientHistory) -> "Model":
-        """Return this model specialised for a history. For speed, it may ignore results that were not recorded.
+        """Return a version of this model that is optimized for one history, and starts from its initial value.
 
-        Raises ValueError for an invalid initial value.
+        The returned model need not handle results that the history does not contain. Raises ValueError for an invalid
+        initial value.
         """
         return self if history.initial is UNKNOWN else self.with_initial_value(history.initial)
 
@@ -539,7 +545,7 @@ class KeyValue(SingleValueModel):
         self._compared: list[str] | None = None
 
     def fitted(self, history: ClientHistory) -> Model:
-        """Return a copy of the model that knows which strings the history reads or compares."""
+        """Return a copy of the model that is optimized for a history, using the strings that it reads or compares."""
         model: Any = copy(super().fitted(history))
         calls: list[Any] = history.calls
         compared = [call.operation.value[0] if call.operation.function == "cas" else call.result for call in calls]
@@ -547,7 +553,7 @@ class KeyValue(SingleValueModel):
         return model  # type: ignore[no-any-return]
 
     def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """If all writes put or append strings, drop those of unknown outcome whose string appears in no result."""
+        """Return `calls` without the writes whose outcome is unknown and whose value no operation observed."""
         writes = [call.operation for call in calls if call.operation.function != "get"]
         has_appends = any(write.function == "append" for write in writes)
         has_only_texts = all(write.function in ("put", "append") and isinstance(write.value, str) for write in writes)
@@ -560,9 +566,10 @@ class KeyValue(SingleValueModel):
         return [call for call in calls if call.completed is not None or str(call.operation.value) in seen]
 
     def observable(self, state: Any) -> Hashable:
-        """Return the same key for all strings that no appends can turn into a value that is read or compared.
+        """Return an equivalence key that merges all strings which no operation in the history can observe.
 
-        Each order of concurrent appends produces a different string, but the search need not tell unread strings apart.
+        A string is unobservable if it is not a prefix of any value that is read or compared. Each order of concurrent
+        appends produces a different string, so merging the unobservable strings makes the search much smaller.
         """
         (text,) = state
         if self._compared is None or not isinstance(text, str):
@@ -571,7 +578,7 @@ class KeyValue(SingleValueModel):
         return text if at < len(self._compared) and self._compared[at].startswith(text) else UNKNOWN
 
     def step(self, state: State, operation: Operation, result: Any) -> State | None:
-        """Return the value of the key after an operation, in a tuple. Only strings can be appended to."""
+        """Apply an operation, and return the key's new value in a 1-tuple, or None if `result` is impossible."""
         assert isinstance(state, tuple)
         if operation.function == "append":
             if isinstance(state[0], str | None):

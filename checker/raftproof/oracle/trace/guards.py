@@ -1,4 +1,4 @@
-"""The guards from which a step can deviate: their names for `--allow`, and whether the proof needs them.
+"""The specification's guards (preconditions): their names for `--allow`, and whether the safety proof needs them.
 
 A guard is needed unless there is evidence that it is not. The evidence is one of these:
 

@@ -1,4 +1,4 @@
-"""The arbitrary options, state and input of a step. This file contains every assumption of the single-step proof."""
+"""The symbolic options, state and input of a step. This file contains every assumption of the single-step proof."""
 
 import sys
 from collections.abc import Callable, Mapping

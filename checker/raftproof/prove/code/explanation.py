@@ -1,4 +1,4 @@
-"""Proposes the actions that a step of the code consists of, from its input and its result.
+"""Guesses which actions of the specification a step of the code performs, from the step's input and result.
 
 A wrong proposal only makes a proof fail: the guards and the effects are those of the specification.
 """

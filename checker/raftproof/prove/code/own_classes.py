@@ -1,4 +1,4 @@
-"""Proposes the subclasses of ServerState and of messages that custom rules use.
+"""Guesses which subclasses of ServerState and of the messages a user's rules use.
 
 A wrong proposal only makes a proof inconclusive: `own_fields` assumes these classes before each step, and requires
 them after it.

@@ -1,4 +1,4 @@
-"""A state of the specification as Z3 terms, and the meaning that the code gives to its sorts and constants.
+"""A state of the specification as Z3 terms, with its sorts and constants interpreted as in the code.
 
 A Server is an integer. A Quorum is any finite set. A Configuration is any four sets that are `is_valid`. An Entry is
 any term, command, configuration and index. A Read is a server and a request id. There are infinitely many Messages.

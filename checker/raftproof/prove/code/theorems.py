@@ -155,7 +155,10 @@ class CodeOutcome:
 
 @dataclass(frozen=True)
 class CodeProof:
-    """The results of the code theorems, up to the first counterexample. `total` counts all theorems, run or not."""
+    """The result of a proof about the source code: one result per theorem, up to the first counterexample.
+
+    `total` is the number of theorems, including those that were not attempted.
+    """
 
     results: tuple[CodeOutcome, ...]
     total: int
@@ -172,14 +175,15 @@ class CodeProof:
 
     @property
     def extensions(self) -> list[str]:
-        """Descriptions of the custom options, custom fields and flexible quorums that the proof covers."""
+        """Descriptions of what your `Raft` subclass adds and the proof covers: options, fields and flexible quorums."""
         return list(dict.fromkeys(text for result in self.results for text in result.extensions))
 
     @property
     def refutation(self) -> Refutation | None:
         """The counterexample, if any.
 
-        Its verdict is "refuted" or "deviates", or "inconclusive" if the counterexample depends on a custom field.
+        The counterexample's own verdict is "refuted" or "deviates". It is "inconclusive" if the counterexample depends
+        on a field that your `Raft` subclass adds.
         """
         return next(filter(None, (result.refutation for result in self.results)), None)
 

@@ -1,4 +1,4 @@
-"""Z3 terms. Python's integers and truth values stand for themselves, so that constant parts need no solver.
+"""Helpers for Z3 terms. Constants stay plain Python integers and booleans, so that they need no solver.
 
 Some functions call Z3's C interface: its Python wrappers would take most of the time of a proof.
 """

@@ -1,4 +1,4 @@
-"""Proves the new invariants of `specification`, and from them the `statements`. Above all: a suitable candidate exists.
+"""Proves the extra invariants that liveness needs, and derives `statements` such as "a suitable candidate exists".
 
 The intermediate proof steps only help the solver. A wrong step makes the proof fail.
 """

@@ -1,4 +1,4 @@
-"""The specification as the core refines it, and the meaning of the views in its states.
+"""The specification restricted to the steps that the core takes, and the liveness `views` defined on its states.
 
 The specification allows more than the core does. RESTRICTED has only the actions that the core takes, a few more
 guards, and a narrower `may_follow`; `invariants.core_is_restricted` derives these from the laws. RESTRICTED also adds

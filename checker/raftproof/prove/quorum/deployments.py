@@ -186,7 +186,7 @@ class Deployment:
 
     @cached_property
     def usable_quorums(self) -> dict[QuorumKind, QuorumSystem]:
-        """The quorums that include a server with data, because witnesses cannot lead and so cannot make progress."""
+        """Like `quorums`, but if there are witnesses, each quorum must also include a server that can lead."""
         if not self.witnesses:
             return self.quorums
         return {kind: all_of(system, any_of(*self.leaders)) for kind, system in self.quorums.items()}

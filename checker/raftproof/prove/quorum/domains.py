@@ -57,7 +57,7 @@ def with_parts(domains: Iterable[Domain]) -> Iterator[Domain]:
 
 
 class Loss(NamedTuple):
-    """A failure scenario: the maximum numbers of whole zones, regions and racks, and of other servers, that fail."""
+    """A failure scenario: how many whole regions, zones and racks may fail, and how many additional servers."""
 
     zones: int = 0
     servers: int = 0
@@ -65,7 +65,7 @@ class Loss(NamedTuple):
     racks: int = 0
 
     def of(self, level: Level) -> int:
-        """Return how many domains of a level may fail."""
+        """Return how many failure domains of the given level, such as "zone", may fail."""
         most: int = getattr(self, f"{level}s")
         return most
 
@@ -75,7 +75,7 @@ class Loss(NamedTuple):
         return self != Loss(servers=self.servers)
 
     def after(self, level: Level) -> "Loss":
-        """Return the rest of this loss, after one domain of a level has failed."""
+        """Return the failures that this scenario still allows after one domain of `level`, such as a zone, fails."""
         return self._replace(**{f"{level}s": self.of(level) - 1})
 
     def __str__(self) -> str:

@@ -52,11 +52,11 @@ LISTED_SIZES = 5
 
 @dataclass(frozen=True)
 class DisjointQuorums:
-    """Two quorums of a cluster that share no server, or too few. Servers are numbered from 0.
+    """A counterexample to quorum intersection: two quorums that share no server, or too few servers.
 
-    `second` is a quorum of the cluster after `added` servers (0 or 1) have joined. If the two quorums do share servers,
-    then either all the shared servers may be faulty or, if `has_third` is set, the remaining servers form a third
-    quorum.
+    Servers are numbered from 0. `first` is a quorum of the original cluster, and `second` is a quorum after `added`
+    servers (0 or 1) have joined. The two quorums can overlap and still be unsafe in two ways: all the shared servers
+    may be Byzantine, or (if `has_third` is set) a third quorum contains none of the shared servers.
     """
 
     servers: int
@@ -66,7 +66,7 @@ class DisjointQuorums:
     has_third: bool = False
 
     def in_words(self) -> str:
-        """Return the sets as text."""
+        """Return the servers of the two quorums as text."""
         change = f" (after s{self.servers} has joined)" if self.added else ""
         return f"{in_words(self.first)} and {in_words(self.second)}{change}"
 
@@ -83,15 +83,18 @@ class DisjointQuorums:
 class RuleResult:
     """The result of checking a quorum rule.
 
-    `verdict` is "proved" (safe for every n >= 1), "refuted", "inconclusive" (Z3 gave up, and there is no counterexample
-    for n <= `checked_up_to`) or "vacuous" (safe only because no cluster has a quorum). `counterexample` is from the
-    smallest unsafe cluster (above `checked_up_to`: the smallest that Z3 finds). If one of its quorums is empty,
-    `without_empty` is the smallest counterexample with non-empty quorums up to `checked_up_to`, if any. A
-    counterexample has a membership change only if it needs one.
-
-    `rules` maps each kind of quorum to its rule as a string, and `byzantine` is the rule for the number of faulty
-    servers. `progress` and `tolerance` describe the first two rules; `tolerance` is None if the verdict is "refuted" or
-    "vacuous".
+    Attributes:
+        verdict: "proved" if the rule is safe for every n >= 1, and "refuted" if it is not. The verdict is "vacuous" if
+            the rule is safe only because no cluster has a quorum. It is "inconclusive" if Z3 gave up and there is no
+            counterexample for n <= `checked_up_to`.
+        rules: Maps each kind of quorum to its rule, as a string.
+        counterexample: Two quorums of the smallest unsafe cluster. Above `checked_up_to` servers, a smaller cluster
+            may exist that Z3 did not find. The counterexample includes a membership change only if it needs one.
+        without_empty: If `counterexample` has an empty quorum, the smallest counterexample whose quorums are not
+            empty, provided that one exists for n <= `checked_up_to`.
+        progress: Which cluster sizes have a quorum under the first two `rules`.
+        tolerance: How many failures the first two `rules` tolerate. None if the verdict is "refuted" or "vacuous".
+        byzantine: The rule for the number of Byzantine servers, if any.
     """
 
     verdict: Verdict

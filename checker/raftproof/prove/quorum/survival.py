@@ -84,7 +84,10 @@ class DeploymentResult:
 
     @property
     def tolerated_failures(self) -> int | None:
-        """How many more servers may fail with all quorums still available; -1 if one is not, or None if unknown."""
+        """How many more servers may fail while every kind of quorum can still be formed.
+
+        The value is -1 if some kind of quorum is already unavailable, and None if the search did not finish.
+        """
         is_complete = self.resilience.keys() == fatal_sets(self.deployment).keys()
         return min(self.resilience.values()) if is_complete else None
 

@@ -42,7 +42,7 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
 
     @property
     def total(self) -> int:
-        """The total weight of all parts."""
+        """The total weight of the servers and nested quorum systems that this system consists of."""
         return sum(weight for weight, _ in self.parts)
 
     @property
@@ -52,7 +52,7 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
 
     @property
     def weights(self) -> Counter[str] | None:
-        """The weight of each server; None if a part is nested."""
+        """The weight of each server, or None if this quorum system contains nested quorum systems."""
         weights: Counter[str] = Counter()
         for weight, part in self.parts:
             if not isinstance(part, str):
@@ -61,7 +61,7 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
         return weights
 
     def leaves(self) -> Iterator[str]:
-        """Yield the server names in all nested parts, including duplicates."""
+        """Yield the names of the servers in this system and in its nested systems, including duplicates."""
         for _, part in self.parts:
             yield from [part] if isinstance(part, str) else part.leaves()
 
@@ -70,9 +70,10 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
         return self.given(servers, True) is ALWAYS
 
     def given(self, servers: Collection[str], are_in: bool) -> "QuorumSystem":
-        """Return the condition that the remaining servers must meet, which may be ALWAYS or NEVER.
+        """Return the quorum system over the other servers, once it is decided whether `servers` take part.
 
-        `servers` are assumed to be all in the candidate quorum if `are_in` is true, and all outside it otherwise.
+        If `are_in` is true, all of `servers` count towards the quorum; otherwise none of them does. The result is
+        ALWAYS or NEVER if the other servers no longer matter.
         """
         threshold = self.threshold
         total = 0
@@ -98,7 +99,10 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
         return QuorumSystem(threshold, tuple(parts))
 
     def dual(self) -> "QuorumSystem":
-        """Return the dual system: the sets that intersect every quorum, and whose failure therefore leaves none."""
+        """Return the dual quorum system, whose quorums are the sets of servers that intersect every quorum here.
+
+        If all servers of such a set fail, this system has no quorum left.
+        """
         parts = tuple((weight, part if isinstance(part, str) else part.dual()) for weight, part in self.parts)
         return QuorumSystem(self.total - self.threshold + 1, parts)
 
@@ -139,18 +143,21 @@ def text_of(part: Part) -> str:
 
 
 def at_least(threshold: int, *parts: "Part | Weighted") -> QuorumSystem:
-    """Return a quorum system that requires `threshold` of the parts. To weight a part, pass `(weight, part)`."""
+    """Return a quorum system that requires `threshold` of the given servers or nested quorum systems.
+
+    To give one of them several votes, pass it as `(weight, part)`.
+    """
     weighted = (part if isinstance(part, tuple) else (1, part) for part in parts)
     return QuorumSystem(threshold, tuple((weight, part) for weight, part in weighted if weight > 0))
 
 
 def majority_of(*parts: "Part | Weighted") -> QuorumSystem:
-    """Return a quorum system that requires more than half of the parts' total weight."""
+    """Return a quorum system that requires a majority, by weight, of the given servers or nested quorum systems."""
     return at_least(quorum.majority(any_of(*parts).total), *parts)
 
 
 def all_of(*parts: "Part | Weighted") -> QuorumSystem:
-    """Return a quorum system that requires every part. With no parts, there is no quorum.
+    """Return a quorum system that requires all the given servers or nested systems. With none, it has no quorum.
 
     For example, joint consensus is `all_of(majority_of(*old), majority_of(*new))`.
     """
@@ -158,5 +165,5 @@ def all_of(*parts: "Part | Weighted") -> QuorumSystem:
 
 
 def any_of(*parts: "Part | Weighted") -> QuorumSystem:
-    """Return a quorum system that requires at least one of the parts."""
+    """Return a quorum system that requires at least one of the given servers or nested quorum systems."""
     return at_least(1, *parts)

@@ -84,7 +84,7 @@ class SafetyProof:
     found: Certificate
 
     def certificate(self) -> Certificate:
-        """Return the proofs in the form that is fastest and most robust to replay."""
+        """Return the proofs that were found, as a certificate that a later `prove_raft` can replay without a search."""
         portfolio = Portfolio(self.specification)
         known = (obligation for obligation in obligations(self.specification) if obligation.key in self.found)
         return {obligation.key: portfolio.settled(obligation, self.found[obligation.key]) for obligation in known}

@@ -1,4 +1,4 @@
-"""The tours of the suite: long behaviours that lead to situations beyond any exhaustive exploration.
+"""The suite's *tours*: long fixed runs that reach situations too deep for an exhaustive exploration.
 
 In each state of a tour, each server gets every input, and every message that was sent to it so far
 (`raftproof.engine.tour`). So a tour only has to get a message sent, and its receiver into a role.

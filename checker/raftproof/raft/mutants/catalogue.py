@@ -28,11 +28,11 @@ class Mutant:
     bounds: Bounds
     """Bounds that contain a shortest counterexample."""
     source: str
-    """The public record of the bug."""
+    """Where the bug was reported, such as an issue or a paper."""
     action: str | None = None
     """The specification action that the mutant's first incorrect step violates."""
     invisible: str = ""
-    """If the mutant is harmful although the specification allows all its steps, the explanation."""
+    """Explains why the specification allows every step of this harmful mutant. Empty for all other mutants."""
 
     @property
     def description(self) -> str:

@@ -35,7 +35,10 @@ ABOUT_MAJORITIES = {
 
 
 def safety(bounds: Bounds = DEFAULT, variant: type[Raft] = Raft) -> tuple[Property, ...]:
-    """Return a cluster's safety properties: guarantees for users, refinement, then the rest of the core's contract.
+    """Return the safety properties of a Raft cluster.
+
+    They cover Raft's guarantees to its users, refinement of the specification, and the Raft core's contract with the
+    code that drives it.
 
     Args:
         bounds: The cluster's bounds. Some properties depend on its size and limits.
@@ -87,9 +90,8 @@ def raft_properties(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Propert
         bounds: The bounds of the check.
         variant: `Raft` or a subclass, which may define flexible quorums.
 
-    Returns:
-        The properties of `safety`, then the situations that a check within the bounds must reach. Linearizable Reads is
-        left out without reads, because nothing could violate it.
+    The properties that `safety` returns, followed by the reachability properties. Linearizable Reads is omitted if the
+    bounds allow no reads, because nothing could violate it.
 
     Examples:
         >>> names = [each.name for each in raft_properties(Bounds(crashes=1))]

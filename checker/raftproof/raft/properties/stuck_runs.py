@@ -1,4 +1,4 @@
-"""Explains a run that makes no progress: the way into its loop, the loop, and the changed rules that take part.
+"""Explains a run that makes no progress: the steps before its loop, the loop, and the changed rules involved.
 
 A stuck run need not repeat a state, because terms can grow and timeouts can be random. So the steps are grouped into
 *episodes*, each a timeout or a request with all the messages that follow from it, and episodes are compared by their

@@ -1,4 +1,4 @@
-"""Steps and messages of any Raft implementation, in the words that one uses at a whiteboard.
+"""Describes the steps and messages of any Raft implementation in plain English sentences.
 
 A sentence describes the effect of a step ("votes for s1"), not its input ("receives RequestVote"). It is derived from
 the states and the answers, never from the rules, so it is also true of a wrong implementation.

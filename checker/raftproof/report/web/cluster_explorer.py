@@ -1,4 +1,4 @@
-"""The part of the explorer that is the same for every Raft: its limits, Play, and conditions such as "s1 is leader"."""
+"""Explorer code shared by all Raft implementations: limits, the Play button, and conditions like "s1 is leader"."""
 
 import re
 from abc import ABC, abstractmethod

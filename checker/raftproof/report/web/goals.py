@@ -1,4 +1,4 @@
-"""Searches for a path from the current state to a state that satisfies a condition, which is never run as code."""
+"""Searches for a path to a state that satisfies the user's condition. The condition is never executed as code."""
 
 import operator
 import re

@@ -1,4 +1,4 @@
-"""The behaviour that the explorer showed last, and its narration.
+"""Stores the behaviour that the explorer showed most recently, and its narration.
 
 Each request contains a whole address, but usually differs from the previous request only in its last step. So the
 explorer executes and narrates only the new steps, and a live page contains only the latest steps. That keeps a step

@@ -1,4 +1,4 @@
-"""Chooses the diagnoses for each property."""
+"""Chooses which diagnoses to try for each violated property."""
 
 from collections.abc import Callable, Iterator
 

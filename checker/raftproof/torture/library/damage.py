@@ -1,4 +1,4 @@
-"""Damage the data directory of a stopped node, and check that the damage is never used unnoticed."""
+"""Damage the data directory of a stopped node, and check that the node never silently uses the damaged data."""
 
 from contextlib import closing
 from random import Random

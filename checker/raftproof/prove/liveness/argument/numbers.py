@@ -1,4 +1,4 @@
-"""All numbers in messages are within the limit that `message_filter` needs."""
+"""The lemma that all numbers in messages stay within the limit that `message_filter` needs."""
 
 from raftimpl.core import types as core
 from raftproof.prove.liveness import assumptions, laws

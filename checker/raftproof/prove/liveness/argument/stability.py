@@ -1,4 +1,7 @@
-"""Some leader is stable. Otherwise, each candidate would commit a new entry and resign, requiring endless changes."""
+"""The lemma that some leader eventually stays in office.
+
+Otherwise, each candidate would commit a new entry and resign, which would require endless membership changes.
+"""
 
 from raftproof.prove.interpreter.terms import Term, all_of, any_of, if_else, negation
 from raftproof.prove.liveness import assumptions, laws
