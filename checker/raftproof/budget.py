@@ -64,7 +64,8 @@ def used_memory() -> int:
 class SearchProgress:
     """A progress report from a running search.
 
-    Subsumption mode may start the search again several times. Each restart increments `round` and resets the counts.
+    If `check` runs in "subsumption" mode, the search may restart several times. Each restart increments `round` and
+    resets the counts.
     """
 
     states: int
@@ -75,7 +76,8 @@ class SearchProgress:
 
     seconds: float
     note: str = ""
-    """Names a slow task that is running instead of the search, such as compiling. If set, ignore the statistics."""
+    """The name of a slow task, such as compiling, that the search is waiting for. If the note is not empty, the
+    statistics in this report should be ignored."""
 
     round: int = 1
 

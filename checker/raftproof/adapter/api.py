@@ -63,9 +63,9 @@ def judge_adapter(
 ) -> AdapterJudgement:
     """Test a Raft library through its adapter.
 
-    The adapter itself is checked first. The library is then tested with scripts, random runs and explorations, and must
-    recover from the states that they reach. After a KeyboardInterrupt, or if the adapter fails, the judgement contains
-    the findings so far.
+    The adapter itself is checked first. The library is then tested with scripted scenarios, random runs and exhaustive
+    explorations. The cluster must also be able to recover from the states that these tests reach. After a
+    KeyboardInterrupt, or if the adapter fails, the judgement contains the findings so far.
 
     Args:
         command: The command that starts the adapter (see docs/guides/adapter.md), or an in-process adapter.
@@ -74,16 +74,17 @@ def judge_adapter(
         servers: Test only clusters with this many initial members. By default, clusters of 1 to 7 are tested.
         only: The test methods to run, chosen from "self-check", "scripts", "random", "ticks" and "explorations". By
             default, all of them run.
-        explore: Run only this exploration, given by its bounds or its name, with no budget. `network` overrides the
-            exploration's network. `Bounds` refers to servers by index, so index 0 is the adapter's server "1".
+        explore: The name or the `Bounds` of a single exploration to run instead of the usual tests. The test budget
+            does not limit this exploration. If you also pass `network`, it replaces the exploration's own network.
+            `Bounds` numbers the servers from 0, so its server 0 is the adapter's server "1".
         max_states: The maximum number of states for the exploration selected by `explore`.
         network: The kind of network, which determines the possible message faults. Defaults to the network that the
             adapter declares.
-        baseline: A file that lists known deviations from the specification, which are then accepted.
-        allow: Names of specification guards that the library may violate; see docs/reference/guards.md. An action's
-            name stands for all of its guards that the safety proof does not need.
-        coverage: The library packages in which to report code that never ran. A Python adapter is measured only if this
-            argument is given; a Go adapter is measured whenever it was built with `-cover`.
+        baseline: A file that lists known deviations from the specification. The judge accepts these deviations.
+        allow: Names of specification guards that the library may violate; see docs/reference/guards.md. You can also
+            name an action, which allows violating those of its guards that the safety proof does not need.
+        coverage: The library packages whose code coverage should be reported. For a Python adapter, coverage is
+            measured only if you pass this argument. For a Go adapter, it is measured if you built with `-cover`.
         fail_fast: Stop at the first violation.
         max_seconds: The time limit. If it is reached before a violation is found, the verdict is inconclusive.
         timeout: How long to wait for each response from the adapter, in seconds.
@@ -203,7 +204,7 @@ def replay_schedule(
     Args:
         command: The command that starts the adapter, or an in-process adapter.
         schedule: A file written by `raftproof judge adapter --save`, or the `saved` attribute of a reproduction.
-        baseline: A file that lists known deviations from the specification, which are then accepted.
+        baseline: A file that lists known deviations from the specification. The judge accepts these deviations.
         allow: Names of specification guards that the library may violate, as for `judge_adapter`.
         timeout: How long to wait for each response from the adapter, in seconds.
 

@@ -66,12 +66,12 @@ def check(
         system: The model.
         properties: The properties to check. Their names must differ.
         mode: The search engine. By default, `raftproof.engine.modes` chooses one, and `Result.mode` reports which
-            engine reached the verdict. "variables" is the default for `shared_variables` models, and accepts no other
-            model.
+            engine reached the verdict. "variables" is the default for `shared_variables` models, and works only for
+            those models.
             "reference" visits every state in plain Python, without symmetry, and finds shortest counterexamples.
             "bfs" does the same in compiled code, on all cores. Both decide all kinds of properties.
-            "subsumption" skips a state if another one differs only by having more messages in the network. This is
-            exact for safety properties on a DUPLICATING network.
+            "subsumption" skips a state if it has found another state that is identical except for having more messages
+            in the network. On a DUPLICATING network, this cannot hide a safety violation.
             "abstraction" merges states with equal `System.abstraction_key`, and scales to the largest models. If an
             abstract state violates a property, "subsumption" decides whether the violation is real.
             Only "variables" and "reference" accept several initial states.

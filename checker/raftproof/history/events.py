@@ -75,8 +75,10 @@ class ClientEvent:
         time: The event's timestamp, in any unit. Timestamps matter only if they contradict the order of the events.
         line: The event's line number, or 0 if the history was not read from a file.
         is_stale: For an invocation, whether the read may return stale data, like etcd's serializable reads.
-        error: The reason for a "fail". It is checked only if it reveals the store's state, like "key-does-not-exist".
-        is_final: Whether this is a final read, as Maelstrom marks reads issued after the store had time to converge.
+        error: The reason for a "fail". The checker uses the reason only if it reveals something about the store's
+            state, as "key-does-not-exist" does.
+        is_final: Whether this is a final read. Maelstrom marks a read as final if the read was issued after the store
+            had time to converge.
     """
 
     type: EventType
@@ -94,19 +96,23 @@ class ClientEvent:
 
 @dataclass(slots=True, unsafe_hash=True)
 class ClientCall:
-    """An operation from its invocation to its completion. Positions count the events of the history from 0.
+    """One operation in a history, from its invocation to its completion.
+
+    A *position* is the index of an event in the history, counting from 0.
 
     Attributes:
         number: The call's index in `ClientHistory.calls`.
         process: The client.
         operation: The request.
         result: The response, or UNKNOWN.
-        invoked: The position of the invocation. For a stale read, the checker moves it earlier, possibly below 0.
+        invoked: The position of the invocation. If the read may be stale, the checker moves this position earlier, so
+            that the read may return an older value. The position can then be negative.
         completed: The position of the completion; None if the result is unknown.
         line: The invocation's line number, or 0 if the history was not read from a file.
         completion_line: The completion's line number, or 0 if there is none.
         is_stale: Whether the call is a read that may return stale data.
-        is_final: Whether the call is a final read that returned a result.
+        is_final: Whether the call returned a result and is a final read: a read issued after the store had time to
+            converge.
     """
 
     number: int
@@ -176,12 +182,13 @@ class ClientHistory:
         attempted: For each function, such as "read", the number of operations that were invoked.
         succeeded: For each function, the number of operations that were not refused, and did not fail or time out.
         unanswered_final_reads: How many reads are marked as final, but have no result.
-        refused: How many of the `calls` were refused by the store, and so have the reason as their result.
+        refused: How many of the `calls` the store refused, for example because a key was not found. The result of such
+            a call represents the reason for the refusal.
         unfinished: How many operations have no completion.
         events: The number of events.
         other_lines: The number of log lines that are not client events.
-        other_processes: The number of events of each process that is not a client, such as :nemesis.
-        initial: The initial value of the store in the form of its model, or UNKNOWN.
+        other_processes: For each process that is not a client, such as :nemesis, the number of its events.
+        initial: The initial value of the store, in the representation that the model expects, or UNKNOWN.
         independent: Whether Jepsen's values are [key value] pairs, or None to detect this from the history.
         assumptions: What the parser had to guess about the file.
         gaps: What the parser skipped, as clauses such as "2 files were not read". If the history is accepted, these
@@ -189,8 +196,8 @@ class ClientHistory:
         times: The time of each event, or None.
         ordered_by: Whether the events are ordered by line number or by timestamp.
         watches: The recorded watches.
-        has_split_reads: Whether each read at an earlier revision was split into two calls, the second of them a stale
-            read.
+        has_split_reads: Whether the parser represents each read of an earlier etcd revision as two calls. The second
+            call is marked as a stale read.
     """
 
     name: str
@@ -214,13 +221,17 @@ class ClientHistory:
     has_split_reads: bool = False
 
     def count(self, calls: Iterable[ClientCall]) -> int:
-        """Return how many operations of the history file these calls represent. A read split in two counts once."""
+        """Return how many operations of the history file these calls represent.
+
+        If the parser has split a read into two calls (see `is_recorded`), that read counts only once.
+        """
         return sum(map(self.is_recorded, calls))
 
     def is_recorded(self, call: ClientCall) -> bool:
         """Return whether a call counts as an operation of the history file.
 
-        The etcd-robustness format splits a read at an earlier revision into two calls, and the second does not count.
+        In a history from etcd's robustness tests, the parser represents a read of an earlier revision as two calls.
+        This method returns False for the second call, so that the read is counted only once.
         """
         return not (self.has_split_reads and call.is_stale)
 

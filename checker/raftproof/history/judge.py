@@ -82,8 +82,8 @@ def judge_history(
         source: The history to check: a file (optionally gzipped, or "-" for stdin), a Jepsen test directory, a report
             directory from etcd's robustness tests, or an iterable of events.
         format: The name of one of the `FORMATS`. By default, the format is detected from the first line.
-        model: The name of one of the `MODELS`, or a user-defined `Model`. The default is the model that the format
-            implies, or else the only model that fits the history.
+        model: The name of one of the `MODELS`, or a user-defined `Model`. By default, the format's usual model is used.
+            If that model does not support the history's operations, the checker looks for a model that does.
         consistency: The consistency level to check, one of the model's `consistencies`. Defaults to the strongest.
         initial: The initial value of the store, or of each key.
         independent: Whether Jepsen's values are [key value] pairs. By default, this is inferred from the history.

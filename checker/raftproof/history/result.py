@@ -33,7 +33,7 @@ class HistoryJudgement(Judgement):
     A violation comes with either an `explanation` or an `anomaly`.
 
     Attributes:
-        model: The model, with the initial value of this history.
+        model: The model of the store, set up to start from this history's initial value.
         history: The operations that were judged.
         consistency: The consistency model that was checked, such as "linearizable" or "snapshot-isolation".
         parts: The groups of keys that were searched separately. Empty if no search was needed.
@@ -50,7 +50,7 @@ class HistoryJudgement(Judgement):
 
     @property
     def impossible(self) -> ClientCall | None:
-        """The operation whose response is rejected; None unless the verdict is "reject"."""
+        """The operation that returned an impossible response, or None if the verdict is not "reject"."""
         if self.explanation:
             return self.explanation.call
         return self.anomaly.last_call if self.anomaly else None

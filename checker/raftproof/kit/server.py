@@ -27,8 +27,8 @@ class Host:
         pre_vote: Whether the library should use PreVote.
         batch: The maximum number of entries in one AppendEntries, or None.
         options: This run's value for each of the server's `declared_options`. `Server.__init__` adds the defaults.
-        lagging_apply: Whether the server must hold committed entries back until the kit calls its `apply` method.
-        ticks: Whether the library's own timers run, driven by `advance_clock`.
+        lagging_apply: Whether the server must wait for a call to `Server.apply` before it applies a committed entry.
+        ticks: Whether this run uses the library's own timers. If so, `Server.advance_clock` makes time pass.
         hears_leader: Whether the server should handle the current message as if it had recently heard from a leader.
         writes: The pending writes, the oldest first.
         stored: The number of pending writes that are already on disk.
@@ -63,7 +63,7 @@ class Host:
         return self._effects_left >= 0
 
     def write(self, write: Any) -> None:
-        """Begin an asynchronous write. The kit later passes it to the server's `store`, and then to `written`."""
+        """Begin an asynchronous disk write. The kit later passes it to `Server.store`, and then to `Server.written`."""
         self.writes.append(write)
 
     def send(self, to: str, message: Any) -> None:
@@ -84,8 +84,9 @@ class Host:
 class Server(ABC):
     """One server of the library under test, with its disk and state machine. The object survives simulated crashes.
 
-    Each input, together with the `tick` calls that follow it, must let the library finish all its work. An exception
-    counts as a library failure. States, entries and messages use the formats in docs/reference/traces.md.
+    After each input, such as a message or a timeout, the kit calls `tick` until it returns False. By then, the library
+    must have finished all its work. If a method raises an exception, that counts as a failure of the library.
+    States, entries and messages use the formats in docs/reference/traces.md.
 
     If a subclass defines one of these optional methods, the adapter declares the capability of the same name:
 
@@ -99,15 +100,16 @@ class Server(ABC):
 
     Two more methods are used only if `can` lists their capability:
 
-    - `apply()`, for "apply": with `host.lagging_apply`, apply the oldest committed entry that is waiting.
-    - `advance_clock()`, for "tick": with `host.ticks`, let one tick pass. This requires `declared_clock`.
+    - `apply()`, for "apply": apply the oldest committed entry that is waiting. Called only if `host.lagging_apply`.
+    - `advance_clock()`, for "tick": let one tick pass. Called only if `host.ticks`. You must also set `declared_clock`.
 
     If the library writes asynchronously, pass each write to `host.write`. The "pending_writes" capability requires:
 
     - `store(write)`: put a write on disk without notifying the library.
     - `written(write)`: notify the library that the write is on disk.
     - `disk_state()`: return the term, the vote and the whole log on the disk, as "term", "vote" and "log".
-    - `failed(writes)`: notify the library that these writes have failed. Without this method, the server stops.
+    - `failed(writes)`: notify the library that these writes have failed. If you omit this method, a failed write stops
+      the server.
     """
 
     header: ClassVar[Mapping[str, str]] = {}
@@ -117,8 +119,9 @@ class Server(ABC):
     can: ClassVar[Sequence[str]] = ("run",)
     """The capabilities that the adapter declares explicitly, because the kit cannot infer them from your methods.
 
-    These include "run" and "learners". Add "crash_after", "pre_vote", "batch" or "hears_leader" if the server honours
-    the corresponding feature of its `Host`.
+    List "run" to allow exhaustive explorations, and "learners" if the library supports learners. List "pre_vote",
+    "batch" or "hears_leader" if the server obeys the `Host` attribute of the same name. List "crash_after" if the
+    server calls `Host.may_write` before every disk write.
     """
 
     declared_options: ClassVar[Mapping[str, Sequence[int]]] = {}
@@ -126,13 +129,15 @@ class Server(ABC):
     limit, include very small values."""
 
     declared_clock: ClassVar[Mapping[str, float]] = {}
-    """The library's timers: "heartbeat_ticks", "min_election_ticks", "max_election_ticks" and "max_drift"."""
+    """The settings of the library's timers, under the keys "heartbeat_ticks", "min_election_ticks",
+    "max_election_ticks" and "max_drift". See docs/reference/adapter-protocol.md for their meaning."""
 
     unsupported: ClassVar[Mapping[str, str]] = {}
     """Maps each request that the library cannot support, such as "crash", to the reason."""
 
     left_out: ClassVar[Sequence[str]] = ()
-    """Fields to exclude from the state hash, as "Class.field": for example statistics, loggers and random timeouts."""
+    """The fields to ignore when an exploration hashes a server's state, each written as "Class.field". Typical examples
+    are statistics, loggers and random timeouts."""
 
     def __init__(self, host: Host) -> None:
         self.host = host

@@ -18,9 +18,9 @@ def _nothing(state: Any) -> None:
 
 @dataclass(frozen=True)
 class Voting:
-    """Describes how the processes vote for the winner of a round (a term or ballot), such as a Paxos proposer.
+    """Describes how the processes elect the winner of a round, such as the leader of a term or a ballot's proposer.
 
-    If a `Clock` includes this description, `System.abstraction_key` does not need to include the votes.
+    If you pass a `Voting` to the system's `Clock`, then `System.abstraction_key` does not need to include the votes.
 
     Raises:
         ModelError: The quorum is not a positive integer.
@@ -37,9 +37,10 @@ class Voting:
     """The number of votes usually needed to win, including the winner's own vote, or None if the number varies."""
 
     is_evidence: Callable[[Any], bool] = _everything
-    """Returns whether the winner of a vote relies on a given message for safety, as with an acknowledgement.
+    """Returns True for a message that an elected leader relies on for safety, such as an acknowledgement.
 
-    To save time, the search assumes that any other message, such as a refusal, may arrive even if nobody has sent it.
+    Return False for other messages, such as refusals. The search saves time by assuming that those messages may arrive
+    even if nobody has sent them.
     """
 
     def __post_init__(self) -> None:

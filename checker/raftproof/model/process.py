@@ -37,10 +37,10 @@ def as_named(input: Any) -> Any:
 
 
 class Step(NamedTuple):
-    """The result of an input: the next state, and the messages to send, in order.
+    """What a process does in response to an input: its next state, and the messages that it sends, in order.
 
-    `outputs` holds other results that a constraint or a step property may read, such as an answer to a client. It is
-    not part of the global state.
+    `outputs` holds any other results, such as an answer to a client. An `ActionConstraint` or an `always_step` property
+    can read the outputs, but they are not part of the global state.
     """
 
     state: Value

@@ -185,9 +185,9 @@ def always(
     Args:
         name: The name shown in results. It must be unique within a check.
         predicate: Returns True if the invariant holds for its arguments, and False otherwise.
-        over: What the predicate receives. With "process", it is called with each process's state; with "pair", with the
-            states of every two processes, in both orders; and with "cluster", with the tuple of all states (indexed by
-            pid) and the history variables.
+        over: What the predicate receives. "process" calls the predicate on the state of each process. "pair" calls it
+            on the states of every two processes, in both orders. "cluster" calls it with two arguments: the tuple of
+            all states (indexed by pid), and the history variables.
         source: Where the property comes from, such as a section of a paper.
         view: Reduces a process state to the part that the predicate receives. The fewer distinct views there are, the
             faster the check runs.
@@ -219,8 +219,8 @@ def always_step(
 ) -> Property:
     """Return the property that `predicate(before, input, step)` is true of every step of any process.
 
-    If a process produces messages or outputs at startup, that counts as a step too: `input` is START, and `before` is
-    the process's initial state.
+    Starting a process also counts as a step if the process sends messages or produces outputs at startup. For that
+    step, `input` is START, and `before` is the process's initial state.
 
     Args:
         name: The name shown in results. It must be unique within a check.
@@ -339,19 +339,20 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
     """Return the property that every fair behaviour reaches the goal (TLA+: <>goal).
 
     A `shared_variables` system declares its own fairness. Other systems are weakly fair: a process that can always take
-    an input eventually takes one, and a message that stays deliverable is eventually delivered. For this property, a
-    DUPLICATING network therefore loses no messages, whereas other lossy networks may lose them all. Duplicates may be
-    delivered, but need not be.
+    an input eventually takes one, and a message that stays deliverable is eventually delivered. Messages on a
+    DUPLICATING network stay deliverable forever, so each is delivered at least once, although not necessarily twice.
+    Other lossy networks may lose every message.
 
-    On a DUPLICATING network, an input that only resends messages eventually happens if it stays enabled. However, a
-    process cannot avoid its other inputs by resending forever; if they need never happen, declare them `unfair`.
+    On a DUPLICATING network, fairness treats an input separately if its only effect is to resend messages. Such an
+    input eventually happens if it stays enabled. However, a process that keeps resending must still eventually take one
+    of its other inputs. If it should be allowed to ignore those inputs forever, declare them `unfair`.
 
     Args:
         name: The name shown in results. It must be unique within a check.
         goal: Returns whether the goal is reached. If `over` is "process" or "pair", one process or pair is enough.
         over: What `goal` receives; see `always`. Use "cluster" for a goal that all processes must reach.
-        unfair: Returns True for an input or Deliver that is exempt from fairness and so need never happen, such as a
-            crash.
+        unfair: Returns True for an input or a message delivery (`Deliver`) that is exempt from fairness, and so may
+            never happen. A crash is a typical example.
 
     Returns:
         The property, for `check`.
@@ -375,9 +376,11 @@ def eventually_always(
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        goal: Returns whether the goal holds. With "process" or "pair", one process or pair in each state is enough.
+        goal: Returns whether the goal holds. If `over` is "process" or "pair", the goal needs to hold for only one
+            process or pair in each state.
         over: What `goal` receives; see `always`.
-        unfair: Returns True for an input or Deliver that need never happen. Fairness works as in `eventually`.
+        unfair: Returns True for an input or a message delivery (`Deliver`) that is exempt from fairness, and so may
+            never happen. See `eventually` for the fairness assumptions.
 
     Returns:
         The property, for `check`.
@@ -404,10 +407,12 @@ def always_eventually(
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        goal: Returns whether the goal holds. With "process" or "pair", one process or pair is enough, and it may be a
-            different one each time. To require the goal of every process, use `leads_to(name, lambda _: True, goal)`.
+        goal: Returns whether the goal holds. If `over` is "process" or "pair", the goal needs to hold for only one
+            process or pair, which may be a different one each time. If every process must reach the goal infinitely
+            often, use `leads_to(name, lambda _: True, goal)` instead.
         over: What `goal` receives; see `always`.
-        unfair: Returns True for an input or Deliver that need never happen. Fairness works as in `eventually`.
+        unfair: Returns True for an input or a message delivery (`Deliver`) that is exempt from fairness, and so may
+            never happen. See `eventually` for the fairness assumptions.
 
     Returns:
         The property, for `check`.
@@ -437,7 +442,8 @@ def leads_to(
         trigger: Returns whether the triggering condition holds. If it never does, the verdict is "vacuous".
         goal: Returns whether the goal holds for the process or pair that satisfied the trigger.
         over: What `trigger` and `goal` receive; see `always`.
-        unfair: Returns True for an input or Deliver that need never happen. Fairness works as in `eventually`.
+        unfair: Returns True for an input or a message delivery (`Deliver`) that is exempt from fairness, and so may
+            never happen. See `eventually` for the fairness assumptions.
 
     Returns:
         The property, for `check`.

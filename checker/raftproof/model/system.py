@@ -179,8 +179,11 @@ class System:
     network: Network = Network.DUPLICATING
 
     lossy: bool = True
-    """Whether UNORDERED and FIFO networks may drop messages; a DUPLICATING one always may. A FIFO network drops only
-    the head of a queue: any other loss is equivalent to a later loss of the head."""
+    """Whether an UNORDERED or FIFO network may drop messages. A DUPLICATING network may drop messages regardless.
+
+    A FIFO network drops only the message at the head of a queue. No behaviour is missed, because dropping any other
+    message is equivalent to dropping it later, when it reaches the head.
+    """
 
     constraint: ActionConstraint | None = None
 
@@ -192,24 +195,25 @@ class System:
     """
 
     abstraction_key: Callable[[Any, Any], Value] | None = None
-    """A function that tells abstraction mode which states of a process to merge: those with equal keys.
+    """Computes a key for each state of a process. In "abstraction" mode, `check` merges states that have equal keys.
 
-    `abstraction_key(key, state)` returns a process's key after it enters `state`, where `key` is its previous key, or
-    None at the start. A poor choice of key costs time, but cannot cause a wrong verdict. `permute` must accept keys
-    too.
+    When a process enters a state, `abstraction_key(key, state)` returns the new key. The `key` argument is the previous
+    key, or None for the initial state. A poor choice of key costs time, but cannot cause a wrong verdict. If the system
+    defines `permute`, that function must also accept keys.
     """
 
     audit: bool = True
     """Whether to look for mistakes in the model after a complete exploration.
 
-    The audit lists the inputs and messages without an effect, and verifies `permute` under the permutations that the
-    exploration did not try.
+    The audit lists the inputs and messages that never had an effect. It also verifies the symmetry that `permute`
+    declares, by trying the permutations of pids that the exploration skipped.
     """
 
     repeats_calls: bool = True
     """Whether an exploration ends by calling the processes again, to verify that they are deterministic.
 
-    Turn this check off only for processes that cache their own results, and test their determinism in another way.
+    Turn this check off only if your processes cache their own results. In that case, you need to test their determinism
+    in another way.
     """
 
     fair_inputs: bool = False
@@ -217,15 +221,18 @@ class System:
     happens. By default, fairness is per process: a process eventually takes one of its enabled inputs."""
 
     permute_outputs: Callable[[Any, tuple[int, ...]], Any] | None = None
-    """Renames the pids in a step's `outputs`, as `permute` does for states. It may omit details that no property reads.
+    """Renames the pids in a step's `outputs`, as `permute` does for states.
 
-    Providing this function saves time in abstraction mode, because symmetric properties can skip permutations of steps
-    that they have already checked.
+    The renamed outputs may omit details that no property reads. Providing this function saves time in "abstraction"
+    mode: once a symmetric property has been checked on a step, the search can skip steps that differ only in the pids.
     """
 
     clock: Clock | None = None
-    """Tells abstraction mode which round (term, ballot or view) each state belongs to. With a clock, `abstraction_key`
-    needs to include only the facts that later rounds rely on, such as a log or an accepted value."""
+    """Assigns each state to a round (term, ballot or view), so that "abstraction" mode can explore one round at a time.
+
+    If you provide a clock, `abstraction_key` needs to include only the facts that later rounds rely on, such as a log
+    or an accepted value.
+    """
 
     @property
     def loses_messages(self) -> bool:

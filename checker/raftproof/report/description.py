@@ -16,12 +16,13 @@ RAFT_STATE_MODULE = "raftproof.raft.process"
 def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost: bool = False) -> str:
     """Return a result and its counterexample as text, wrapped to the width of the terminal.
 
-    For the Raft model, the counterexample is explained as in `raftproof check`, including the step that caused it.
+    A counterexample of the Raft model is explained in the same way as by `raftproof check`. The explanation points out
+    the step that caused the violation.
 
     Args:
         result: The result of `check` or `simulate`.
         labels: How to display the processes, states and messages of a user-defined model. By default, they are shown
-            the way people would write them.
+            in a compact, readable notation.
         ghost: Whether to also show changes to the history variables of the system's `ActionConstraint`.
 
     Returns:

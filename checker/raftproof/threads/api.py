@@ -63,7 +63,8 @@ def judge_threads(
         progress: Called with a status line while the suite runs.
 
     Returns:
-        The judgement. Without a finding, it is inconclusive if a run was not reproducible or reached a limit.
+        The judgement. If a run was not reproducible or reached a limit, the verdict is inconclusive, unless the tests
+        found a failure.
 
     Raises:
         BuildError: The folder does not compile.

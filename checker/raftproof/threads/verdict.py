@@ -31,11 +31,11 @@ class ThreadsJudgement(SuiteJudgement[RunReproduction]):
     """The result of `judge_threads` or `judge_lab`. Its `checked` attribute is the number of runs.
 
     Attributes:
-        sampled: How many runs each part of the test suite made.
+        sampled: The number of runs in each part of the test suite.
         occurrences: For each symptom (a way in which a run failed), the number of runs that showed it.
         simulated_seconds: The total virtual time of all runs.
         repeated_runs: The number of runs that were executed twice to check that they are reproducible.
-        log: For a replay, all events and the program's own output.
+        log: If a run was replayed, the log of all its events, together with the output of the program under test.
     """
 
     sampled: Mapping[str, int] = field(default_factory=dict)

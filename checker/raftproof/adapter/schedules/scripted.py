@@ -75,7 +75,10 @@ class ScriptedCluster(AdapterCluster):
         self.execute(ClusterEvent(self.next_number, do, server, data=data, **known), fields)
 
     def execute(self, event: ClusterEvent, extra: Mapping[str, Any] | None = None) -> bool:
-        """Execute an event, which must be possible in the current state. A message to a crashed server is lost."""
+        """Execute an event, or raise InconclusiveError if the event is not possible in the current state.
+
+        Delivering a message to a crashed server is not an error: the message is lost.
+        """
         is_executed = super().execute(event, extra)
         if not self.supports(event.do):
             reason = self.unsupported.get(event.do, 'it is not in "can"')
@@ -107,7 +110,7 @@ class ScriptedCluster(AdapterCluster):
             self.deliver(message)
 
     def exchange(self, one: str, other: str) -> None:
-        """Deliver the messages from one server to another, then those in the other direction."""
+        """Deliver the waiting messages from `one` to `other`, and then the waiting messages from `other` to `one`."""
         self.pass_on(one, other)
         self.pass_on(other, one)
 
@@ -122,15 +125,15 @@ class ScriptedCluster(AdapterCluster):
         self.waiting.clear()
 
     def campaign(self, server: str, group: Sequence[str]) -> bool:
-        """Make a server start elections among the servers in `group`, and return whether it wins.
+        """Make `server` run for election, retrying a few times if necessary, and return whether it wins.
 
-        Delivery stops as soon as the server wins, so its first messages as leader are still in `waiting`. Messages from
-        or to servers outside the group also stay there.
+        Only messages within `group` are delivered; all others stay in `waiting`. Delivery stops as soon as the server
+        wins, so the first messages that it sends as leader also stay in `waiting`.
         """
         return macro_steps.campaign(self, server, group)
 
     def elect(self, server: str, group: Sequence[str]) -> None:
-        """Make `server` win an election within `group`, as `campaign` does. Raises InconclusiveError if it loses."""
+        """Run `campaign`, and raise InconclusiveError if `server` does not win an election within `group`."""
         if not self.campaign(server, group):
             raise InconclusiveError(f"server {server} is not elected after {macro_steps.ELECTION_ATTEMPTS} timeouts")
 
@@ -148,7 +151,7 @@ class ScriptedCluster(AdapterCluster):
         self.elect(server, group)
 
     def step_down(self, server: str) -> None:
-        """Make a leader step down by firing its election timeout or, if that does not work, by rebooting it."""
+        """Make a leader step down by firing its election timeout. If the server is still leader, it is rebooted."""
         macro_steps.step_down(self, server)
 
     def replicate(self, leader: str, group: Sequence[str], *values: str) -> None:

@@ -72,8 +72,9 @@ class Simulation:
     """The result of a simulation."""
 
     verdict: Verdict
-    """The outcome of the simulation. "not violated" is not a proof. The verdict is "inconclusive" if the walks were
-    interrupted, or if a limit was reached before the first step."""
+    """The outcome of the simulation. The verdict "not violated" is not a proof, because a simulation only samples
+    behaviours. The verdict is "inconclusive" if the simulation was interrupted, or reached a limit before its first
+    step."""
 
     seed: int
     steps_per_walk: int
@@ -81,7 +82,8 @@ class Simulation:
     """The number of walks started."""
 
     ended_early: int
-    """The number of walks that reached a state where nothing new could happen, or violated the state constraint."""
+    """The number of random walks that ended early, either because nothing new could happen or because the walk violated
+    the model's state constraint."""
 
     steps: int
     """The total number of events in all walks."""
@@ -107,7 +109,7 @@ class Simulation:
     """The number of the walk that found the violation, counting from 1."""
 
     walk_seed: int | None = None
-    """The seed that reproduces the violating walk as the first walk of a simulation."""
+    """The seed of the walk that found the violation. If you pass this seed to `simulate`, that walk runs first."""
 
     found_after: int | None = None
     """The number of events in the violating walk before it was shrunk."""
@@ -115,11 +117,11 @@ class Simulation:
     bounds: dict[str, Any] = field(default_factory=dict)
 
     state_constraint: str | None = None
-    """The name of the model's state constraint, if it has one. A walk ends in the first state that violates it."""
+    """The name of the model's state constraint, or None. A walk ends as soon as it violates the constraint."""
 
     @property
     def steps_per_second(self) -> float:
-        """Steps per second, including the time to shrink a violation."""
+        """The number of steps per second. The elapsed time includes any time spent shrinking a counterexample."""
         return self.steps / self.seconds if self.seconds else 0.0
 
 

@@ -161,7 +161,7 @@ class Model:
     """The names of the operations that the model supports, such as "read" and "write"."""
 
     consistencies: ClassVar[tuple[str, ...]] = (LINEARIZABLE, SEQUENTIAL)
-    """The consistency models that can be checked, the default first."""
+    """The consistency models that can be checked. The first one is the default."""
 
     needs_search: bool = True
     """Whether checking a history requires a search for a linearization. False if `anomalies` finds all violations."""
@@ -170,8 +170,8 @@ class Model:
     """The names of the operations that take no argument, such as "read". A history must not pass them a value."""
 
     blind: ClassVar[frozenset[str]] = frozenset()
-    """The names of the operations whose results `step` ignores, such as "write". For these operations, a history may
-    record only an acknowledgement."""
+    """The names of the operations whose results `step` ignores, such as "write". A history that records a result for
+    such an operation is invalid, unless the result is just an acknowledgement, such as "ok"."""
 
     together: str = ""
     """The reason why this model cannot check each key separately, or "" if it can."""
@@ -185,15 +185,9 @@ class Model:
         raise NotImplementedError
 
     def step(self, state: State, operation: Operation, result: Any) -> State | None:
-        """Apply an operation.
+        """Apply an operation to `state` and return the next state, or None if `result` is impossible in `state`.
 
-        Args:
-            state: The state before the operation.
-            operation: The request.
-            result: The recorded response, or UNKNOWN if any response is possible.
-
-        Returns:
-            The state after the operation, or None if the result is impossible in this state.
+        `result` is the recorded response. If `result` is UNKNOWN, any response is possible.
         """
         raise NotImplementedError
 
@@ -214,19 +208,25 @@ class Model:
         return distinct(state)
 
     def guided(self, calls: Sequence[ClientCall]) -> "Model | None":
-        """Return a faster, stricter model to try first, or None. If that model rejects `calls`, this one decides."""
+        """Return a faster but stricter model that the checker should try first, or None.
+
+        If the stricter model rejects `calls`, the checker searches again with the original model.
+        """
         return None
 
     def hints(self, calls: Sequence[ClientCall]) -> SearchHints | None:
-        """Return search hints: what the calls reveal about the writes whose outcome is unknown."""
+        """Return hints that tell the search when writes with an unknown outcome may have taken effect, or None."""
         return None
 
     def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """Drop the calls whose outcome is unknown and that no linearization needs, to shorten explanations."""
+        """Shorten explanations by dropping each call that has an unknown outcome and that no linearization needs."""
         return calls
 
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """Return calls that are faster to search, keep their numbers, and are linearizable exactly if `calls` are."""
+        """Return a simplified version of `calls` that is faster to search.
+
+        The result must be linearizable if and only if `calls` is, and each call must keep its `number`.
+        """
         return self.without_unseen_writes(calls)
 
     def is_plainly_stale(self, call: ClientCall, calls: Sequence[ClientCall]) -> bool:
@@ -234,17 +234,17 @@ class Model:
         return False
 
     def unique_values(self, calls: Sequence[ClientCall]) -> UniqueValues | None:
-        """Return the calls as reads and writes of one register with no value written twice, or None if they are not."""
+        """If the calls only read and write one register, and never write a value twice, return them; otherwise None."""
         return None
 
     def anomalies(self, calls: Sequence[ClientCall], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
-        """Yield violations that can be found without searching for a linearization. Only the first is used."""
+        """Yield violations that can be found without searching for a linearization. The checker reports the first."""
         return iter(())
 
     def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
-        """Return why a history without violations is too weak to accept, or "" if it is strong enough.
+        """Explain why a history is inconclusive although it has no violation, or return "" if it can be accepted.
 
-        A history is too weak if a store that loses all its data could also have produced it.
+        A history is inconclusive if even a store that loses all its data could have produced the same history.
         """
         answered: list[Any] = [call for call in history.calls if call.completed is not None]
         ends = [call.completed for call in answered if self.observes(call)]
@@ -264,11 +264,11 @@ class Model:
         return ""
 
     def gaps(self, history: ClientHistory, consistency: str) -> Iterator[str]:
-        """Yield what this model did not check in an accepted history, as short clauses for the report's first line."""
+        """Yield a short clause for each thing that was not checked. An "accept" verdict lists these clauses."""
         return iter(())
 
     def key_access(self, call: ClientCall) -> KeyAccess:
-        """Return the keys that a completed operation read and wrote, to find writes that were never read back."""
+        """Return the keys that a completed operation read and wrote. The checker uses them to find unread writes."""
         if call.is_stale or self.observes(call):
             keys = self.keys(call.operation)
             return KeyAccess(spans=[ALL_KEYS]) if keys is None else KeyAccess(read=list(keys))
@@ -287,7 +287,7 @@ class Model:
         return function not in self.blind and (call.result is not None or function not in SILENT - {"acquire"})
 
     def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
-        """Return the result that `step` receives when an operation is refused, keyed by (operation name, `Refusal`)."""
+        """Map each pair (operation name, `Refusal`) to the result that `step` receives for such a refused operation."""
         return {}
 
     def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterable[int]:
@@ -303,7 +303,7 @@ class Model:
         return UNKNOWN
 
     def with_initial_value(self, value: Any) -> "Model":
-        """Return this model with an initial value. Raises ValueError if it does not support that."""
+        """Return a version of this model that starts from `value`. Raises ValueError if the model cannot do so."""
         raise ValueError(f"the {self.name} model does not support an initial value")
 
     def fitted(self, history: ClientHistory) -> "Model":
@@ -505,10 +505,10 @@ class SingleValueModel(Model):
 
 
 class Register(SingleValueModel):
-    """A register (or one per key), initially nil, that supports `read`, `write` v and `cas` [old new].
+    """A register that supports `read`, `write` v and `cas` [old new]. If operations have keys, each key is a register.
 
     Args:
-        first: The initial value.
+        first: The initial value, which is nil by default.
 
     Examples:
         >>> model = Register(0)
@@ -545,7 +545,7 @@ class KeyValue(SingleValueModel):
         self._compared: list[str] | None = None
 
     def fitted(self, history: ClientHistory) -> Model:
-        """Return a copy of the model that is optimized for a history, using the strings that it reads or compares."""
+        """Return a copy of the model that knows which strings the history reads or compares, for faster searches."""
         model: Any = copy(super().fitted(history))
         calls: list[Any] = history.calls
         compared = [call.operation.value[0] if call.operation.function == "cas" else call.result for call in calls]
@@ -566,7 +566,7 @@ class KeyValue(SingleValueModel):
         return [call for call in calls if call.completed is not None or str(call.operation.value) in seen]
 
     def observable(self, state: Any) -> Hashable:
-        """Return an equivalence key that merges all strings which no operation in the history can observe.
+        """Return an equivalence key for a state. All strings that the history cannot observe get the same key.
 
         A string is unobservable if it is not a prefix of any value that is read or compared. Each order of concurrent
         appends produces a different string, so merging the unobservable strings makes the search much smaller.

@@ -43,11 +43,11 @@ def judge_trace(
         network: The kind of network, which determines the message faults that are allowed. Defaults to the network that
             the trace declares, or else "duplicating".
         progress: Called regularly with the number of events checked and the elapsed seconds.
-        allow: Names of specification guards that the trace may violate; see docs/reference/guards.md. An action's name
-            stands for all of its guards that the safety proof does not need.
+        allow: Names of specification guards that the trace may violate; see docs/reference/guards.md. You can also
+            name an action, which allows violating those of its guards that the safety proof does not need.
         strict: Whether to reject the trace at the first deviation that `allow` does not cover. The etcd format is
             always strict.
-        observe: Called after each line, with the validator and the line.
+        observe: Called after each line of the trace is checked. It receives the trace validator and the line.
 
     Returns:
         The judgement. Its verdict is "accept" if the specification allows every step, "reject" if a safety property is

@@ -177,13 +177,13 @@ def check_quorum_rule(
         rule: The rule for both elections and commits.
         election_rule: The rule for elections, instead of `rule`.
         commit_rule: The rule for commits, instead of `rule`.
-        read_rule: The rule for quorum reads, in which a client takes the newest copy in a quorum, if the system uses
-            them.
+        read_rule: The rule for quorum reads, if the system uses them. In a quorum read, a client asks a quorum of
+            servers and takes the newest copy.
         write_rule: The rule for writes in a leaderless store.
         fast_rule: The rule for fast quorums, which accept a value without a leader.
         byzantine: How many of n servers may be Byzantine.
-        fixed_members: Do not require quorums to intersect while a server is being added or removed. This is implied by
-            `write_rule`, `fast_rule` and `byzantine`.
+        fixed_members: Assume that no server is ever added or removed, so that quorums need not intersect across a
+            membership change. Passing `write_rule`, `fast_rule` or `byzantine` also turns this option on.
 
     Returns:
         The verdict for every n >= 1, with the smallest counterexample or the fault tolerance.

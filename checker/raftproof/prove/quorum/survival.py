@@ -136,11 +136,13 @@ def check_deployment(
         deployment: The servers and their rules.
         survive: The losses that the deployment must survive, such as "zone", "zone+server" or "2 servers".
         server_failure: The probability that a server is down: one value for all servers, or a mapping by name.
-        zone_failure: The probability that a whole zone is down: one value for all zones, or a mapping by name, which
-            may include regions and racks. If this or `server_failure` is given, the result includes the availability.
+        zone_failure: The probability that a whole zone is down: one value for all zones, or a mapping by name. The
+            mapping may also name regions and racks. If you pass `zone_failure` or `server_failure`, the result includes
+            the deployment's availability.
 
     Returns:
-        The verdict, and whether the deployment survives losing a server, a zone, or both, and each loss in `survive`.
+        The verdict, and which losses the deployment survives. The result covers the loss of a server, of a zone, and of
+        both at once, as well as each loss in `survive`.
 
     Raises:
         UsageError: A loss or a probability is invalid.

@@ -30,8 +30,8 @@ def explorer(
 
     Args:
         system: The model.
-        properties: The properties to check. Invariants are checked at every step, and the page can search for invariant
-            violations and for situations that satisfy a `sometimes` property.
+        properties: The properties to check. Invariants are checked at every step. From the page, you can also search
+            for a state that violates an invariant or satisfies a `sometimes` property.
         counterexample: If given, the explorer opens at the end of this counterexample instead of in the initial state.
         draw: Renders a process's state as a string or as named values. By default, the state's fields are shown.
         port: The port to listen on, or 0 to pick a free port.

@@ -39,7 +39,8 @@ def judge_lab(
     Args:
         folder: The folder that contains raft.go, or the root of the course.
         part: The last part of the lab to test: "A" elections, "B" log, "C" persistence, or "D" snapshots.
-        fields: Maps "term", "vote", "commit" or "log" to the solution's name for that variable, if it is unusual.
+        fields: Maps "term", "vote", "commit" or "log" to the name of that variable in the solution. This is needed only
+            if the solution uses unusual names.
         effort: A multiplier for the test budget, which is measured in simulated work rather than seconds.
         runs: A fixed number of runs, which overrides the budget.
         seed: Seed for the first run; later runs use `seed + 1`, `seed + 2`, and so on.
@@ -51,7 +52,8 @@ def judge_lab(
         progress: Called with a status line while the suite runs.
 
     Returns:
-        The judgement. Without a finding, it is inconclusive if a run was not reproducible or reached a limit.
+        The judgement. If a run was not reproducible or reached a limit, the verdict is inconclusive, unless the tests
+        found a failure.
 
     Raises:
         BuildError: The solution does not compile.
