@@ -134,7 +134,7 @@ class Limit:
 
     @staticmethod
     def at(kind: LimitKind, value: float | None) -> "Limit":
-        """Return the Limit for a search that stopped because it reached `value`, the configured limit of this kind.
+        """Return a Limit which says that a search stopped at a configured maximum. `value` is that maximum.
 
         >>> print(Limit.at(LimitKind.STATES, 1000))
         max_states=1000

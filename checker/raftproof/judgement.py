@@ -148,7 +148,7 @@ class Judgement:
 
     @property
     def unsafe(self) -> tuple[Deviation, ...]:
-        """The deviations that break a precondition on which the safety proof relies, even if `allow` accepts them."""
+        """The deviations that break an assumption of the safety proof, including those accepted with `allow`."""
         return tuple(deviation for deviation in self.deviations if deviation.is_unsafe)
 
     @property
@@ -185,7 +185,10 @@ class Judgement:
         yield from self.body_lines()
 
     def body_lines(self, is_brief: bool = False) -> Iterator[str]:
-        """Yield the paragraphs below the headline, each after an empty line. A brief report has fewer statistics."""
+        """Yield the lines of the report that follow the headline. If `is_brief` is true, omit some statistics.
+
+        Each paragraph starts with an empty line.
+        """
         for paragraph in (
             self._stop_lines(),
             self.details.evidence(),

@@ -61,16 +61,19 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         questions: The results of the self-check, which tests the adapter itself before the library.
         explorations: The explorations that ran, including incomplete ones.
         sampled: Summaries of the scripts and the random runs.
-        sent_inputs: How often each kind of input was sent in the scripts, the random runs and their recovery attempts.
-        unseen_inputs: The kinds of input that were never sent or always refused, each with the reason.
+        sent_inputs: How often each kind of input was sent during the scripts and the random runs. This includes the
+            inputs that tested whether the cluster recovers from those runs.
+        unseen_inputs: The kinds of input that went untested, each with the reason. Either the judge never sent such an
+            input, or the input was refused every time.
         code_coverage: The library's functions and branches that never ran. None for a replay, or if only the self-check
             ran.
-        queue_steps: Step counts for runs with asynchronous disk writes. The key True counts the steps that the proved
-            model of a write queue covers, and the key False counts the other steps.
+        queue_steps: If the library writes to disk asynchronously, `queue_steps[True]` is the number of steps that our
+            safety proof for asynchronous writes covers, and `queue_steps[False]` is the number that it does not.
         deviation_counts: The number of steps with each kind of deviation, including accepted deviations.
         baseline: The known deviations from the specification, which are accepted.
         adapter_errors: The ways in which the adapter itself broke the adapter protocol.
-        is_vacuous: Whether the exploration selected with `explore` never reached an expected situation.
+        is_vacuous: Whether you selected one exploration with `explore`, and it never reached a situation that it is
+            meant to test.
     """
 
     command: str = ""
@@ -89,7 +92,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
 
     @property
     def verdict(self) -> Verdict:
-        """The overall verdict. A cluster that stops making progress, or a library that fails, counts as a violation."""
+        """The overall verdict. Library failures and a lack of progress in the cluster both count as violations."""
         verdict = super().verdict
         return "vacuous" if verdict == "accept" and self.is_vacuous else verdict
 

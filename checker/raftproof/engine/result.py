@@ -66,7 +66,7 @@ class Counterexample:
 
     events: tuple[Event, ...]
     steps: tuple[Step | None, ...]
-    """The Step that each event produced, or None if a message was lost or the process raised an exception."""
+    """The Step that each event produced. An item is None if its event was a message loss or raised an exception."""
 
     error: str | None = None
     """The exception raised by the last step, if any, in the form "ValueError: message"."""
@@ -119,8 +119,11 @@ class Result:
 
     verdict: Verdict
     mode: str
-    """The search algorithm that reached the verdict: a `Mode` such as "bfs", or "tour" if only one long fixed run and
-    the single steps that leave it were checked."""
+    """The search algorithm that reached the verdict: either a `Mode` such as "bfs", or "tour".
+
+    A tour is not an exhaustive search. It follows one long fixed run, and at each state of that run it also checks
+    every other possible step, without exploring further.
+    """
 
     complete: bool
     """Whether every reachable state was visited."""
@@ -129,15 +132,20 @@ class Result:
     """The limit that ended the search."""
 
     states: int
-    """The number of states explored. Modes "reference" and "bfs" count distinct global states (up to permutation, if
-    symmetry is used), "subsumption" counts the states that it kept, and "abstraction" counts abstract states."""
+    """The number of states explored. What counts as a state depends on `mode`.
+
+    Modes "reference" and "bfs" count distinct global states, after symmetry reduction if that is on. Mode "subsumption"
+    counts only the states that no other state made redundant. Mode "abstraction" counts abstract states.
+    """
 
     all_states: int | None
-    """The number of states including permutations, as an exact checker without symmetry reduction would count them.
-    None in modes "subsumption" and "abstraction"."""
+    """The number of states that the search would have counted without symmetry reduction.
+
+    None in modes "subsumption" and "abstraction".
+    """
 
     transitions: int
-    """The number of enabled inputs, deliveries and losses in all expanded states, excluding no-ops."""
+    """The number of transitions explored: inputs, deliveries and message losses. No-ops are not counted."""
 
     depth: int
     """The greatest number of steps from the initial state to a visited state, or the length of the counterexample if
@@ -150,16 +158,18 @@ class Result:
     """The number of distinct (process state, input) pairs that were executed."""
 
     local_vectors: int | None
-    """The number of distinct global states if the network is ignored, so that only process states and history variables
-    count. Symmetry reduction does not lower this number. It is the same in all modes except "abstraction", where it is
-    None."""
+    """The number of distinct combinations of process states and history variables, ignoring the messages in flight.
+
+    This number does not depend on symmetry reduction or on the search mode, except that it is None in mode
+    "abstraction".
+    """
 
     seconds: float
     peak_memory: int
     """The peak memory use of the Python process in bytes, or 0 if the platform cannot measure it."""
 
     symmetry: bool
-    """Whether symmetry was used."""
+    """Whether the search used symmetry reduction."""
 
     loses_messages: bool
     """Whether the network may lose messages. If so, a `recoverable` property holds only if its goal stays reachable
@@ -168,21 +178,24 @@ class Result:
     properties: tuple[PropertyResult, ...]
     counterexample: Counterexample | None
     bounds: dict[str, Any] = field(default_factory=dict)
-    """The description of the model's bounds that was passed to `check`."""
+    """A description of the model's bounds, as the caller passed it to `check`."""
 
     deviation: Counterexample | None = None
     """A behaviour with a step that the model's specification forbids. None if the model has no specification, if no
     such step was found, or if there is a `counterexample`."""
 
     stuck: int | None = None
-    """The number of visited states in which no process can act, not counting states that violate the state constraint.
-    None if the search is incomplete, or if its mode (such as "abstraction") cannot count these states."""
+    """The number of visited states in which no process can act.
+
+    States that violate the state constraint are not counted. None if the search is incomplete, or if its mode (such as
+    "abstraction") cannot count these states.
+    """
 
     warning: str | None = None
     """A description of a likely mistake in the model, or None."""
 
     is_inert: bool = False
-    """Whether no event changes the initial state. The verdict is then "vacuous"."""
+    """True if the system can never leave its initial state. The verdict is then "vacuous"."""
 
     fairness: str = ""
     """A description of the fairness that liveness properties assume."""
@@ -191,8 +204,11 @@ class Result:
     """The name of the model's state constraint (for a lambda, "at file:line"), or None if the model has none."""
 
     cut_off: int | None = None
-    """The number of states that violate the state constraint, and whose successors were therefore not explored. Unlike
-    in TLC, `states` includes them. None if the model has no state constraint, or if the search is not `complete`."""
+    """The number of states that violate the state constraint, and whose successors were therefore not explored.
+
+    Unlike in TLC, these states are included in the `states` count. None if the model has no state constraint, or if the
+    search is not `complete`.
+    """
 
     cases: int = 1
     """The number of independent sub-searches (cases) into which the search was split.
@@ -204,8 +220,8 @@ class Result:
     fingerprints: bytes = field(default=b"", repr=False)
     """Internal data for computing `local_vectors` when a search is split up. No verdict depends on it.
 
-    If requested, it contains two 8-byte numbers for each combination of process states and history variables: a hash,
-    and the number of permutations of that combination.
+    The field is filled only on request. Each combination of process states and history variables is stored as two
+    8-byte numbers: its hash, and its number of permutations.
     """
 
     covered: Covered = field(default=frozenset(), repr=False)
@@ -215,20 +231,30 @@ class Result:
     """The inputs and messages that never had an effect. None if the search is incomplete or `System.audit` is off."""
 
     has_tour: bool = False
-    """Whether part of the search checked only a *tour*: one long fixed run, and each single step that leaves it."""
+    """Whether part of the search was a *tour*, which is not exhaustive.
+
+    A tour follows one long fixed run, and at each state of that run it also checks every other possible step, without
+    exploring further.
+    """
 
     by_rounds: bool = False
     """Whether the result comes from a search that used `System.clock`."""
 
     clock_failure: str | None = None
-    """Why the search that used `System.clock` gave up and fell back to another search, if it did."""
+    """If the checker tried to use `System.clock` but had to search without it, this field says why."""
 
     counts: dict[str, int] = field(default_factory=dict)
-    """Statistics, by name, from properties that run their own searches. If the search was split up, they are sums."""
+    """Named counters from the properties that run searches of their own.
+
+    If the main search was split into `cases`, each counter is the sum over all cases.
+    """
 
     @property
     def arcs(self) -> frozenset[Arc]:
-        """The jumps between source lines of the model that a complete exploration executed, for branch coverage."""
+        """Branch coverage data: each jump that the model's code made from one source line to another.
+
+        Only a complete exploration records them.
+        """
         return frozenset(each for each in self.covered if not isinstance(each, str))
 
     def has_reached(self, kind: LimitKind) -> bool:

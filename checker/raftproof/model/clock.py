@@ -50,14 +50,17 @@ class Voting:
 
 @dataclass(frozen=True)
 class Clock:
-    """Assigns each state to a round (a term, ballot or view), so that abstraction mode can explore one round at a time.
+    """Tells the checker which round (term, ballot or view) a process is in.
 
-    The technique is communication closure (Elrad and Francez, 1982), and has three conditions. No process returns to an
-    earlier round. A message affects a process only once the process has reached the sender's round. Reordering steps of
-    different rounds does not change the history variables of the system's `ActionConstraint`.
+    The search mode "abstraction" uses this information to explore one round at a time.
 
-    The search verifies these conditions, and explores without the clock if one is false. A wrong clock therefore costs
-    time, but cannot cause a wrong verdict.
+    The technique is called communication closure (Elrad and Francez, 1982). The model must meet three conditions.
+    First, no process returns to an earlier round. Second, a message has no effect on its receiver until the receiver
+    has reached the sender's round. Third, if steps of different rounds are reordered, the history variables of the
+    system's `ActionConstraint` end up the same.
+
+    The search verifies these conditions, and explores without the clock if any of them fails. A wrong clock therefore
+    costs time, but cannot cause a wrong verdict.
 
     Raises:
         ModelError: An argument has the wrong type.
@@ -69,17 +72,18 @@ class Clock:
     voting: Voting | None = None
 
     remembered: Callable[[Any], Hashable] = _nothing
-    """Returns extra facts about a process's state that still matter in later rounds (terms or ballots).
+    """Takes a process's state, and returns the facts about it that still matter in later rounds (terms or ballots).
 
-    The search may merge states from earlier rounds if they have the same extra facts, the same abstraction key, and the
-    same `Property.view` values. Omitting a fact that matters can therefore cause a false alarm.
+    Once a round is over, the search merges the process states of that round that look alike. This function keeps states
+    apart: two states are merged only if their facts are equal. If you omit a fact that matters, the search may report a
+    violation that cannot really happen.
     """
 
     audits_a_sample: bool = False
-    """Whether to replay only a sample of the deliveries that cross rounds (terms or ballots), to save time.
+    """Whether to save time by auditing only some deliveries of messages from other rounds (terms or ballots).
 
-    Sampling applies to the determinism audit, the symmetry audit and the coverage measurement. It can hide a mistake in
-    the model, so use it only for code that has passed the full audits.
+    The audits run steps again to test that the model is deterministic and symmetric. Coverage is measured on the same
+    sample. Sampling can hide a mistake in the model, so turn it on only after the code has passed the full audits.
     """
 
     def __post_init__(self) -> None:

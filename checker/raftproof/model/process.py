@@ -78,7 +78,7 @@ START: Final = Start.START
 
 
 class Process(Protocol):
-    """The behaviour of a process. It must be deterministic; one object may serve many pids.
+    """The behaviour of a process, which must be deterministic. Several processes may share one `Process` object.
 
     The checker may call each method once per distinct argument and cache the result, so results must depend only on the
     arguments.
@@ -88,14 +88,15 @@ class Process(Protocol):
         """Return the initial state of process `pid`, or a Step if the process sends messages at startup."""
 
     def inputs(self, state: Any) -> Iterable[Value]:
-        """Return the possible inputs of a process in this state, except for deliveries."""
+        """Return the inputs that can occur in this state, such as timeouts. Do not include message deliveries."""
 
     def step(self, state: Any, input: Any) -> Step | Deferral | None:
         """Return the process's next state and the messages that it sends.
 
-        - None for a `Deliver`: the process ignores the message. It counts as delivered, as with `Step(state)`.
-        - None for another input: the input is not enabled in this state.
-        - DEFER: the message stays in the network, to be delivered in a later state.
+        - Return None for a `Deliver` to ignore the message. The message still counts as delivered, just as if you had
+          returned `Step(state)`.
+        - Return None for any other input to say that the input is not enabled in this state.
+        - Return DEFER to leave the message in the network, so that it can be delivered in a later state.
 
         An exception raised here is reported as a violation, with the path that led to it.
         """

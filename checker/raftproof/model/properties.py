@@ -41,7 +41,7 @@ RAISED = "No Exception"
 
 @dataclass(frozen=True)
 class Property:
-    """A named predicate, and where it must hold. Create one with a function such as `always` or `eventually`."""
+    """A named property to check, such as an invariant. Create one with a function such as `always` or `eventually`."""
 
     name: str
     kind: PropertyKind
@@ -49,8 +49,8 @@ class Property:
     """The arguments of the predicate.
 
     - "process": one process's state.
-    - "pair": the states of two different processes, in both orders.
-    - "cluster": the tuple of all states by pid, and the history variables (the ghost).
+    - "pair": the states of two different processes. Each pair is passed in both orders.
+    - "cluster": a tuple of all process states, indexed by pid, and the history variables (the ghost).
     - "step": a process's state before the step, the input, and the resulting Step.
     """
 
@@ -86,8 +86,10 @@ class Property:
     """Whether the goal must be true infinitely often: see `always_eventually`."""
 
     reachability: "Property | None" = None
-    """A companion `sometimes` property, which `check` also checks. If it is never satisfied, this property is
-    vacuous."""
+    """A `sometimes` property that guards against a vacuous result, and that `check` adds automatically.
+
+    For example, `leads_to` uses it to check that the trigger occurs in at least one reachable state.
+    """
 
     def __post_init__(self) -> None:
         if not isinstance(self.name, str) or not self.name.strip() or self.name == RAISED:
@@ -104,9 +106,9 @@ class Property:
 
     @property
     def goal_scope(self) -> str | None:
-        """ "some process" or "some pair" if a single process or pair is enough to reach the goal, otherwise None.
+        """Who must reach the goal: "some process" or "some pair" if one is enough, and None in all other cases.
 
-        Reports show this text, because users may expect a goal to apply to all processes.
+        Reports show this text, because users might otherwise assume that every process must reach the goal.
         """
         is_goal = self.kind is PropertyKind.RECOVERABLE or (self.kind is PropertyKind.LIVENESS and self.trigger is None)
         return f"some {self.over}" if is_goal and self.over != "cluster" else None

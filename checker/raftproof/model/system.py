@@ -73,7 +73,7 @@ FORBID: Final = Prohibition.FORBID
 
 
 class ActionConstraint(Protocol):
-    """An action constraint with history variables, which observes every step and may forbid it.
+    """An action constraint: it observes every step, records what it needs in history variables, and may forbid steps.
 
     The history variables form a single value, the *ghost*, which is part of the global state. Use the ghost for budgets
     (at most two crashes) and for history (all acknowledged writes). A constraint must be deterministic.
@@ -82,8 +82,9 @@ class ActionConstraint(Protocol):
     delivery is forbidden stays in the network; on a FIFO network it also blocks all messages behind it. To let a
     process ignore a message, return None from `Process.step`.
 
-    If a process raises an exception, there is no step to observe. The exception counts as a violation, unless `observe`
-    forbids the input by returning FORBID without reading its `step` argument.
+    If a process raises an exception, there is no step to observe. The checker still calls `observe`, but with a `step`
+    argument that cannot be read. If `observe` returns FORBID based on the other arguments alone, the exception is
+    ignored. Otherwise, the exception counts as a violation.
     """
 
     @property
@@ -97,9 +98,9 @@ class ActionConstraint(Protocol):
 class LabelledConstraint(ABC):
     """An `ActionConstraint` that is faster to check, because `observe` is split into `label` and `update`.
 
-    `label` returns a step's *action label*: the facts about the step that matter to the constraint, independent of its
-    history variables (the ghost). `update` applies a label to the history variables. A search needs to call these two
-    methods much less often than `observe`.
+    `label` returns a step's *action label*: the facts about the step that matter to the constraint. `update` then
+    computes the new history variables (the ghost) from the old ones and the label. Because a label does not depend on
+    the history variables, a search can reuse it, and makes far fewer calls than it would to `observe`.
     """
 
     initial: Value
@@ -123,8 +124,11 @@ class LabelledConstraint(ABC):
     def forbids(self, ghost: Any, pid: int, before: Any, input: Any) -> bool:
         """Return whether an input is forbidden regardless of the step that it produces.
 
-        The checker calls this method only when a process raises an exception, which is not a violation if the input is
-        forbidden. Override the method if `label` reads its `step` argument even for inputs that are always forbidden.
+        The checker calls this method only when a process raises an exception. If the input is forbidden, the exception
+        does not count as a violation.
+
+        The default implementation calls `label` and `update` without a real step, and returns False if `label` tries to
+        read the step. Override this method if your `label` needs to read the step of a forbidden input.
         """
         try:
             return self.observe(ghost, pid, before, input, UnknownStep(before)) is FORBID

@@ -74,8 +74,9 @@ class Node(Generic[Machine]):
     Create a node with `start`, and use it in an `async with` block to stop it on exit.
 
     You can send requests to any node, not just the leader. A failed request raises RequestRefusedError if it had no
-    effect. It raises OutcomeUnknownError if it may have taken effect, which happens when `Timing.request_timeout`
-    expires or the node stops. Methods that take a member accept either the member's name or its id.
+    effect. If `Timing.request_timeout` expires or the node stops while a request is in progress, the request may have
+    taken effect, so it raises OutcomeUnknownError instead. Methods that take a member accept either the member's name
+    or its id.
 
     Attributes:
         configuration: The node's configuration, including the members recorded on disk.
@@ -133,13 +134,13 @@ class Node(Generic[Machine]):
             listen: The URL to listen on, such as "http://0.0.0.0:2380". Defaults to this node's URL in `peers`.
             tls: This node's certificate and key. If `trusted_ca` is set, other nodes must also present a certificate.
                 Otherwise peers are not authenticated, so make sure that only trusted hosts can reach the port.
-            token: A name for the cluster, which must be the same on all initial members. The token keeps nodes of
-                different new clusters from mixing before each cluster has chosen its `cluster_id`.
+            token: A name for the cluster, which must be the same on all initial members. A new cluster has not chosen
+                its `cluster_id` yet, so it relies on the token to reject nodes of other clusters.
             timing: The heartbeat interval and the timeouts.
             limits: Batch and queue sizes, and how often to take snapshots.
             force_new_cluster: Make this node the only member, to recover from the permanent loss of a majority.
-                Commands that never reached this node are lost. Pass this option for one start only. The node refuses to
-                start if the members that respond could still form a quorum.
+                Commands that never reached this node are lost. Use this option once, and omit it on later starts. As a
+                precaution, the node refuses to start if enough members still respond to form a quorum.
 
         Raises:
             ConfigurationError: An argument is invalid, the port is in use, or the cluster refuses this node.
@@ -255,8 +256,8 @@ class Node(Generic[Machine]):
     async def wait_joined(self) -> None:
         """Wait until this newly added node has caught up and become a voter.
 
-        If the node was added with `learner=True`, wait only until it can be promoted. There is no timeout. Raises
-        RequestRefusedError if the node stops or its state diverges.
+        If the node was added with `learner=True`, wait only until the node is ready to be promoted. There is no
+        timeout. Raises RequestRefusedError if the node stops, or if its state diverges from the majority's.
         """
         self.driver.require_own_loop()
         me = self.configuration.me
@@ -330,17 +331,19 @@ class Node(Generic[Machine]):
     async def read(self, function: Callable[[Machine], T] | None = None) -> Machine | T:
         """Perform a linearizable read of the state machine (thesis 6.4).
 
-        The read waits until every command that was committed before the call has been applied. It also settles the
-        outcome of earlier commands that timed out or were cancelled on this node, even before a restart: each of those
-        commands either has been applied by now or never will be.
+        The read waits until every command that was committed before the call has been applied.
+
+        You can also use a read to learn the outcome of a command that timed out or was cancelled on this node. When the
+        read returns, that command either has been applied or never will be. This includes commands that were submitted
+        before the node restarted.
 
         Args:
             function: Called with the state machine, in the machine's thread. No command is applied while the function
                 runs. The function must not modify the machine. Any exception that it raises propagates to the caller.
 
         Returns:
-            A deep copy of the function's result, or the state machine itself if no function is given. In that case,
-            finish using the machine before your next `await`, because commands modify it and a snapshot can replace it.
+            A deep copy of the function's result. If you pass no function, the state machine itself is returned. Finish
+            using the machine before your next `await`, because the node may then modify or replace it.
 
         Raises:
             RequestFailedError: No quorum responded in time, or the node has stopped.
@@ -371,7 +374,7 @@ class Node(Generic[Machine]):
         """Write a backup file that reflects every command committed before the call.
 
         The node keeps applying commands during the backup. Use `restore_backup` to create a new cluster from the file.
-        The file may still be written if the call is cancelled.
+        If you cancel the call, the node may write the file anyway.
 
         Raises:
             RequestFailedError: No quorum responded in time, or the node has stopped.
@@ -453,7 +456,7 @@ class Node(Generic[Machine]):
                 logger.warning("failed to transfer leadership", error=str(error))
 
     async def ask_leader(self, question: int) -> float:
-        """Send `question` to the leader, and return the result of its `answer` callback (see `set_hooks`).
+        """Send `question` to the leader, and return what the leader's `answer` callback returns (see `set_hooks`).
 
         Use this for values that only the leader knows, such as the time left on a lease.
         """
@@ -473,7 +476,7 @@ class Node(Generic[Machine]):
             raise OutcomeUnknownError(Reason.TIMED_OUT) from None
 
     def set_hooks(self, answer: Callable[[int], float | None], on_sync: Callable[[float], None]) -> None:
-        """Install the callbacks that answer `ask_leader` and that observe the duration of each fsync.
+        """Install two callbacks: one that answers `ask_leader`, and one that is told how long each fsync took.
 
         Args:
             answer: Answers a question from `ask_leader`. If the callback returns None, the question is asked again.
@@ -488,8 +491,9 @@ class Node(Generic[Machine]):
     def cluster_id(self) -> int:
         """The cluster's id, an unsigned 64-bit number that the first leader chooses at random.
 
-        Until this node has applied the log entry that records the id, the id is derived from the token and the names of
-        the initial members. Clusters that were bootstrapped by an earlier version keep this derived id.
+        The leader records the id in a log entry. Until this node has applied that entry, it reports a provisional id,
+        which is computed from `token` and the names of the initial members. A cluster that was created by an earlier
+        version of this library keeps the provisional id permanently.
         """
         members = self.configuration.members
         return members.unique_id or self.driver.replica.cluster_id or members.cluster_id
@@ -512,8 +516,8 @@ class Node(Generic[Machine]):
         """Add a member with the given peer URLs to the cluster, and return the new `Member`.
 
         Afterwards, start the new node with `join=True`. The member has no name until its first start, and becomes a
-        voter once it has caught up. With `learner=True`, it remains a learner until you call `promote_member` or
-        `change_voters`.
+        voter once it has caught up. If you pass `learner=True`, the member instead remains a learner until you call
+        `promote_member` or `change_voters`.
         """
         id = self.driver.random.randrange(1, 2**64)
         valid = valid_urls(*urls)
@@ -537,10 +541,10 @@ class Node(Generic[Machine]):
         await self._changes.commit(lambda view: membership.update(view, member, valid))
 
     async def change_voters(self, add: Collection[int | str] = (), remove: Collection[int | str] = ()) -> None:
-        """Promote some learners and remove some voters in one step, by joint consensus (section 6 of the paper).
+        """Promote the learners in `add` and remove the voters in `remove`, in a single membership change.
 
-        This lets you replace a server without temporarily changing the number of voters. The learners in `add` must
-        have caught up.
+        The change uses joint consensus (section 6 of the Raft paper), so you can replace a server without temporarily
+        changing the number of voters. The learners in `add` must have caught up.
         """
         if isinstance(add, str) or isinstance(remove, str):
             raise TypeError("expected lists of members, such as add=['d']")

@@ -98,7 +98,8 @@ def restore_backup(
     """Create the data directory for one node of a new cluster, from a file that `Node.backup` wrote.
 
     Restore every node of the new cluster from the same file, and then start the nodes. The new cluster refuses
-    connections from the old cluster's nodes. It still recognizes the request ids that are recorded in the backup.
+    connections from the old cluster's nodes. Request ids are restored from the backup, so the new cluster still
+    recognizes a retry of a command that the backup contains.
 
     Args:
         file: The path of the backup file.

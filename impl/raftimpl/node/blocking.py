@@ -165,7 +165,8 @@ class BlockingNode(Generic[Machine]):
     def read(self, function: Callable[[Machine], T]) -> T:
         """Perform a linearizable read, and return a deep copy of `function(machine)`. See `Node.read`.
 
-        The function is required here, because the state machine keeps changing while the calling thread runs.
+        Unlike `Node.read`, this method requires a function. The calling thread cannot safely use the state machine
+        directly, because the node's thread keeps applying commands.
         """
         if not callable(function):
             raise TypeError(f"expected a function of the machine, got {function!r}")

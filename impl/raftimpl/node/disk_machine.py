@@ -49,10 +49,12 @@ class DiskMachine(Protocol):
     def snapshot(self) -> Iterator[bytes]:
         """Yield the state, including its applied index, in pieces of about a megabyte.
 
-        The node applies commands between pieces, but every piece must reflect the state at the first piece. By the
-        time the first piece is yielded, `applied_index` must return the index of the last command. The node starts no
-        other snapshot and no `restore` until the iterator has finished. If this method raises an exception, the node
-        logs a warning and tries again later.
+        The node keeps applying commands while it reads the pieces, but those commands must not affect the snapshot. All
+        pieces must describe the state as it was when the first piece was produced. At that moment, `applied_index` must
+        return the index of the last command that was passed to `apply`.
+
+        The node does not call `snapshot` again, or `restore`, until the iterator has finished. If this method raises an
+        exception, the node logs a warning and tries again later.
         """
 
     def restore(self, pieces: Iterator[bytes], /) -> None:

@@ -11,7 +11,8 @@ class Timing(NamedTuple):
         election_timeout: The minimum election timeout. Each timeout is random, between one and two times this value.
         request_timeout: How long a request may take. The default, as in etcd, is 5 seconds plus two election timeouts.
         work_slice: How long the state machine may work on a long task before it yields to the event loop.
-        work_pause: The pause between work slices. It lets other requests finish, which takes several loop iterations.
+        work_pause: The pause between work slices. The pause gives other requests time to finish, because a request
+            needs several iterations of the event loop.
         batch_interval: How long a new batch collects commands while an earlier batch is still waiting to be applied.
     """
 
@@ -28,8 +29,8 @@ class Limits(NamedTuple):
 
     - `batch_requests`, `batch_bytes`: the maximum size of a batch, which is the group of requests in one log entry
     - `proposed_batches`: how many of this node's batches may be proposed but not yet applied
-    - `append_entries`: the maximum number of entries in one AppendEntries message; twice as many may be in flight to a
-      follower
+    - `append_entries`: the maximum number of entries in one AppendEntries message. Up to twice that many entries may be
+      in flight to each follower
     - `waiting_requests`, `waiting_bytes`: the maximum number and total size of pending writes; `waiting_requests` also
       limits pending reads, which are counted separately
     - `inputs`: the maximum number of inputs, such as messages and timeouts, that the node handles before an fsync
@@ -39,9 +40,9 @@ class Limits(NamedTuple):
     - `snapshot_entries`, `snapshot_bytes`: how much the log grows between snapshots
     - `catch_up_entries`, `catch_up_bytes`: how much of the log to keep after taking a snapshot, so that slow followers
       can catch up without a snapshot transfer
-    - `retained_entries`, `retained_bytes`: how far a leader's log may exceed its usual size while a connected follower
-      still needs the entries, for example after receiving a snapshot. The effective byte limit is at least the size of
-      the state
+    - `retained_entries`, `retained_bytes`: how much extra log a leader keeps for a connected follower that is still
+      catching up, such as a follower that has just received a snapshot. If the state is larger than `retained_bytes`,
+      the size of the state is used as the limit instead
     - `request_ids`: how many recent request ids the cluster remembers; use the same value on all nodes
     """
 

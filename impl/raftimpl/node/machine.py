@@ -29,16 +29,16 @@ MAX_PLAINLY_FLAT_BYTES = 64
 
 
 class StateMachine(Protocol):
-    """The interface for your replicated state. Each node holds a copy, and a new instance is in the initial state.
+    """The interface for your replicated state. Each node has its own instance, which starts in the initial state.
 
     The node calls every method from its event loop. If the state does not fit in memory, use a `DiskMachine`.
 
     Nodes compare their command results at run time to detect divergence. Any kind of state machine can customize this
     comparison with three optional members:
 
-    - `state_hash()` returns bytes, a string or an int that is equal for equal states, in any process. For a large
-      state, the method can yield pieces instead. Commands are then applied between pieces, but must not affect the
-      pieces that follow.
+    - `state_hash()` returns a hash of the state, as bytes, a string or an int. Equal states must have equal hashes,
+      even in different processes. If the state is large, the method can be a generator that yields the data in pieces.
+      The node applies commands between pieces, and those commands must not affect the remaining pieces.
     - `compared_result(result)` returns the part of a result that must be equal on all nodes.
     - `comparison_version` is a string or a number. Nodes with different versions are not compared with each other, so
       change the version whenever an upgrade changes results or the state hash.
@@ -65,8 +65,9 @@ class StateMachine(Protocol):
         command, not on clocks, random numbers, files, or set iteration order. An exception stops the node, so to reject
         a command, return an error value instead.
 
-        The client receives a deep copy of the result. When a client retries with a request id, the node uses the return
-        annotation to decode the stored result.
+        The client receives a deep copy of the result. If a client retries a command with the same request id, it
+        receives the stored result of the first attempt. The node uses this method's return annotation to decode that
+        result.
         """
 
     def snapshot(self) -> bytes:
@@ -80,9 +81,12 @@ class StateMachine(Protocol):
 class SteppedMachine(Protocol):
     """A state machine that works in small steps, so that large commands and states do not block the event loop.
 
-    The etcd store is an example. The optional attribute `result_type` is used to decode a stored result when a client
-    retries with a request id. Because results may depend on the `is_awaited` argument of `apply_in_steps`, nodes
-    compare results only if the machine defines `compared_result` (see `StateMachine`).
+    The etcd store is an example. If a client retries a command with the same request id, the node returns the stored
+    result, which it decodes as the type in the machine's optional `result_type` attribute.
+
+    By default, nodes do not compare the results of a stepped machine to detect divergence, because a result may depend
+    on the `is_awaited` argument of `apply_in_steps`. To turn the comparison on, define `compared_result` (see
+    `StateMachine`).
     """
 
     command_type: Any
@@ -111,10 +115,16 @@ class SteppedMachine(Protocol):
         """
 
     def snapshot_in_pieces(self) -> Iterator[bytes]:
-        """Return a snapshot as an iterator of bytes, which another thread reads while the machine keeps changing."""
+        """Return a snapshot of the current state, as an iterator of bytes.
+
+        Another thread consumes the iterator while the node keeps applying commands. Those commands must not affect the
+        snapshot.
+        """
 
     def restore_from_pieces(self, pieces: Iterable[bytes]) -> None:
-        """Load a snapshot like `StateMachine.restore`. The instance is created and restored in another thread.
+        """Load a snapshot into a new instance, like `StateMachine.restore`.
+
+        The node runs both the constructor and this method in a background thread.
 
         The pieces can be of any size. Raises MalformedInputError if the snapshot is invalid.
         """

@@ -24,10 +24,11 @@ class PeerStatus(NamedTuple):
     Attributes:
         id: The peer's `Member.id`.
         name: The peer's name, or an empty string if the peer has never started.
-        is_reachable: Whether the peer is connected to this node. A leader also requires a response within the last
-            election timeout, so only the leader notices a peer whose process hangs.
+        is_reachable: Whether the peer is connected to this node. If this node is the leader, the peer must also have
+            responded within the last election timeout. Followers do not check for responses, so they report a hung peer
+            as reachable.
         lag: The number of log entries that the peer has not acknowledged, or None if this node is not the leader.
-        differs: Whether the member's copy of the state is known to differ from this node's, or from the majority's.
+        differs: Whether the peer's state machine is known to have diverged, either from this node or from the majority.
     """
 
     id: int
@@ -50,8 +51,8 @@ class NodeStatus(NamedTuple):
         term: The latest term that the node has seen.
         is_ready: Whether the node can serve: it has a live leader, and has recently completed a request.
         peers: The other members, ordered by id.
-        error: The error that stopped the node, or the reason why its copy of the state is wrong or in doubt. None if
-            there is no such problem.
+        error: The error that stopped the node. If the node's state has diverged or may have diverged, this field
+            describes that problem. None if neither has happened.
         is_diverged: Whether this node's state differs from the majority's. A diverged node refuses requests.
         warning: A non-fatal problem that needs attention: failing snapshots, failing state hashes, or a backlog that
             blocks new entries. None if there is no such problem.

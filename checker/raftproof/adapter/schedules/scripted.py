@@ -24,16 +24,17 @@ class ScriptedCluster(AdapterCluster):
 
     A *group* is a sequence of servers. With single-character names, "123" is the group of servers 1, 2 and 3.
 
-    A `violation` does not stop the cluster, so that a script can go on to show its effects. Later steps are not judged.
+    A `violation` does not stop the cluster, so the script can continue and show the consequences of the bug. The steps
+    after a violation are not checked.
 
     Methods raise InconclusiveError if the adapter cannot follow the script, StoppedError if the library fails, and
     AdapterError if the adapter breaks the protocol.
 
     Args:
-        adapter: A running adapter. It begins a new run, with empty disks.
+        adapter: A running adapter. Creating the cluster starts a new run on this adapter, with empty disks.
         servers: The initial members.
         spares: Servers that can join later.
-        judged: Whether to check each step. Turn this off for a test that confirms a bug independently of the judge.
+        judged: Whether to check each step. Pass False if your test should confirm a bug without relying on the judge.
         options: The library options to send in the "begin" request.
 
     Attributes:

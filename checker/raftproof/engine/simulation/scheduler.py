@@ -20,10 +20,10 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Faults:
-    """The maximum rates of network faults in a simulation. Each random walk uses some fraction of these rates.
+    """The maximum rates of network faults in a simulation. Each random walk picks its own rates, up to these.
 
     - loss: probability that a message is lost instead of delivered.
-    - repeats: probability that the next event delivers an old or seemingly lost message again.
+    - repeats: probability that the next event delivers an old message, which was already delivered or treated as lost.
     - partitions: probability, per event, that a partition splits the processes into two random groups for a while.
     """
 

@@ -52,20 +52,21 @@ class Deployment:
     """A cluster's servers and quorum rules. Rules default to a majority of the voters.
 
     Args:
-        zones: The servers in each zone, which `read_zones` can parse from a string. If there are no zones, the servers
-            are taken from `weights`, or else from the rules. Use names such as "eu/a" or "eu/a/r1" to nest regions,
-            zones and racks.
+        zones: The servers in each zone. Use `read_zones` to build this mapping from a string. If there are no zones,
+            the servers are taken from `weights`, or else from the rules. Use names such as "eu/a" or "eu/a/r1" to nest
+            regions, zones and racks.
         rule: The rule for elections and commits.
         election_rule: The rule for elections, instead of `rule`.
         commit_rule: The rule for commits, instead of `rule`.
-        read_rule: The rule for quorum reads, in which a client takes the newest copy in a quorum, if the system uses
-            them.
+        read_rule: The rule for quorum reads, in which a client asks a quorum of servers and takes the newest value.
+            Omit this rule if the system has no such reads.
         write_rule: The rule for writes in a leaderless store.
         weights: Each server's voting weight, 1 by default.
         witnesses: Servers that vote and acknowledge, but store no data, and so never lead.
         learners: Servers that do not count towards any quorum.
         down: Servers that have failed. They are still counted when quorum sizes are computed.
-        members: The servers' IDs and URLs from an etcd member list, used to generate a plan's commands.
+        members: The servers' IDs and URLs from an etcd member list. They are used in the commands that are printed for
+            a planned membership change.
 
     Raises:
         UsageError: A name, a weight or a rule is invalid.
@@ -212,8 +213,8 @@ class Deployment:
     def with_replaced(self, servers: Sequence[str], successors: Mapping[str, str] | None = None) -> "Deployment":
         """Return a copy of the deployment in which each of `servers` is replaced by a new server.
 
-        `successors` maps old servers to the names of their replacements; other replacements get numbered names. Raises
-        UsageError if a server is unknown or a new name is already in use.
+        `successors` maps an old server to the name of its replacement. If a server is not in `successors`, its
+        replacement gets a numbered name. Raises UsageError if a server is unknown or a new name is already in use.
         """
         successors = successors or {}
         used = set(self.domains_by_name)
