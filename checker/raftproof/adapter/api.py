@@ -199,18 +199,20 @@ def replay_schedule(
 ) -> AdapterJudgement:
     """Replay a saved schedule on the same implementation or on a different one.
 
-    If the schedule reproduces a stall, the replay ends with the recovery attempt.
+    If the schedule was saved because the cluster stopped making progress, the replay ends by checking again whether the
+    cluster recovers.
 
     Args:
         command: The command that starts the adapter, or an in-process adapter.
-        schedule: A file written by `raftproof judge adapter --save`, or the `saved` attribute of a reproduction.
+        schedule: A file written by `raftproof judge adapter --save`, or a saved schedule from the result of
+            `judge_adapter`, such as `judgement.findings[0].main.saved`.
         baseline: A file that lists known deviations from the specification. The judge accepts these deviations.
         allow: Names of specification guards that the library may violate, as for `judge_adapter`.
         timeout: How long to wait for each response from the adapter, in seconds.
 
     Returns:
-        The judgement. It is inconclusive if nothing went wrong but some requests could not be executed, because the
-        implementation then never reached the situation that the schedule tests.
+        The judgement. If the implementation could not execute some of the schedule's requests, it never reached the
+        situation that the schedule tests. In that case, a replay that finds nothing wrong is inconclusive.
 
     Raises:
         AdapterError: The adapter cannot begin the run.

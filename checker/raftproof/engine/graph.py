@@ -57,8 +57,9 @@ def state_graph(
       Only state invariants (`always`) are checked, and a violation does not stop the exploration.
 
     An edge is a transition, labelled by its `event` attribute. Edge keys are numbered from 0, in the order of their
-    source nodes. Events that change nothing and steps that raise an exception have no edge. If no step raises, the
-    numbers of nodes and edges therefore equal `.states` and `.transitions` of `check(system, [], mode="bfs")`.
+    source nodes. There is no edge for an event that changes nothing, or for a step that raises an exception. Unless a
+    step raises an exception, the graph has as many nodes and edges as `check(system, [], mode="bfs")` reports in
+    `.states` and `.transitions`.
 
     If `symmetry` is true and the system defines `permute`, the result is the quotient graph. Each node is then an orbit
     (a state and all its permutations), represented by the state that was found first. The first edge to a node leads to

@@ -183,7 +183,10 @@ class Server(ABC):
 
     @abstractmethod
     def log(self) -> Sequence[Json]:
-        """Return all log entries from index 1. To report compacted entries, store a list of them in each snapshot."""
+        """Return all log entries, starting at index 1.
+
+        The result must include compacted entries. To keep them available, store a list of them in each snapshot.
+        """
 
     @abstractmethod
     def describe(self, message: Any) -> Json:

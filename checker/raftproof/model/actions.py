@@ -152,15 +152,16 @@ def shared_variables(
     a behaviour may stop wherever fairness allows.
 
     Args:
-        initial: The initial state, which must be immutable, such as a NamedTuple with a field for each variable. For
-            several initial states, pass a list, set, range or generator. A tuple or frozenset counts as one state.
+        initial: The initial state. It must be an immutable value, such as a NamedTuple with a field for each variable.
+            For several initial states, pass a list, set, range or generator. A tuple or frozenset counts as one state.
         actions: Maps each action's name to a function that takes a state and returns the next state, or None if the
             action is not enabled. A nondeterministic action yields each possible next state.
         fairness: The fairness that liveness properties assume. A "weak" action eventually happens if it stays enabled
             (WF), a "strong" action eventually happens if it is enabled infinitely often (SF), and a "none" action need
-            never happen. Pass one of these words to apply it to every action, or a dict keyed by action name, in which
-            omitted actions default to "none". A tuple of names stands for their disjunction, so
-            `{tuple(actions): "weak"}` is `WF(Next)`. Fairness never constrains which successor an action chooses.
+            never happen. To treat all actions alike, pass one of these words. Otherwise, pass a dict that maps action
+            names to these words; the actions that you omit get "none". A key may also be a tuple of names, which stands
+            for the disjunction of those actions, so `{tuple(actions): "weak"}` is `WF(Next)`. Fairness never constrains
+            which successor an action chooses.
         constraint: A state constraint, like TLC's CONSTRAINT, which makes an infinite model finite. It takes a state,
             and returns whether to explore that state's successors. A state that violates the constraint is still
             checked against the invariants, but is neither a deadlock nor the end of a behaviour. Liveness is checked

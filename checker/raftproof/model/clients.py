@@ -37,7 +37,10 @@ __all__ = [
 
 
 class Invoke(Struct, frozen=True):
-    """A step output that marks the start of a client operation. Any earlier unanswered operation stays pending."""
+    """An output with which a step marks the start of a client operation.
+
+    If the client's previous operation has not been answered, that operation stays pending.
+    """
 
     function: str
     value: Hashable = None
@@ -45,7 +48,7 @@ class Invoke(Struct, frozen=True):
 
 
 class Return(Struct, frozen=True):
-    """A step output that records the result of the client's most recent operation."""
+    """An output with which a step records the result of the client's most recent operation."""
 
     result: Hashable = None
 
@@ -82,9 +85,11 @@ class ClientState(Struct, frozen=True):
 class Client:
     """A process that performs operations one after another: `Client((0, "write", "A"), (1, "read"))`.
 
-    Each operation is a tuple of a server's pid, a function name, and optionally a value and a key. The client may pause
-    before each operation, unless it is `eager`, like Stateright's clients. Eager clients reduce the number of states,
-    but hide stale reads that begin late.
+    Each operation is a tuple of a server's pid, a function name, and optionally a value and a key.
+
+    By default, the client may pause before each operation. If you set `eager`, the client starts each operation
+    immediately, as Stateright's clients do. This reduces the number of states, but the check then misses stale reads
+    that occur only if a client waits before reading.
     """
 
     def __init__(self, *operations: tuple[Any, ...], eager: bool = False) -> None:
@@ -152,7 +157,10 @@ class CallHistory(NamedTuple):
 
 
 class RecordCalls(LabelledConstraint):
-    """The action constraint that records client operations for `linearizable`. Pass your own constraint as `inner`."""
+    """An action constraint that records client operations, so that `linearizable` can check them.
+
+    If your system needs an action constraint of its own as well, pass that constraint as `inner`.
+    """
 
     def __init__(self, inner: ActionConstraint | None = None) -> None:
         self._inner = None if inner is None else labelled(inner)
@@ -285,8 +293,8 @@ def has_anomaly(model: Model, calls: Sequence[ClientCall]) -> bool:
 def linearizable(model: Model, name: str = "Linearizable") -> Property:
     """Return the invariant that the recorded operations are linearizable.
 
-    `model` is the sequential specification, such as `Register()`. With a transactional model, the invariant is strict
-    serializability. Raises ModelError if the model does not define both `initial` and `step`.
+    `model` is the sequential specification, such as `Register()`. If the model's operations are transactions, the
+    invariant checks strict serializability. Raises ModelError if the model does not define both `initial` and `step`.
     """
     if not isinstance(model, Model):
         raise ModelError(f"invalid model {model!r}: expected an object such as Register() or KeyValue()")
@@ -308,7 +316,10 @@ def linearizable(model: Model, name: str = "Linearizable") -> Property:
 
 
 def answered(function: str | None = None) -> Property:
-    """Return the property that some client operation, or some call of `function` if given, can get an answer."""
+    """Return the reachability property that at least one client operation can get an answer.
+
+    If you pass `function`, such as "read", only operations with that function name count.
+    """
 
     def holds(_: Any, calls: tuple[RecordedCall, ...]) -> bool:
         return any(function in (None, call.operation.function) and call.result is not UNKNOWN for call in calls)

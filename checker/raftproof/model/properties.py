@@ -288,9 +288,11 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
     """Return the property that a goal state remains reachable from every reachable state (AG EF goal).
 
     If the network may lose messages, the goal must remain reachable even if every message in flight is lost. On
-    UNORDERED and FIFO networks, losses are events, so AG EF already covers them. A DUPLICATING network never removes
-    messages, so the goal must instead be reachable from every reachable combination of local states and ghost, starting
-    with an empty network. Messages sent after that point may still arrive.
+    UNORDERED and FIFO networks, losing a message is an ordinary event, so AG EF already covers this case.
+
+    A DUPLICATING network never removes messages, so the checker simulates the loss: it takes each reachable state,
+    empties the network, and requires that the goal is reachable from there. The process states and the history
+    variables stay as they were, and messages that are sent afterwards may still arrive.
 
     Args:
         name: The name shown in results. It must be unique within a check.
@@ -314,9 +316,9 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
 def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over: Scope = "process") -> Property:
     """Return the property that in every reachable state, some event changes the state.
 
-    Even on a DUPLICATING network, this property counts only one delivery for each time a message was sent, so a state
-    that needs a duplicate to make progress is a deadlock. Use `recoverable` to find states that are stuck after a
-    message is lost.
+    Duplicate deliveries do not count, even on a DUPLICATING network. A state is therefore a deadlock if it can only
+    make progress by delivering a message more often than the message was sent. To find states that are stuck because a
+    message was lost, use `recoverable`.
 
     Args:
         name: The name shown in results. It must be unique within a check.

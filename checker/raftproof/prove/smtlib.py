@@ -54,9 +54,10 @@ class CollectedQueries:
         self.commands.setdefault(theorem, []).extend(commands)
 
     def write(self, directory: str | Path, verdicts: Mapping[str, str] | None = None) -> list[ExportedFile]:
-        """Write one self-contained file for each theorem with at least one query, and return the files.
+        """Write a self-contained SMT-LIB file for each theorem, and return the files.
 
-        `verdicts`, by theorem name, are added to the files as comments. Raises UsageError if writing fails.
+        Theorems without queries are skipped. If you pass `verdicts`, which maps theorem names to verdicts, each file
+        states its theorem's verdict in a comment. Raises UsageError if writing fails.
         """
         files: list[ExportedFile] = []
         for theorem, commands in self.commands.items():

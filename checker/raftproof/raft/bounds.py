@@ -33,7 +33,8 @@ class Bounds:
     Args:
         servers: Cluster size.
         terms: The highest term in which a server may start an election.
-        writes: The maximum number of client writes, across all leaders. Each is one entry; no-ops do not count.
+        writes: The maximum number of client writes, across all leaders. Each write is one log entry. The no-op entries
+            of new leaders do not count.
         crashes: The maximum number of server crashes, each followed by a restart from disk.
         reads: The maximum number of linearizable reads that leaders start.
         compactions: The maximum number of log compactions, each after a snapshot of the state machine.
@@ -42,24 +43,27 @@ class Bounds:
         changes: The maximum number of membership changes, in which a server joins or is removed.
         spares: The number of additional servers that start outside the cluster and can join it.
         heartbeats: The maximum number of heartbeat timeouts. Leaders send entries and commit indexes immediately, so
-            heartbeats are needed only for retransmission, and each one adds many states.
+            heartbeats are needed only for retransmission. Each additional heartbeat adds many states.
         forwarding: Clients may ask any server, not just the leader.
         learners: Membership changes may also turn servers into learners.
         promotions_only: Limit membership changes to an ordinary join: a spare becomes a learner, then a voter.
-        joint: Membership changes may also replace any number of voters by joint consensus. Entering and leaving the
-            joint configuration count as one change.
-        replacements_only: Limit membership changes to replacing one initial voter with a spare, by joint consensus.
-        redundant_changes: Leaders also replicate changes that were already made. With `forwarding`, followers forward
-            changes too, and each arrival at a leader counts as a write.
-        pre_vote: A server starts an election only if it would win (PreVote). Any server may have heard from a leader
-            recently, and then ignores candidates (stickiness).
-        crash_points: A crash may also happen between two outputs of one step.
+        joint: Membership changes may also use joint consensus, which can replace any number of voters at once. Entering
+            and leaving the joint configuration together count as one change.
+        replacements_only: Allow only one kind of membership change, in which joint consensus replaces one of the
+            initial voters with a spare.
+        redundant_changes: Leaders also replicate membership changes that are already in effect. If `forwarding` is set
+            too, followers forward membership changes to the leader. A forwarded change counts as one write each time
+            that it reaches a leader.
+        pre_vote: A server starts an election only if it would win (PreVote). This also enables leader stickiness: a
+            server ignores candidates if it has recently heard from a leader. The model lets this happen to any server.
+        crash_points: A server may also crash in the middle of a step, such as between a disk write and a send.
         saved_commits: A server may also restart with any commit index that it had before.
-        lost_entries: A leader may also crash before writing its latest entries to disk, if its rules let it send them
-            first.
+        lost_entries: A leader may also crash before it has written its latest entries to disk. This applies only to
+            Raft variants in which a leader may send entries before writing them.
         batch: The maximum number of entries in one AppendEntries.
         batch_bytes: The maximum total size of the commands in one AppendEntries, in bytes.
-        election_rule: The quorums for elections, instead of majorities: a formula in n, or an expression over servers.
+        election_rule: The quorums to use for elections instead of majorities. Pass either the quorum size as a formula
+            in the number of servers n, or an expression that names servers.
         commit_rule: The quorums for commits, in the same form as `election_rule`. If either rule is set, the properties
             that count majorities are skipped.
         network: The kind of network, which determines the possible message faults.
@@ -124,13 +128,17 @@ class Bounds:
     def is_symmetric(self) -> bool:
         """Whether the bounds treat all servers alike, so that symmetry reduction applies.
 
-        Bounds that name servers are not symmetric. Nor is `crash_points`, because it makes the order of sends matter.
+        Bounds that name particular servers are not symmetric. Neither are bounds with `crash_points`, because a crash
+        in the middle of a step makes it matter which server a message is sent to first.
         """
         has_names = names_servers(self.election_rule) or names_servers(self.commit_rule)
         return not (self.candidates or self.cut or self.crash_points or has_names)
 
     def raft(self, variant: type[Raft] = Raft) -> Raft:
-        """Return an instance of `variant` configured for these bounds. Raises UsageError if it rejects them."""
+        """Return an instance of `variant` that is configured for these bounds.
+
+        Raises UsageError if the constructor of `variant` rejects the bounds.
+        """
         # A running cluster knows no spares in advance. Several are declared, so that they can join in any order.
         spares = self.spares if self.spares > 1 else 0
         if self.has_own_quorums:
@@ -145,8 +153,9 @@ class Bounds:
     ) -> str:
         """Return the bounds in words, as shown with the verdict.
 
-        Set `by_terms` for a search that explores one term at a time, and so allows any number of crashes and similar
-        events. `name` converts a server's index to its name, and `with_batch` adds the limit on entries per message.
+        Set `by_terms` if the search explores one term at a time. Such a search does not count crashes and similar
+        events, so the text says "any number of" for them. `name` converts a server's index to its name. If `with_batch`
+        is true, the text includes the limit on entries per message.
         """
 
         def number(count: int, one: str, many: str) -> str:

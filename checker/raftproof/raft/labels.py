@@ -156,7 +156,7 @@ class RaftLabels:
         return []
 
     def state(self, state: ModelNode) -> str:
-        """Return a server's role and its differences from the initial state."""
+        """Return a server's state as text: its role, and the fields that differ from their initial values."""
         server = state.server
         changed = changed_fields(core.ServerState(server.id, role=server.role), server)
         texts = [self.value(server.role), *(f"{name} {self.field(name, now)}" for name, _, now in changed)]

@@ -33,14 +33,15 @@ from raftproof.raft.symmetry import (
 
 
 def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftProcess] = RaftProcess) -> System:
-    """Return a cluster of servers that run the real Raft implementation, as a system for `check` or `simulate`.
+    """Return a system for `check` or `simulate`, in which each server runs the real Raft implementation.
 
     Args:
         bounds: The size of the cluster, its network, and the limits of its behaviours.
         variant: The rules: `Raft`, the `variant` of a mutant, or your own subclass.
         process: The class that gives inputs to a server and executes its outputs.
 
-    The system. Each of its states contains a `ModelNode` for each server, and the `HistoryVariables`.
+    Returns:
+        The system. Each of its states consists of one `ModelNode` per server, the network and the `HistoryVariables`.
 
     Raises:
         UsageError: The constructor of `variant` refuses the bounds.

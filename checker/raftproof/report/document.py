@@ -26,8 +26,8 @@ def result_document(
     Args:
         result: The result of `check` or `simulate`.
         labels: How to show the values of the model.
-        counterexample: A JSON form of the counterexample to use instead of the default form. Pass it if your model has
-            its own format, from which it can replay the inputs.
+        counterexample: The counterexample as JSON values, to include instead of the default representation. Pass this
+            argument if your model saves and replays counterexamples in its own format.
     """
     found = result.counterexample
     if counterexample is None and found is not None:

@@ -17,11 +17,17 @@ CUT_OFF = 'fontcolor="gray35", color="gray35"'
 
 
 def labelled_graph(graph: "nx.MultiDiGraph[int]", labels: Labels) -> "nx.MultiDiGraph[int]":
-    """Return a copy of a `raftproof.engine.state_graph` result whose attributes are plain, exportable values.
+    """Return a copy of a graph from `raftproof.engine.state_graph`, with its attributes converted to plain values.
 
-    Nodes have `process_0`, `process_1` and so on; `network` (the messages in flight); `ghost`, if there is a
-    constraint; `depth`; `initial`; `violating`, and if true, `violates` (the violated properties); and `cut_off`,
-    only if the state violates a state constraint. Edges have `event`, `pid` and `lost`.
+    Each edge has the attributes `event`, `pid` and `lost`. Each node has these attributes:
+
+    - `process_0`, `process_1` and so on: the state of each process.
+    - `network`: the messages in flight.
+    - `depth` and `initial`: the same as in `state_graph`.
+    - `violating`: whether the state violates a property.
+    - `violates`: the violated properties. Present only if `violating` is true.
+    - `ghost`: the history variables. Present only if the system has an action constraint.
+    - `cut_off`: present only if the state violates a state constraint.
     """
     import networkx as nx  # slow to import
 

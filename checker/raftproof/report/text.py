@@ -49,8 +49,9 @@ MARKS = {
 def result_text(result: Result | Simulation, bounds: str, rows: Sequence[str] = (), condition: str = "") -> str:
     """Return the verdict of a result, followed by its statistics and properties, but without its counterexample.
 
-    `bounds` describes the model's bounds. For an exploration, `rows` are extra lines to show after the bounds, and
-    `condition` qualifies a "holds" verdict, as in "provided that the cut links heal".
+    `bounds` describes the model's bounds. The other two arguments apply only to the result of an exploration. `rows`
+    are extra lines to show after the bounds. `condition` is a clause to append to a "holds" verdict, such as "provided
+    that the cut links heal".
     """
     return "\n".join([verdict_text(result, condition), *result_rows(result, bounds, rows, verbose=True)])
 

@@ -149,7 +149,9 @@ def built(folder: Path, build: Builder, progress: Progress) -> Iterator[Program]
 def replay_threads(
     folder: str | Path, schedule: str | Path, *, progress: Progress = lambda _: None
 ) -> ThreadsJudgement:
-    """Replay a saved schedule. Any code change other than debug output may lead to a different run.
+    """Replay a saved schedule on a goroutine-based Go implementation of Raft.
+
+    If the code has changed since the schedule was saved, the run may differ. Changes to debug output do not affect it.
 
     Args:
         folder: The folder of a Go main package that calls simulation.Main.
@@ -157,8 +159,8 @@ def replay_threads(
         progress: Called with a status line while the program is built.
 
     Returns:
-        The judgement, including the run's `log`. Without a violation it is inconclusive, because a single run cannot
-        show that a bug is fixed.
+        The judgement, including the run's `log`. If the run has no violation, the verdict is inconclusive, because a
+        single run cannot show that a bug is fixed.
 
     Raises:
         FormatError: The schedule is invalid.

@@ -198,8 +198,8 @@ def scripted(
         servers: The initial members.
         spares: Servers that can join later.
         judged: Whether to check each step. The results are in the cluster's `violation` and `validator.deviations`.
-        pending_writes: Whether disk writes complete asynchronously. `settle` and similar methods complete the writes of
-            every server that is not in `stalled`.
+        pending_writes: Whether disk writes complete asynchronously. If so, the cluster's `settle` and similar methods
+            complete the pending writes. To hold back a server's writes, add the server to the cluster's `stalled`.
         timeout: How long to wait for each response from the adapter, in seconds.
 
     Yields:

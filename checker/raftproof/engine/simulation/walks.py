@@ -149,10 +149,11 @@ def simulate(
         steps: The maximum number of events in one walk.
         walks: The number of walks. Each starts in an initial state.
         faults: The maximum rates of network faults.
-        rates: The relative frequency of each kind of input, 1 by default. An input's kind is its type, except that a
-            string is its own kind and a tuple takes the kind of its first item.
+        rates: Maps each kind of input to its relative frequency, which is 1 by default. The kind of an input is
+            normally its type. For a string, the kind is the string itself, and for a tuple, it is the kind of the first
+            item.
         measure: Computes statistics of a walk from its last state.
-        max_seconds: The time limit for the walks, but not for shrinking a violation.
+        max_seconds: The time limit for the walks. Shrinking a counterexample does not count towards this limit.
         progress: Called with a `SearchProgress` a few times per second. Its `states` field counts the steps so far,
             `depth` counts the steps in the current walk, and `frontier` counts the remaining walks.
         bounds: A description of the bounds built into the model, for reports. It does not limit the walks.

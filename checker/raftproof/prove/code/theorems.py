@@ -125,7 +125,8 @@ class CodeOptions:
 
     Attributes:
         seed: The solver's random seed.
-        compare: Whether to execute an example of each path on CPython, as a test of the interpreter.
+        compare: Whether to test the symbolic interpreter that the proof uses. For each path through the code, the test
+            runs a concrete example on CPython and compares the results.
     """
 
     seed: int = 0
@@ -175,15 +176,15 @@ class CodeProof:
 
     @property
     def extensions(self) -> list[str]:
-        """Descriptions of what your `Raft` subclass adds and the proof covers: options, fields and flexible quorums."""
+        """The additions in your `Raft` subclass that the proof covers: options, fields and flexible quorums."""
         return list(dict.fromkeys(text for result in self.results for text in result.extensions))
 
     @property
     def refutation(self) -> Refutation | None:
         """The counterexample, if any.
 
-        The counterexample's own verdict is "refuted" or "deviates". It is "inconclusive" if the counterexample depends
-        on a field that your `Raft` subclass adds.
+        The counterexample has its own `verdict`, which is normally "refuted" or "deviates". However, that verdict is
+        "inconclusive" if the counterexample depends on a field that your `Raft` subclass adds.
         """
         return next(filter(None, (result.refutation for result in self.results)), None)
 
@@ -199,15 +200,16 @@ def prove_code(
     `prove_raft` proves that the specification itself is safe. This function is not thread-safe.
 
     Args:
-        rules: `Raft` or a subclass. If workers cannot unpickle the class, pass a function that returns it.
+        rules: `Raft` or a subclass. If the worker processes cannot unpickle your class, pass a function that returns
+            the class instead.
         options: The solver's seed, and any additional checks to run.
         progress: Called with the number of finished theorems, the total, and the name of the last one finished.
         tasks: Workers that prove the theorems in parallel.
 
     Returns:
-        One result per theorem, stopping at the first counterexample. The verdict is "refuted" if the counterexample's
-        step raises an exception or violates a property. It is "deviates" if the step only departs from the
-        specification, in which case the rules may still be safe.
+        One result per theorem, up to the first counterexample. A counterexample is a single step of the code. If that
+        step raises an exception or violates a property, the verdict is "refuted". If the step only departs from the
+        specification, the verdict is "deviates", and the rules may still be safe.
 
     Examples:
         >>> from raftproof.raft.mutants import mutant_named

@@ -169,21 +169,23 @@ def prove_liveness(
     progress: Callable[[int, int, str], None] | None = None,
     tasks: Tasks | None = None,
 ) -> CodeProof:
-    """Prove that a cluster running the given rules elects a leader and answers all requests, if a quorum is live.
+    """Prove that if a quorum is live, a cluster that runs the given rules elects a leader and answers all requests.
 
-    The proof covers every reachable state and every cluster size. It assumes that the rules refine the specification,
-    which `prove_code` proves, and that the network and timers behave as stated in
+    The proof covers every reachable state and every cluster size. It assumes that the rules refine the specification;
+    use `prove_code` to prove that. It also assumes that the network and timers behave as stated in
     `raftproof.prove.liveness.assumptions`. This function is not thread-safe.
 
     Args:
-        rules: `Raft` or a subclass. If workers cannot unpickle the class, pass a function that returns it.
+        rules: `Raft` or a subclass. If the worker processes cannot unpickle your class, pass a function that returns
+            the class instead.
         options: The solver's seed, and any additional checks to run.
         progress: Called with the number of finished theorems, the total, and the name of the last one finished.
         tasks: Workers that prove the theorems in parallel.
 
     Returns:
-        One result per theorem, stopping at the first refutation, which is a step that violates a step lemma. The lemmas
-        are sufficient for liveness but not necessary, so refuted rules may still be live for another reason.
+        One result per theorem, up to the first counterexample. The proof rests on lemmas about single steps of the
+        code, and a counterexample is a step that violates one of these lemmas. The lemmas are sufficient for liveness
+        but not necessary, so the rules may be live even if there is a counterexample.
 
     Examples:
         >>> from raftproof.raft.mutants import mutant_named

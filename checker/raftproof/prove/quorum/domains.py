@@ -75,7 +75,10 @@ class Loss(NamedTuple):
         return self != Loss(servers=self.servers)
 
     def after(self, level: Level) -> "Loss":
-        """Return the failures that this scenario still allows after one domain of `level`, such as a zone, fails."""
+        """Return what remains of this scenario after one failure domain of the given level has failed.
+
+        For example, `Loss(zones=2).after("zone")` is `Loss(zones=1)`.
+        """
         return self._replace(**{f"{level}s": self.of(level) - 1})
 
     def __str__(self) -> str:

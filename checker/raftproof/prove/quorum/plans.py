@@ -81,15 +81,17 @@ class PlanResult:
     """The result of `plan_change`.
 
     Attributes:
-        verdict: "proved" if a safe plan exists, "refuted" if there is no safe plan, or "inconclusive". A change
-            that starts from etcd's member list is also refuted if etcd refuses every safe plan.
-        survive: The losses that every stage must survive.
-        plans: The plans that were tried, simplest first. If the initial or final deployment itself has a flaw, only
-            that deployment is listed.
+        verdict: "proved" if a safe plan exists, "refuted" if there is no safe plan, or "inconclusive". If the initial
+            deployment was read from etcd's member list, the verdict is also "refuted" when safe plans exist but etcd
+            would refuse all of them.
+        survive: The losses that the cluster must survive at every stage of the change.
+        plans: The plans that were tried, simplest first. If the initial or the final deployment is itself unsafe, there
+            is only one plan, which consists of that deployment.
         has_no_order: Whether every order of single-server changes was tried without success.
-        inconclusive_reason: For "inconclusive", the reason why other plans were not tried.
-        temporary: A zone for each temporary server that a plan may use.
-        etcd_refuses_all: Whether there are safe orders, but each fails a reconfiguration check of some etcd version.
+        inconclusive_reason: If the verdict is "inconclusive", the reason why no further plans were tried.
+        temporary: The zones in which a plan may add a temporary server, with one item for each such server.
+        etcd_refuses_all: True if safe orders of changes exist, but none of them passes the reconfiguration checks of
+            every etcd version.
     """
 
     verdict: Verdict
@@ -108,7 +110,7 @@ class PlanResult:
         return next((plan for plan in self.plans if plan.flaw is None), None)
 
     def etcd_requests(self, plan: ChangePlan | None) -> list[MemberRequest]:
-        """Return the etcd requests that carry out a safe plan, or an empty list if etcd's API cannot express it."""
+        """Return the etcd requests that carry out a safe plan. If etcd's API cannot express the plan, return []."""
         if plan is None or plan.flaw:
             return []
         return member_requests(self.start, [stage.deployment for stage in plan.stages], self.end)
@@ -144,11 +146,13 @@ def plan_change(
         start: The current deployment, including which servers are down. Servers in the two deployments are matched by
             name.
         end: The target deployment.
-        survive: The failures that every stage must survive, such as "zone" or "2 servers". The default is whichever of
-            these both deployments survive: one server, one failure domain, and a zone plus a server.
+        survive: The failures that the cluster must survive at every stage of the change, such as "zone" or "2 servers".
+            By default, three failures are considered: one server, one failure domain, and a zone plus a server. Each of
+            them is required only if both `start` and `end` survive it.
         joint: Whether the system supports joint consensus. etcd's API supports only single-server changes.
-        temporary: The zone of each temporary server, which may join and leave again if no other plan works. By default,
-            there is one such server for each zone in either deployment. New zones are allowed.
+        temporary: The zones in which a plan may add a temporary server, with one item for each such server. A temporary
+            server joins and later leaves again, and is used only if no other plan works. By default, one is available
+            in each zone of `start` or `end`. You may also name zones that neither deployment uses.
 
     Returns:
         The verdict and the plans that were tried. The strategies are: add first, remove first, any other order, joint

@@ -54,9 +54,12 @@ LISTED_SIZES = 5
 class DisjointQuorums:
     """A counterexample to quorum intersection: two quorums that share no server, or too few servers.
 
-    Servers are numbered from 0. `first` is a quorum of the original cluster, and `second` is a quorum after `added`
-    servers (0 or 1) have joined. The two quorums can overlap and still be unsafe in two ways: all the shared servers
-    may be Byzantine, or (if `has_third` is set) a third quorum contains none of the shared servers.
+    Servers are numbered from 0. `first` is a quorum of the original cluster. `second` is a quorum of the cluster after
+    a membership change if `added` is 1, and of the original cluster if `added` is 0.
+
+    If the two quorums do share servers, the overlap is insufficient for one of two reasons. If `has_third` is set,
+    there is a third quorum that contains none of the shared servers. Otherwise, all the shared servers may be
+    Byzantine.
     """
 
     servers: int
@@ -88,12 +91,15 @@ class RuleResult:
             the rule is safe only because no cluster has a quorum. It is "inconclusive" if Z3 gave up and there is no
             counterexample for n <= `checked_up_to`.
         rules: Maps each kind of quorum to its rule, as a string.
-        counterexample: Two quorums of the smallest unsafe cluster. Above `checked_up_to` servers, a smaller cluster
-            may exist that Z3 did not find. The counterexample includes a membership change only if it needs one.
-        without_empty: If `counterexample` has an empty quorum, the smallest counterexample whose quorums are not
-            empty, provided that one exists for n <= `checked_up_to`.
-        progress: Which cluster sizes have a quorum under the first two `rules`.
-        tolerance: How many failures the first two `rules` tolerate. None if the verdict is "refuted" or "vacuous".
+        counterexample: Two quorums that do not overlap enough, from the smallest unsafe cluster that was found. If that
+            cluster has more than `checked_up_to` servers, a smaller unsafe cluster may exist. The counterexample
+            includes a membership change only if none was found for a fixed membership.
+        without_empty: The smallest counterexample in which neither quorum is empty. It is set only if `counterexample`
+            has an empty quorum, and only clusters of up to `checked_up_to` servers are searched.
+        progress: The cluster sizes at which both main kinds of quorum can be formed. The main kinds are election and
+            commit quorums, or read and write quorums in a leaderless store.
+        tolerance: How many servers may fail while both main kinds of quorum can still be formed. None if the verdict is
+            "refuted" or "vacuous".
         byzantine: The rule for the number of Byzantine servers, if any.
     """
 

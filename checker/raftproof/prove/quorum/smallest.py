@@ -41,7 +41,10 @@ class Placement(NamedTuple):
 
 @dataclass(frozen=True)
 class SmallestResult:
-    """The result of `smallest_deployment`, with one placement for each number of zones, starting at 1."""
+    """The result of `smallest_deployment`.
+
+    `placements` gives the fewest servers that suffice with one zone, with up to two zones, and so on.
+    """
 
     survive: tuple[Loss, ...]
     placements: tuple[Placement, ...]
@@ -71,7 +74,7 @@ def smallest_deployment(
     read_rule: QuorumRule | None = None,
     write_rule: QuorumRule | None = None,
 ) -> SmallestResult:
-    """Find the deployment with the fewest servers that has overlapping quorums and survives the given losses.
+    """Find the smallest deployment whose quorums overlap and that survives the given losses.
 
     Args:
         survive: The losses that the deployment must survive, such as "zone+server".
@@ -79,7 +82,7 @@ def smallest_deployment(
         rule: The quorum size for elections and commits, in terms of the server count n. Defaults to a majority.
         election_rule: The rule for elections, instead of `rule`.
         commit_rule: The rule for commits, instead of `rule`.
-        read_rule: The rule for quorum reads, in which a client takes the newest copy in a quorum.
+        read_rule: The rule for quorum reads, in which a client asks a quorum of servers and takes the newest value.
         write_rule: The rule for writes in a leaderless store.
 
     Returns:

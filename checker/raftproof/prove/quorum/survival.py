@@ -65,11 +65,12 @@ class DeploymentResult:
             reached its limit, in which case the other attributes are incomplete.
         outcomes: The result of each overlap check and each survival requirement.
         counterexample: Two quorums that do not overlap.
-        failures: For each kind of loss (such as "zone") and each *ability* (such as electing a leader or committing),
-            the smallest failure that takes the ability away.
-        resilience: For each ability, how many arbitrary server failures it tolerates, or -1 if it is never available.
-        availability: The exact probability that each ability is available. The key "serve" gives the probability that
-            all kinds of quorum are available at once.
+        failures: For each kind of loss (such as "zone"), the smallest failure that leaves the cluster unable to elect a
+            leader, the smallest that leaves it unable to commit, and so on. Each such operation is called an *ability*.
+        resilience: For each ability, how many arbitrary servers may fail without the cluster losing that ability. The
+            value is -1 if the cluster lacks the ability to begin with.
+        availability: For each ability, the exact probability that the cluster has it. The key "serve" gives the
+            probability that all kinds of quorum are available at once.
         required: The losses that the deployment must survive.
     """
 

@@ -26,8 +26,9 @@ MAX_SUMMED_PARTS = 14
 class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
     """A weighted threshold quorum system, whose parts are servers or nested quorum systems.
 
-    A set of servers is a quorum if the parts that it satisfies have a total weight of at least `threshold`, so every
-    superset of a quorum is a quorum. Build a system with `at_least`, `majority_of`, `all_of` or `any_of`.
+    Each part has a weight. A set of servers earns the weight of each server that it contains, and of each nested system
+    in which it forms a quorum. The set is a quorum if these weights add up to at least `threshold`, so every superset
+    of a quorum is a quorum. Build a system with `at_least`, `majority_of`, `all_of` or `any_of`.
 
     Examples:
         >>> joint = all_of(majority_of("a", "b", "c"), majority_of("b", "c", "d"))
@@ -70,10 +71,10 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
         return self.given(servers, True) is ALWAYS
 
     def given(self, servers: Collection[str], are_in: bool) -> "QuorumSystem":
-        """Return the quorum system over the other servers, once it is decided whether `servers` take part.
+        """Return the condition that the other servers must still meet, given that `servers` are all present or absent.
 
-        If `are_in` is true, all of `servers` count towards the quorum; otherwise none of them does. The result is
-        ALWAYS or NEVER if the other servers no longer matter.
+        If `are_in` is true, all of `servers` count towards the quorum; otherwise none of them does. The result is a
+        quorum system over the other servers. If they can no longer affect the outcome, it is ALWAYS or NEVER.
         """
         threshold = self.threshold
         total = 0
@@ -99,9 +100,10 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
         return QuorumSystem(threshold, tuple(parts))
 
     def dual(self) -> "QuorumSystem":
-        """Return the dual quorum system, whose quorums are the sets of servers that intersect every quorum here.
+        """Return the dual of this quorum system.
 
-        If all servers of such a set fail, this system has no quorum left.
+        A set of servers is a quorum of the dual if it intersects every quorum of this system. If all servers in such a
+        set fail, this system has no quorum left.
         """
         parts = tuple((weight, part if isinstance(part, str) else part.dual()) for weight, part in self.parts)
         return QuorumSystem(self.total - self.threshold + 1, parts)
@@ -145,7 +147,7 @@ def text_of(part: Part) -> str:
 def at_least(threshold: int, *parts: "Part | Weighted") -> QuorumSystem:
     """Return a quorum system that requires `threshold` of the given servers or nested quorum systems.
 
-    To give one of them several votes, pass it as `(weight, part)`.
+    To give a server or a nested system several votes, pass a pair such as `(2, "a")`, with the weight first.
     """
     weighted = (part if isinstance(part, tuple) else (1, part) for part in parts)
     return QuorumSystem(threshold, tuple((weight, part) for weight, part in weighted if weight > 0))
@@ -157,9 +159,10 @@ def majority_of(*parts: "Part | Weighted") -> QuorumSystem:
 
 
 def all_of(*parts: "Part | Weighted") -> QuorumSystem:
-    """Return a quorum system that requires all the given servers or nested systems. With none, it has no quorum.
+    """Return a quorum system that requires all the given servers or nested quorum systems.
 
-    For example, joint consensus is `all_of(majority_of(*old), majority_of(*new))`.
+    For example, joint consensus is `all_of(majority_of(*old), majority_of(*new))`. If you pass no arguments, the
+    resulting system has no quorum.
     """
     return at_least(max(1, any_of(*parts).total), *parts)
 

@@ -99,16 +99,17 @@ def prove_raft(
 ) -> SafetyProof:
     """Prove a specification safe, for every number of servers, terms and entries.
 
-    The proof assumes that two quorums share a server, which `prove_quorums` proves.
+    The proof assumes that any two quorums share a server. `prove_quorums` proves this assumption.
 
     Args:
-        certificate: Previously found proofs, by default those shipped with the package. They only save search time,
-            because Z3 still proves every obligation. Pass `{}` to search for all proofs from scratch.
+        certificate: Proofs that an earlier run found. The default is the certificate shipped with the package. A
+            certificate only saves search time, because Z3 still proves every obligation. Pass `{}` to search for all
+            proofs from scratch.
         specification: The specification to prove. Defaults to the Raft specification.
         progress: Called with the number of finished obligations, the total, and the name of the next obligation.
         tasks: Workers that prove the theorems in parallel. They are only used for the built-in specification.
-        on_result: Called with the outcome of each theorem when it is known, so that a caller who is interrupted keeps
-            the finished theorems.
+        on_result: Called with the outcome of each theorem as soon as that outcome is known. Use this callback to keep
+            the finished theorems if the proof is interrupted.
 
     Returns:
         One outcome for each theorem, and the proofs for a new certificate.

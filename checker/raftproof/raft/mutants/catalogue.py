@@ -26,13 +26,17 @@ class Mutant:
     violates: str | None
     """The name of the property that the mutant violates, or None if the mutant is harmless."""
     bounds: Bounds
-    """Bounds that contain a shortest counterexample."""
+    """Bounds within which a check finds a shortest counterexample for this mutant."""
     source: str
     """Where the bug was reported, such as an issue or a paper."""
     action: str | None = None
     """The specification action that the mutant's first incorrect step violates."""
     invisible: str = ""
-    """Explains why the specification allows every step of this harmful mutant. Empty for all other mutants."""
+    """The reason why a refinement check cannot detect this mutant.
+
+    Some mutants are harmful even though the specification allows all of their steps. For all other mutants, the text is
+    empty.
+    """
 
     @property
     def description(self) -> str:

@@ -84,14 +84,15 @@ SAFETY = safety()
 
 
 def raft_properties(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:
-    """Return the safety properties, and the reachability properties that can be satisfied within the bounds.
+    """Return all safety properties, plus those reachability properties that the bounds make possible.
 
     Args:
         bounds: The bounds of the check.
         variant: `Raft` or a subclass, which may define flexible quorums.
 
-    The properties that `safety` returns, followed by the reachability properties. Linearizable Reads is omitted if the
-    bounds allow no reads, because nothing could violate it.
+    Returns:
+        The properties that `safety` returns, followed by the reachability properties. If the bounds allow no reads,
+        Linearizable Reads is omitted, because nothing could violate it.
 
     Examples:
         >>> names = [each.name for each in raft_properties(Bounds(crashes=1))]

@@ -86,7 +86,9 @@ def replay_lab(
     fields: Mapping[str, str] | None = None,
     progress: Progress = lambda _: None,
 ) -> ThreadsJudgement:
-    """Replay a saved schedule on a lab solution. Any code change other than debug output may lead to a different run.
+    """Replay a saved schedule on a solution of the MIT 6.824 / 6.5840 Raft lab.
+
+    If the code has changed since the schedule was saved, the run may differ. Changes to debug output do not affect it.
 
     Args:
         folder: The folder that contains raft.go, or the root of the course.
@@ -95,8 +97,8 @@ def replay_lab(
         progress: Called with a status line while the solution is built.
 
     Returns:
-        The judgement, including the run's `log`. Without a violation it is inconclusive, because a single run cannot
-        show that a bug is fixed.
+        The judgement, including the run's `log`. If the run has no violation, the verdict is inconclusive, because a
+        single run cannot show that a bug is fixed.
 
     Raises:
         BuildError: The solution does not compile.

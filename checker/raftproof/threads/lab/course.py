@@ -126,7 +126,7 @@ def run_course_tests(
     workers: int | None = None,
     progress: Progress = lambda _: None,
 ) -> CourseJudgement:
-    """Run the 6.824 / 6.5840 course's own tests in virtual time, so that a seed reproduces each failure.
+    """Run the 6.824 / 6.5840 course's own tests in virtual time, so that each failure can be reproduced from its seed.
 
     Args:
         folder: The folder that contains raft.go, or the root of the course.

@@ -44,7 +44,7 @@ class MachineResult:
         seed: The seed of the last run. If there is a violation, this is the run that found it.
         commands: Descriptions of the commands that lead to the violation, shrunk if possible.
         counts: The numbers of runs, commands, faults, crashes and restored snapshots.
-        gaps: What a result without a violation does not cover, as short clauses.
+        gaps: If no violation was found, short descriptions of what the test did not cover.
     """
 
     violation: TortureViolation | None
@@ -89,14 +89,15 @@ def torture_machine(
     other_process: bool = True,
     shrink: bool = True,
 ) -> MachineResult:
-    """Run a state machine on real nodes, in virtual time, while they crash, lose messages and install snapshots.
+    """Test a state machine on real nodes that crash, lose messages and install snapshots, all in virtual time.
 
-    After applying the same commands, all replicas must have returned equal results and must have equal attributes,
-    including the order of dict keys. The same applies to a replica restored from a snapshot of any state, and to a
-    replica in another process. If the machine defines `state_hash`, all these replicas must have equal hashes too.
+    Replicas that have applied the same commands must have returned equal results and must have equal attributes. Even
+    the order of dict keys must match. The test also compares replicas that were restored from a snapshot, which may be
+    taken in any state, and a replica that runs in another process. If the machine defines `state_hash`, all these
+    replicas must have equal hashes too.
 
-    A `DiskMachine` runs on real files, and is also crashed between any two of its own writes. After a crash, its files
-    must contain the state as of the index that the machine reports.
+    A `DiskMachine` runs on real files, and the test also crashes it between any two of its own writes. After a crash,
+    the machine reports the index of its last applied command, and its files must contain the state at that index.
 
     Args:
         machine: The class of your `raftimpl.node.StateMachine` or `DiskMachine`.
@@ -104,16 +105,17 @@ def torture_machine(
             the commands to choose from.
         invariant: Called with the machine after each command. It reports a violation by failing an assertion or
             returning False.
-        left_out: The attributes that may differ between replicas, such as a cache, each as "Class.attribute".
-        state: A function that returns a machine's state, which is then compared instead of the machine's attributes.
-            Required for a `DiskMachine`, unless its state is in SQLite connections that it holds as attributes.
+        left_out: The attributes that may differ between replicas, such as a cache. Name each one as "Class.attribute".
+        state: A function that returns a machine's state. If you pass one, the test compares its results instead of the
+            machines' attributes. A `DiskMachine` requires this function, unless the machine stores its state in SQLite
+            and keeps the connections in its attributes.
         runs: The number of runs, of about 200 commands each.
         seed: Seed for the first run; later runs use `seed + 1`, `seed + 2`, and so on. The same seed produces the same
             commands and faults.
         servers: The number of nodes.
         other_process: Whether to replay the commands in another process, which must be able to import `machine`.
-        shrink: Whether to remove the commands that are not needed to reproduce a violation, and to simplify the values
-            that a Hypothesis strategy generated.
+        shrink: Whether to minimize a counterexample. Shrinking removes the commands that are not needed to reproduce
+            the violation, and simplifies the values that a Hypothesis strategy generated.
 
     Returns:
         The result, including the first violation if one was found.
