@@ -43,30 +43,44 @@ BOUND_OPTIONS = {
     ),
     "changes": EVENTS.option("N", "Maximum number of membership changes, in which a server joins or is removed."),
     "pre_vote": FEATURES.flag(
-        "Turn on PreVote: a server starts an election only if it would win, and ignores candidates while it hears "
-        "from a leader."
+        "Turn on PreVote: a server starts an election only if it would win. A server also ignores candidates as long "
+        "as it hears from a leader."
     ),
     "forwarding": FEATURES.flag("Let clients send requests to followers, which forward them to the leader."),
     "learners": FEATURES.flag("Let servers join as learners, which receive the log but do not vote."),
-    "promotions_only": FEATURES.flag("Limit membership changes to adding a spare as a learner, and then promoting it."),
+    "promotions_only": FEATURES.flag(
+        "Allow only two kinds of membership change: adding a spare server as a learner, and promoting that learner."
+    ),
     "joint": FEATURES.flag("Let a membership change replace several voters at once, by joint consensus."),
-    "replacements_only": FEATURES.flag("Limit membership changes to replacing one voter with a spare. Needs --joint."),
-    "redundant_changes": FEATURES.flag("Let leaders replicate a membership change even if it is already in effect."),
-    "crash_points": CRASHES.flag("Let a server crash in the middle of a step, after only some writes and messages."),
+    "replacements_only": FEATURES.flag(
+        "Allow only membership changes that replace one voter with a spare server. Needs --joint."
+    ),
+    "redundant_changes": FEATURES.flag(
+        "Let a leader replicate a membership change even if the change is already in effect."
+    ),
+    "crash_points": CRASHES.flag(
+        "Let a server crash in the middle of a step, when it has done only some of the disk writes and sent only some "
+        "of the messages."
+    ),
     "saved_commits": CRASHES.flag("Let a server restart with any commit index that it had before the crash."),
     "lost_entries": CRASHES.flag("Let a leader crash after sending entries, but before writing them to its own disk."),
     "batch": SETTINGS.option("N", "Maximum number of entries in one AppendEntries."),
-    "batch_bytes": SETTINGS.option("N", "Maximum bytes of commands in one AppendEntries. Each command takes 2 bytes."),
+    "batch_bytes": SETTINGS.option(
+        "N", "Maximum total size, in bytes, of the commands in one AppendEntries. Each command counts as 2 bytes."
+    ),
     "election_rule": SETTINGS.option(
-        "RULE", "Elect leaders with these quorums instead of majorities, written as for `raftproof prove quorum`."
+        "RULE",
+        "Use this quorum rule for elections, instead of a majority. `raftproof prove quorum --help` explains the "
+        "syntax.",
     ),
     "commit_rule": SETTINGS.option(
         "RULE",
-        "Commit entries with these quorums instead of majorities. Properties that assume majorities are skipped.",
+        "Use this quorum rule for commits, instead of a majority. Properties that assume majorities are then skipped.",
     ),
     "network": NETWORK.option(
         "NAME",
-        "Kind of network: duplicating (may repeat, reorder and lose messages), unordered (may reorder them), or fifo.",
+        "Kind of network: duplicating (may repeat, reorder and lose messages), unordered (may reorder messages), or "
+        "fifo (delivers messages in order).",
     ),
     "lossy": NETWORK.flag("Let an unordered or fifo network lose messages."),
 }

@@ -78,10 +78,10 @@ class Section(NamedTuple):
 def demo(workers: o.WorkersOption = None) -> int:
     """Show in under a minute how raftproof checks, proves and judges Raft.
 
-    The demo first explores every behaviour of clusters of five and of three servers, for two terms and with any number
-    of crashes. It then proves the quorum rules and the safety of the specification, for every cluster size. Finally, it
-    tests a Raft implementation that has the bug from Figure 8 of the paper, and expects to find the bug. Every verdict
-    is computed when you run the demo.
+    The demo first explores every behaviour of a five-server and a three-server cluster, with two terms and any number
+    of crashes. It then proves, for every cluster size, that quorums overlap and that the specification is safe.
+    Finally, it tests a Raft implementation that has the bug from Figure 8 of the paper, and expects to find the bug.
+    Every verdict is computed when you run the demo.
 
     Exit codes:
       0  the check holds, the theorems are proved, and the faulty Raft is rejected

@@ -18,8 +18,9 @@ LANGUAGE = o.OUTPUT.option("NAME", f"The library's language: {', '.join(LANGUAGE
 def adapter(directory: Annotated[Path, DIRECTORY], language: Annotated[str, LANGUAGE]) -> int:
     """Create an adapter project, which lets `raftproof judge adapter` test your Raft library.
 
-    The project contains a tiny Raft, so it builds and is accepted before you change anything. It includes a kit that
-    implements the adapter protocol, a sample CI job, and a README that explains how to plug in your library.
+    The project comes with a tiny sample Raft, so you can build it and run the judge successfully before you change
+    anything. The project also includes a kit that implements the adapter protocol, a sample CI job, and a README that
+    explains how to plug in your library.
 
     Examples:
       raftproof new adapter --language go my_adapter

@@ -40,10 +40,18 @@ PARALLEL = OptionGroup("Parallel work")
 OUTPUT = OptionGroup("Output")
 
 CandidatesOption = Annotated[
-    str | None, CLUSTER.option("TERM:SERVER,...", "Let only the given server start an election in each listed term.")
+    str | None,
+    CLUSTER.option(
+        "TERM:SERVER,...",
+        "Choose which server may start an election in a term. For example, 1:2 lets only server 2 start an election "
+        "in term 1.",
+    ),
 ]
 MutantOption = Annotated[str | None, SUBJECT.option("NAME", "Inject a known bug from `raftproof mutants --list`.")]
-MODEL_HELP = "Use your own model instead of Raft: a file such as lock.py, or lock.py:NAME for its system called NAME."
+MODEL_HELP = (
+    "A Python file with your own model to use instead of Raft, such as lock.py. To select the system called NAME "
+    "in that file, write lock.py:NAME."
+)
 SetOption = Annotated[
     list[str] | None,
     SUBJECT.option("NAME=VALUE", "Change a constant in the model file, such as N=4. May be repeated.", "--set"),
@@ -61,12 +69,13 @@ RayOption = Annotated[
     str | None,
     PARALLEL.option(
         "ADDRESS",
-        "Run on a Ray cluster: HOST:PORT, auto to find a running cluster, or local[:WORKERS] to start one here.",
+        "Distribute the work over a Ray cluster. ADDRESS is HOST:PORT, `auto` to find a running Ray cluster, or "
+        "`local[:WORKERS]` to start one on this machine.",
     ),
 ]
 JsonOption = Annotated[
     str | None,
-    OUTPUT.option("FILE", 'Write the result to FILE as JSON. With "-", print the JSON instead of the report.'),
+    OUTPUT.option("FILE", 'Write the result to FILE as JSON. If FILE is "-", print the JSON instead of the report.'),
 ]
 VerboseOption = Annotated[bool, OUTPUT.flag("Print the full report instead of a summary.", "-v", "--verbose")]
 SaveOption = Annotated[Path | None, OUTPUT.option("DIR", "Save counterexamples in DIR, to view or replay.")]

@@ -50,7 +50,8 @@ OPTIONS = {
     ),
     "initial-cluster": CLUSTER.option("NAME=URL,...", "The names and peer URLs of all initial members."),
     "initial-advertise-peer-urls": CLUSTER.option(
-        URLS, "This server's peer URLs, if --initial-cluster is not given. [default: http://localhost:2380]"
+        URLS,
+        "This server's peer URLs. They are used only if you omit --initial-cluster. [default: http://localhost:2380]",
     ),
     "initial-cluster-state": CLUSTER.option(
         "STATE", "'new' starts a cluster; 'existing' joins one after `etcdctl member add`. [default: new]"
@@ -76,7 +77,9 @@ OPTIONS = {
     "max-request-bytes": STORE.option("BYTES", "Maximum size of a write request, up to 10 MiB. [default: 1572864]"),
     "max-txn-ops": STORE.option("N", "Maximum number of operations in a transaction, up to 16384. [default: 128]"),
     "auto-compaction-mode": STORE.option(
-        "MODE", "Keep history by time ('periodic') or by count ('revision'). [default: periodic]"
+        "MODE",
+        "Whether --auto-compaction-retention is a time ('periodic') or a number of revisions ('revision'). [default: "
+        "periodic]",
     ),
     "auto-compaction-retention": STORE.option(
         "AMOUNT", "How much history to keep: a time such as 30m, or a number of revisions. [default: all]"
@@ -137,11 +140,12 @@ def serve(etcd_only: Annotated[list[str] | None, typer.Option(hidden=True)] = No
     """Run one server of a replicated key-value store with etcd's API.
 
     The server runs the same Raft code that `raftproof check` explores. Clients use it like etcd: through etcdctl,
-    client libraries, or HTTP with JSON. Stop it with SIGTERM or Ctrl-C; even a crash loses no acknowledged write. Logs
-    go to stderr, one JSON object per line.
+    client libraries, or HTTP with JSON. Stop the server with SIGTERM or Ctrl-C. No acknowledged write is lost, even if
+    the server crashes. Logs go to stderr, one JSON object per line.
 
-    The options have etcd's names and meanings, and environment variables such as ETCD_DATA_DIR set them too. An etcd
-    option that has no effect here causes a warning. To try a whole cluster on one machine, use `raftproof cluster`.
+    The options have etcd's names and meanings. You can also set them with environment variables such as ETCD_DATA_DIR.
+    If you pass an etcd option that has no effect here, the server logs a warning. To try a whole cluster on one
+    machine, use `raftproof cluster`.
 
     Exit codes:
       0   stopped as requested, or removed from the cluster

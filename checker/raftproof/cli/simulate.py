@@ -65,9 +65,10 @@ def simulate(
     A walk can have many servers, terms and crashes, with partitions and with lost, repeated and reordered messages.
     A violation is shrunk to a few steps, which `raftproof replay` can run again. The same seed gives the same walks.
 
-    The bounds apply to each walk separately. Where no default is shown below, the bound grows with --steps.
+    The bounds apply to each walk separately. If a bound shows no default below, its default grows with --steps.
 
-    With MODEL, the walks go through your own model. Random walks cannot decide liveness or deadlock.
+    If you pass a MODEL file, the walks explore that model instead of Raft. Random walks do not check liveness or
+    deadlock.
 
     Exit codes:
       0  no violation was found, which proves nothing

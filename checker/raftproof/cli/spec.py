@@ -21,8 +21,8 @@ def spec(format: Annotated[str, FORMAT] = "text", output: Annotated[Path | None,
     """Print the specification of Raft, as text or TLA+.
 
     The specification defines the state, the actions, the safety properties and the invariants, for any number of
-    servers, terms and log entries. The checker and the proofs use the same specification. To check the TLA+ module
-    with TLC, also export tla-config.
+    servers, terms and log entries. The checker and the proofs use the same specification. To check the TLA+ module with
+    TLC, you also need the configuration file from --format tla-config.
 
     Examples:
       raftproof spec | less

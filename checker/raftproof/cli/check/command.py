@@ -58,17 +58,21 @@ SEARCH = o.OptionGroup("Search")
 CUT = o.NETWORK.option("SERVER-SERVER,...", "Drop all messages between these pairs of servers, such as s0-s1.")
 MODE = SEARCH.option(
     "MODE",
-    "Choose the search algorithm. `bfs` visits every state and finds shortest counterexamples; `reference` does the "
-    "same in plain Python, and `variables` does it for models with shared variables. On a duplicating network, "
-    "`subsumption` skips states that another state covers, and `abstraction` merges similar states. "
-    "[default: the fastest that applies]",
+    "Choose the search algorithm. `bfs` visits every state and finds the shortest counterexamples. `reference` is "
+    "the same search in plain Python, and `variables` is the same search for models with shared variables. Two "
+    "more modes need a duplicating network: `subsumption` skips a state if another state differs only by having "
+    "more messages, and `abstraction` merges similar states. [default: the fastest that applies]",
 )
 SYMMETRY = SEARCH.flag("Treat states that differ only in the servers' names as one state.")
 MAX_STATES = o.LIMITS.option(
-    "N", "Stop after this many states, counted separately for each exploration and each sub-search (see --cases)."
+    "N",
+    "Stop after this many states. The limit applies separately to each exploration of the suite, and to each "
+    "sub-search (see --cases).",
 )
 MAX_MEMORY = o.LIMITS.option(
-    "SIZE", "Split the search into sub-searches that fit in this much memory, such as 8G. [default: 3/4 of the memory]"
+    "SIZE",
+    "The memory limit, such as 8G. A search that needs more memory is split into smaller sub-searches. [default: "
+    "3/4 of the memory]",
 )
 CASES = o.PARALLEL.option(
     "N", "Split the search into at least N independent sub-searches (cases), if the bounds allow it."
@@ -78,9 +82,11 @@ EXPLORATION = SEARCH.option("NAME", "Run only this exploration of the suite (see
 LIST = o.OUTPUT.flag("Print the suite's explorations as commands, without running them.", "--list")
 GRAPH = o.OUTPUT.option(
     "FILE",
-    "Write all states and transitions as a graph: FILE.graphml, or FILE.dot (FILE.gv) for Graphviz. For Raft, this "
-    "implies --mode bfs. The graph is complete even if a violation or a limit ends the exploration.",
+    "Write the graph of all states and transitions to FILE. Name the file *.graphml for GraphML, or *.dot or *.gv "
+    "for Graphviz. When you check Raft, this option implies --mode bfs. The graph is complete even if the check "
+    "stops early at a violation or a limit.",
 )
+GRAPH_MAX_STATES = o.OUTPUT.option("N", "Refuse to write the --graph file if the graph has more than N states.")
 
 
 class GraphOptions(NamedTuple):
@@ -116,30 +122,32 @@ def check(
     json: o.JsonOption = None,
     save: o.SaveOption = None,
     graph: Annotated[Path | None, GRAPH] = None,
-    graph_max_states: Annotated[int, o.OUTPUT.option("N", "Refuse to write a --graph of over N states.")] = 2_000,
+    graph_max_states: Annotated[int, GRAPH_MAX_STATES] = 2_000,
     **bound_options: Any,
 ) -> int:
     """Check Raft's properties in every behaviour of small clusters.
 
-    Without bounds, a suite of explorations runs on all cores, which takes a few minutes. Together, the explorations run
-    every rule of the implementation, cover every pair of features, and give every kind of input to every role.
+    If you set no bounds, the command runs a built-in suite of explorations, which takes a few minutes on all cores.
+    Together, the explorations execute every rule of the implementation and cover every pair of features. They also test
+    a server in every role with every kind of input.
 
-    With any bound, such as --servers, a single cluster is explored, in every order of timeouts, requests, deliveries,
-    losses, duplications and crashes. Liveness and availability are then checked only if --property names them.
+    If you set a bound, such as --servers, the command explores a single cluster instead of the suite. It tries every
+    order of timeouts, client requests, crashes, and message deliveries, losses and duplications. To check liveness or
+    availability as well, name the property with --property.
 
-    If you do not set --terms, --writes or --crashes, the check starts with smaller values and raises them to their
-    defaults level by level. If a limit or Ctrl-C stops it, the report can then still name the largest bounds that were
-    fully checked. --max-seconds and --max-states apply to all levels together.
+    If you do not set --terms, --writes or --crashes, the check first uses small values for them, and then repeats with
+    larger values until it reaches the defaults. So even if a limit or Ctrl-C stops the check early, the report names
+    the largest bounds that were fully checked. --max-seconds and --max-states limit the total of all these repetitions.
 
-    The search explores one term at a time, unless you use --reads, --forwarding, --candidates or --cut. Such a search
-    does not count crashes, heartbeats, compactions, transfers or quorum timeouts, so any bound above 0 allows an
-    unlimited number of them.
+    The search normally explores one term at a time, and does not count crashes, heartbeats, compactions, transfers or
+    quorum timeouts. For these events, a bound of 0 means none, and any higher bound means an unlimited number. Some
+    options need a different search, which does count them: for example --reads, --forwarding, --candidates and --cut.
 
-    If the code takes a step that the specification forbids, the search goes on, even beyond the bounds, to find a
-    property that this step violates.
+    If the code takes a step that the specification forbids, the search continues from that step to find out whether it
+    leads to a violation of a property. This part of the search may exceed the bounds.
 
-    A model file defines SYSTEM and PROPERTIES; see `raftproof docs guides/protocols`. To check another Raft library,
-    use `raftproof judge adapter`.
+    To check your own protocol, pass a Python file that defines SYSTEM and PROPERTIES; see `raftproof docs
+    guides/protocols`. To check another Raft library, use `raftproof judge adapter`.
 
     Exit codes:
       0  holds

@@ -28,8 +28,8 @@ def cluster(
 ) -> int:
     """Run an etcd-compatible cluster on this machine until you press Ctrl-C.
 
-    It prints how to connect to the cluster. Each server is a `raftproof serve` process, which logs to a file next to
-    its data. Kill one of the printed process ids, and watch the other servers continue.
+    The command prints how to connect to the cluster. Each server is a `raftproof serve` process, which logs to a file
+    next to its data. The process ids are printed too, so you can kill one server and watch the others continue.
 
     Exit codes:
       0   stopped as requested

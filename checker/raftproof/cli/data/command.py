@@ -11,10 +11,12 @@ from raftproof.cli.output import print_text, write_document
 from raftproof.cli.serve import SERVER
 from raftproof.files import require_writable
 
-DIRECTORIES = typer.Argument(metavar="DIR...", help="The data directories of stopped servers or library nodes.")
+DIRECTORIES = typer.Argument(
+    metavar="DIR...", help="The data directories of stopped servers, or of stopped nodes of the raftimpl library."
+)
 DIRECTORY = typer.Argument(metavar="DIR", help="The damaged data directory. It is not modified.")
 TARGET = typer.Argument(metavar="NEW_DIR", help="A new or empty directory for the copy.")
-NAME = SERVER.option("NAME", "The server's name, which is needed only if the file `identity` is lost.")
+NAME = SERVER.option("NAME", "The server's name. You need this option only if the file `identity` in DIR is lost.")
 
 
 def inspect(
@@ -23,7 +25,7 @@ def inspect(
     """Check data directories for damage, and show which entries `raftproof data salvage` would keep and lose.
 
     Nothing is modified. If you give the directories of all servers, the report names the one with the most up-to-date
-    log. For a key-value store, it also shows the revision and the number of keys that a salvage would keep.
+    log. For a key-value store, the report also shows the revision and the number of keys that a salvage would keep.
 
     Exit codes:
       0  all directories are intact
@@ -59,8 +61,9 @@ def salvage(
     This is a last resort, because acknowledged writes may be lost. If a majority of the servers is intact,
     replace the damaged server instead. Otherwise, first choose the best directory with `raftproof data inspect`.
 
-    The copy may lack votes and entries, so it cannot rejoin the old cluster. Start it once with --force-new-cluster
-    (in the library, force_new_cluster=True). Then add the other servers as new members, with empty directories.
+    The copy may lack votes and entries, so a server that uses it cannot rejoin the old cluster. Start a server on the
+    copy, and for this first start only, pass --force-new-cluster (in the library, force_new_cluster=True). Then add the
+    other servers as new members, with empty directories.
 
     Exit codes:
       0  the copy is complete and durable

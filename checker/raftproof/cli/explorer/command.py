@@ -39,7 +39,11 @@ FILE = typer.Argument(
 ADAPTER = o.SUBJECT.option(
     "COMMAND", "Explore another Raft library through its adapter; see `raftproof docs guides/adapter`."
 )
-AT = PAGE.option("ADDRESS", "Open at this position: the part of an explorer URL after #, or a step number in a trace.")
+AT = PAGE.option(
+    "ADDRESS",
+    "The position at which the page opens. Give the part of an explorer URL that follows the #. For a trace, give "
+    "a step number.",
+)
 HTML = PAGE.option("FILE", "Write the steps to a standalone HTML file instead of starting a server.", "--html")
 
 
@@ -62,11 +66,12 @@ def explorer(
     Each click runs one step of the real implementation, and the page shows the servers, their messages and the
     properties. You can also let the cluster run, take servers down, cut links, and search for a state.
 
-    Terms, writes, crashes and heartbeats are unlimited while you step, unless you set their options. The defaults shown
-    for those options apply only to searches. Other events, such as reads, occur only if you set their options.
+    When you choose the steps yourself, terms, writes, crashes and heartbeats are unlimited, unless you set a bound such
+    as --terms. The defaults shown below for these four bounds apply only when you search for a state. Other events are
+    off until you enable them, for example with --reads.
 
-    In a saved counterexample, you can go back and try other steps. To do that in a saved schedule, also pass --adapter.
-    Traces are read-only.
+    In a saved counterexample, you can go back and try other steps. You can do the same in a schedule that `judge
+    adapter` saved, if you also pass --adapter. Traces are read-only.
 
     Examples:
       raftproof explorer

@@ -27,16 +27,20 @@ SERVERS = CLUSTER.option(
     "N", "The number of servers. [default: 3 if you give a fault such as --cut, otherwise every size]"
 )
 PRE_VOTE = CLUSTER.flag(
-    "Use PreVote: a server starts an election only if it could win. "
-    "[default: compare on and off if you give a fault, otherwise off]"
+    "Use PreVote: a server starts an election only if it could win. [default: off, but a fault is tested both "
+    "with and without PreVote]"
 )
-CUT = FAULT.option("LINKS", "Cut these links: 0-2 cuts both directions, and '1>0' only the messages from s1 to s0.")
-LINKS = FAULT.option("LINKS", "Cut all links except these, such as 0-1,1-2.")
+CUT = FAULT.option(
+    "LINKS", "Cut these links. 0-2 cuts both directions between s0 and s2; '1>0' drops only the messages from s1 to s0."
+)
+LINKS = FAULT.option("LINKS", "Keep only these links, such as 0-1,1-2, and cut all others.")
 PAUSE = FAULT.option(
-    "PAUSES", "Pause servers regularly: 1,2:0.7/2 stops s1 and s2 for 0.7 of every 2 election timeouts."
+    "PAUSES",
+    "Pause servers periodically. For example, 1,2:0.7/2 pauses s1 and s2 for 0.7 election timeouts, once every 2 "
+    "election timeouts.",
 )
 RUN_COUNT = FAULT.option("N", "The number of random runs. [default: 20 to 200, fewer if the runs are long]")
-MAX_SERVERS = TABLE.option("N", "The largest cluster size in the table. [default: 5; with --changes, 3]")
+MAX_SERVERS = TABLE.option("N", "The largest cluster size in the table. [default: 5, or 3 if you use --changes]")
 PICTURE = o.OUTPUT.option("FILE", "Draw the servers and the cut links in this SVG file.")
 
 FAULT_OPTIONS = "--cut, --links, --down or --pause"
@@ -62,14 +66,16 @@ def fault_tolerance(
     json: o.JsonOption = None,
     verbose: o.VerboseOption = False,
 ) -> int:
-    """Find out whether and how soon writes resume while links stay cut or servers stay down. Without a fault, count
-    how many failures each cluster size survives.
+    """Find out whether and how soon writes resume while links stay cut or servers stay down. If you give no fault,
+    count how many failures each cluster size survives.
 
-    With --cut, --links, --down or --pause, it runs the Raft implementation and its timers while the fault lasts. The
-    answer is exact for up to three live servers, and sampled for larger clusters.
+    If you give a fault with --cut, --links, --down or --pause, the command runs the Raft implementation and its timers
+    under that fault. The answer is exact if at most three servers are up. For larger clusters, it is estimated from
+    random runs.
 
-    Without a fault, it lets servers fail permanently in every state of a bounded run, and prints a table of the
-    failures that each cluster size survives. For a deployment with zones, use `raftproof prove quorum`.
+    If you give no fault, the command explores a bounded run, and tests in every state what happens if some servers fail
+    permanently. It then prints a table of how many failures each cluster size survives. For a deployment with zones,
+    use `raftproof prove quorum`.
 
     Exit codes:
       0  writes continue or resume; or the table matches the specification

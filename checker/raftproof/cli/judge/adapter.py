@@ -45,27 +45,34 @@ EFFORT = SUITE.option(
 )
 ONLY = SUITE.option("METHOD", f"Run only this test method (repeatable): {', '.join(METHODS)}.")
 SERVERS = SUITE.option(
-    "N", "Test only clusters that start with N servers. [default: 1 to 7, or 3 in a single exploration]"
+    "N", "Test only clusters that start with N servers. [default: 1 to 7 in the suite, 3 in a single exploration]"
 )
 SEED = SUITE.option("N", "The random seed. The same seed produces the same requests.")
 BASELINE = JUDGING.option(
-    "FILE", "Accept the deviations from the specification that this file lists. Violations are never accepted."
+    "FILE",
+    "Accept the deviations from the specification that are listed in FILE. A violation of a property is never "
+    "accepted.",
 )
 WRITE_BASELINE = JUDGING.option(
     "FILE",
-    "Add this run's deviations from the specification to FILE, to review and then pass to --baseline.",
+    "Add this run's deviations from the specification to FILE. Review the file, and then pass it to --baseline.",
     "--write-baseline",
 )
 COVERAGE = o.OUTPUT.option(
-    "PACKAGE", "Report the code of this Python package that never ran (repeatable). For Go, build with -cover."
+    "PACKAGE",
+    "Report which code in this Python package never ran (repeatable). For a Go library, build the adapter with "
+    "-cover instead.",
 )
 EXPLORATION = SINGLE.option(
-    "NAME", "Run one of the suite's explorations to completion. A report with --verbose lists their names."
+    "NAME",
+    "Run only this exploration of the suite, until it is complete. To see the names, run the suite with --verbose.",
 )
 MAX_STATES = SINGLE.option("N", "Stop the exploration after this many states.")
 CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other, such as 1-2.")
 TIMEOUT = o.LIMITS.option(
-    "SECONDS", "How long to wait for each response from the adapter, not counting time that it waits for a CPU."
+    "SECONDS",
+    "How long to wait for each response from the adapter. Time that the adapter spends waiting for a CPU does not "
+    "count.",
 )
 
 
@@ -102,12 +109,14 @@ def adapter(
     """Test another Raft library under faults, through an adapter, and list its bugs.
 
     An adapter is a small program that runs your servers and reads requests from stdin. raftproof first checks the
-    adapter itself. It then runs classic scenarios, random schedules and, if the adapter can hash its states, exhaustive
-    explorations. From the most unusual states, a majority must be able to recover: elect a leader, commit an entry,
-    and bring all its members up to date.
+    adapter itself. It then runs classic Raft scenarios and random schedules. If the adapter can hash the state of a
+    server, raftproof also explores small clusters exhaustively.
+
+    raftproof also tests recovery, starting from the most unusual states that the runs have reached. A majority of the
+    servers must elect a leader, commit an entry, and bring every server in that majority up to date.
 
     Each finding comes with its cause and a minimized schedule. The report also says what was explored completely, what
-    was sampled, and what was not covered. With a fast adapter, the suite takes about three minutes on two cores.
+    was sampled, and what was not covered. If the adapter is fast, the suite takes about three minutes on two cores.
     Ctrl-C stops it and keeps the findings so far.
 
     Exit codes:

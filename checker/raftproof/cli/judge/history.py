@@ -44,17 +44,21 @@ MODEL = STORE.option(
 )
 CONSISTENCY = STORE.option(
     "LEVEL",
-    "The consistency level to check: linearizable; sequential; "
-    "invariants (weaker checks of a counter, queue, set or bank, similar to Jepsen's); "
-    "final-reads (of a counter or set, as in Maelstrom); for transactions: "
+    "The consistency level to check, usually linearizable or sequential. For a counter, queue, set or bank, "
+    "`invariants` runs weaker checks, similar to Jepsen's. For a counter or set, `final-reads` checks only the final "
+    "reads, as Maelstrom does. The levels for transactions are "
     f"{', '.join(ISOLATION_LEVELS)}. [default: the strongest]",
 )
-INITIAL = STORE.option("VALUE", "The initial value of the store, or of every key, in the history's own syntax.")
+INITIAL = STORE.option(
+    "VALUE", "The initial value of the store, or of every key. Write it as values are written in the history file."
+)
 CONFIGURATIONS = o.LIMITS.option(
-    "N", "Stop when the search holds this many configurations (partial orderings) in memory."
+    "N",
+    "Stop when the search holds this many configurations in memory. A configuration is one possible ordering of "
+    "the operations so far.",
 )
 PICTURE = o.OUTPUT.option(
-    "FILE", "Draw the operations in an .svg file, or in an .html file with the report.", "--picture"
+    "FILE", "Draw the operations in an .svg or .html file. The HTML file also contains the report.", "--picture"
 )
 JUNIT = o.OUTPUT.option("FILE", "Write JUnit XML, with a test for each history.")
 
@@ -84,9 +88,9 @@ def history(
 ) -> int:
     """Check whether a recorded history of client operations is linearizable or serializable.
 
-    If the history is rejected, the report lists the operations that contradict each other. With several files, the
-    report has one line per file and a summary. The exit code is then the lowest non-zero code of any file, or 0 if all
-    are accepted.
+    If the history is rejected, the report lists the operations that contradict each other. If you pass several files,
+    the report has one line per file and a summary. The exit code is 0 if all files are accepted. Otherwise, it is the
+    lowest exit code among the files that were not accepted.
 
     Exit codes:
       0  accept

@@ -10,16 +10,16 @@ NetworkOption = Annotated[
     str | None,
     JUDGING.option(
         "NAME",
-        "The message faults to allow: duplicating (loss, duplication and reordering), unordered (loss and "
-        "reordering) or fifo (loss only). [default: as the trace or the adapter declares, or else duplicating]",
+        "The message faults to allow: duplicating (loss, duplication and reordering), unordered (loss and reordering) "
+        "or fifo (loss only). [default: the network that the trace or the adapter declares, otherwise duplicating]",
     ),
 ]
 AllowOption = Annotated[
     list[str] | None,
     JUDGING.option(
         "GUARD",
-        "Accept steps that break this guard (a precondition in the specification), named as in the report "
-        "(repeatable). An action's name, such as Timeout, stands for all its guards that the safety proof does not "
+        "Accept steps that break this guard (a precondition in the specification). Use the name from the report "
+        "(repeatable). Naming an action, such as Timeout, waives those of its guards that the safety proof does not "
         "need.",
     ),
 ]

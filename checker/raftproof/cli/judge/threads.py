@@ -40,7 +40,9 @@ MAIN_FOLDER = typer.Argument(
 )
 PART = SUITE.option("A|B|C|D", "Test the lab only up to this part: A elections, B log, C persistence, D snapshots.")
 FIELD = o.OUTPUT.option(
-    "VAR=NAME", "Name the struct field that holds your term, vote, commit or log, if a report asks for it (repeatable)."
+    "VAR=NAME",
+    "Tell raftproof which struct field holds your term, vote, commit index or log, as in vote=ballot. You need "
+    "this only if a report asks for it (repeatable).",
 )
 RUN_COURSE = COURSE.flag("Run the course's own tests in virtual time, with many seeds.", "--course")
 TEST = COURSE.option("REGEX", "With --course, run only the tests whose names match, such as Figure8 or 3C.")
@@ -49,14 +51,28 @@ EffortOption = Annotated[
     float,
     SUITE.option("FACTOR", "Scale the test budget, for example by 10. The budget counts simulated work, not seconds."),
 ]
-RunsOption = Annotated[int | None, SUITE.option("N", "Run exactly N seeds, regardless of the budget.")]
+RunsOption = Annotated[
+    int | None, SUITE.option("N", "Do exactly N runs, each with its own seed, instead of using the --effort budget.")
+]
 SeedOption = Annotated[int, SUITE.option("N", "The seed of the first run; later runs count up from it.")]
 ServersOption = Annotated[int | None, SUITE.option("N", "Test only clusters of N servers. [default: 3, 4 and 5]")]
 WithoutOption = Annotated[
-    list[str] | None, SUITE.option("KIND", f"Skip this kind of fault or input (repeatable): {', '.join(INGREDIENTS)}.")
+    list[str] | None,
+    SUITE.option(
+        "KIND",
+        f"Leave out this kind of fault or input (repeatable): {', '.join(INGREDIENTS)}. "
+        "`writes` are client commands, `crashes` stop and restart a server, and `snapshots` make a server take a "
+        "snapshot. `pauses` suspend one goroutine at a lock, a channel or a sleep. `late-requests` delay RPC requests "
+        "by up to 2 s. `held-replies` extend a delay or a pause until a later round of the run, so that a reply can "
+        "arrive several terms late. `transfers` are leadership transfers. You cannot leave out partitions, lost "
+        "messages, or replies that are up to 2 s late.",
+    ),
 ]
 LogOption = Annotated[
-    bool, o.OUTPUT.flag("Print all events of a single run, such as a replay, with your own debug output.", "--log")
+    bool,
+    o.OUTPUT.flag(
+        "Print all events of a single run, such as a replay. The log includes your own debug output.", "--log"
+    ),
 ]
 
 OF_THE_SEARCH = ["effort", "runs", "seed", "servers", "without", "part", "fail_fast", "max_seconds"]
@@ -92,8 +108,8 @@ def lab(
     """Find the bugs in a solution to the MIT 6.824 / 6.5840 Raft lab (2018 to 2026).
 
     Your code runs unchanged in virtual time, and every run is reproducible from its seed. raftproof injects partitions,
-    delayed and lost messages, crashes and snapshots, and pauses goroutines at their locks. It does not modify the
-    folder.
+    delayed and lost messages, crashes and snapshots. It also pauses goroutines at their locks. Your folder is not
+    modified.
 
     Each finding is reproduced, shrunk to a few faults, and reported with file names and line numbers. The suite takes
     about a minute on two cores, and needs Go 1.26 or 1.27. `raftproof docs tutorials/lab` explains the findings.
@@ -149,9 +165,9 @@ def threads(
 ) -> int:
     """Find the races in any Go Raft library that uses goroutines, locks and sleeps.
 
-    The library runs unchanged in virtual time, and every run is reproducible from its seed. You provide its transport,
-    disk and state machine. raftproof injects partitions, delayed and lost messages, crashes and snapshots, and pauses
-    goroutines at their locks and channels.
+    The library runs unchanged in virtual time, and every run is reproducible from its seed. You write a small Go
+    program that provides the library's transport, disk and state machine. raftproof injects partitions, delayed and
+    lost messages, crashes and snapshots. It also pauses goroutines at their locks and channels.
 
     Each finding is reproduced, shrunk to a few faults, and reported with file names and line numbers. The suite takes
     about a minute on two cores, and needs Go 1.26 or 1.27.

@@ -22,7 +22,7 @@ FORMAT = JUDGING.option(
     "[default: detected]",
 )
 STRICT = JUDGING.flag(
-    "Reject the trace at its first deviation from the specification, unless --allow accepts it.", "--strict"
+    "Reject the trace at its first deviation from the specification, except for those named by --allow.", "--strict"
 )
 
 NOT_COVERED = "liveness, and any behaviour that this trace does not record"
@@ -43,9 +43,9 @@ def trace(
     that violates a safety property, for example with two leaders in one term, is rejected. The report names the
     event, the property, and the server's state before the event.
 
-    Steps that the specification does not allow, but that violate no property, are listed as deviations. A deviation
-    is "unsafe" if the safety proof relies on the guard that it ignores. A trace in the etcd format is rejected at its
-    first deviation.
+    Steps that the specification does not allow, but that violate no property, are listed as deviations. Such a step
+    breaks a guard, which is a precondition of an action. If the safety proof relies on that guard, the deviation is
+    marked "unsafe". A trace in the etcd format is rejected at its first deviation.
 
     Exit codes:
       0  accept

@@ -26,7 +26,7 @@ def mutants(
     names: Annotated[list[str] | None, NAMES] = None,
     list_only: Annotated[
         bool,
-        o.OUTPUT.flag("List the mutants, with their changed rules and sources, instead of checking them.", "--list"),
+        o.OUTPUT.flag("List each mutant with its changed rule and its origin, and do not check it.", "--list"),
     ] = False,
     rules: o.RulesOption = None,
     workers: o.WorkersOption = None,
@@ -37,9 +37,10 @@ def mutants(
 ) -> int:
     """Test the checker itself: it must find each known Raft bug, and accept each harmless change.
 
-    A mutant is Raft with one changed rule. Each harmful mutant must violate the property that --list names for it. It
-    must also violate an action of the specification, unless the list explains why it cannot. With --rules, each mutant
-    is applied to your rules instead of the original ones. For a single mutant, --verbose prints the counterexample.
+    A mutant is Raft with one changed rule. Each harmful mutant must violate the property that --list names for it. The
+    checker must also catch the mutant taking a step that the specification forbids; --list explains the exceptions. If
+    you pass --rules, each mutant changes your subclass instead of our Raft. If you check a single mutant, --verbose
+    prints its counterexample.
 
     Exit codes:
       0  every mutant behaves as expected

@@ -50,10 +50,16 @@ THEOREMS = typer.Argument(
     help="What to prove: all, quorum, raft, code, liveness, or one property such as election-safety. [default: all]",
 )
 SEED = CODE.option("N", "Seed for the solver's random choices. [default: 0]")
-COMPARE = CODE.flag("Test the prover by also running an example of each code path on CPython.", "--compare")
+COMPARE = CODE.flag(
+    "Test the prover itself: run an example of each code path on CPython, and compare the result with what the "
+    "prover predicts.",
+    "--compare",
+)
 ELECTION_RULE = QUORUMS.option("FORMULA", "Size of an election quorum among n voters. [default: a majority]")
 COMMIT_RULE = QUORUMS.option("FORMULA", "Size of a commit quorum among n voters. [default: a majority]")
-FIXED_MEMBERS = QUORUMS.flag("Disable membership changes, which makes smaller quorums safe.", "--fixed-members")
+FIXED_MEMBERS = QUORUMS.flag(
+    "Disable membership changes. Some smaller quorums are safe only if the membership is fixed.", "--fixed-members"
+)
 COLD = STORED_PROOFS.flag("Search for every proof from scratch, instead of replaying the stored proofs.", "--cold")
 CERTIFICATE = STORED_PROOFS.option("FILE", "Replay the proofs stored in this file, instead of the built-in ones.")
 WRITE_CERTIFICATE = STORED_PROOFS.option("FILE", "Store the proofs in this file, for later use with --certificate.")
@@ -121,18 +127,21 @@ def prove(
     your own quorums and deployments: see `raftproof prove quorum -h`.
 
     `prove raft` proves that the specification is safe: an invariant holds initially, every action preserves it, and it
-    implies the safety properties. Stored proofs make this take seconds, but Z3 still checks every query.
+    implies the safety properties. This takes only seconds, because it replays stored proofs. Z3 still checks each
+    proof.
 
     `prove code` proves that the Python source of the Raft core, or of your --rules subclass, follows the specification
     in every step. It also proves that the code raises no exception, writes its state to disk before relying on it, and
     applies committed entries in order.
 
-    `prove liveness` proves that a live, fully connected quorum elects a leader and answers all requests, given partial
-    synchrony and randomized timeouts. Rules with custom timers are inconclusive.
+    `prove liveness` proves that a live, fully connected quorum elects a leader and answers all requests. The proof
+    assumes partial synchrony and randomized timeouts. If your --rules subclass defines its own timers, the result is
+    inconclusive.
 
-    `prove PROPERTY` proves a single theorem, such as election-safety, and lists the lemmas that it depends on. With
-    --rules or --mutant, it also proves that the changed code follows the specification or, for liveness, that each step
-    meets the conditions for progress.
+    `prove PROPERTY` proves a single theorem, such as election-safety, and lists the lemmas that it depends on. If you
+    pass --rules or --mutant, the command also examines the changed code. For a safety property, it proves that the code
+    follows the specification. For a liveness property, it proves that each step of the code meets the conditions for
+    progress.
 
     Exit codes:
       0  proved

@@ -45,11 +45,15 @@ CHANGE = o.OptionGroup("A change of the deployment")
 RULE = RULES.option("RULE", "The quorum rule for both elections and commits. [default: a majority]")
 ELECTION_RULE = RULES.option("RULE", "The quorum rule for elections.")
 COMMIT_RULE = RULES.option("RULE", "The quorum rule for commits.")
-READ_RULE = RULES.option("RULE", "The quorum rule for clients that read from several servers and take the newest copy.")
+READ_RULE = RULES.option(
+    "RULE", "The quorum rule for reads, in a store whose clients read from several servers and use the newest value."
+)
 WRITE_RULE = RULES.option("RULE", "The quorum rule for writes in a store without elections, such as Aurora.")
 FAST_RULE = EVERY_SIZE.option("FORMULA", "The size of a fast quorum, as in Fast Paxos.")
 BYZANTINE = EVERY_SIZE.option(
-    "FORMULA", "How many servers may be Byzantine, such as (n-1)//3. Quorums must then share a correct server."
+    "FORMULA",
+    "The number of servers that may be Byzantine, such as (n-1)//3. Any two quorums must then share a server that "
+    "is not Byzantine.",
 )
 FIXED_MEMBERS = EVERY_SIZE.flag("Assume that the membership never changes.", "--fixed-members")
 SIZE = SERVERS.option(
@@ -57,11 +61,13 @@ SIZE = SERVERS.option(
 )
 ZONES = SERVERS.option(
     "ZONES",
-    "The servers in each zone, such as 2,2,1 or east=2,west=1 or east=a+b,west=c, or a file from"
-    " `kubectl get nodes -o json`. A name may be REGION/ZONE or REGION/ZONE/RACK, as in eu/a=2,us/a=1.",
+    "The servers in each zone, as counts (2,2,1 or east=2,west=1), as names (east=a+b,west=c), or as a file from "
+    "`kubectl get nodes -o json`.",
 )
 WEIGHTS = SERVERS.option(
-    "W,W,...", "The number of votes of each server. In a rule's formula, n is then the total number of votes."
+    "W,W,...",
+    "The number of votes that each server has. If you use weights, n in a quorum formula means the total number "
+    "of votes.",
 )
 WITNESS = SERVERS.option("SERVER", "Make this server a witness, which votes but stores no data (repeatable).")
 LEARNER = SERVERS.option("SERVER", "Make this server a learner, which does not vote (repeatable).")
@@ -69,31 +75,39 @@ DOWN = FAILURES.option(
     "SERVERS", "Servers or zones that have failed, such as s0,s1, or a file from `etcdctl endpoint health -w json`."
 )
 SURVIVE = FAILURES.option(
-    "LOSS", "A loss that the cluster must survive, such as 2 (servers), rack, zone, region or zone+server (repeatable)."
+    "LOSS",
+    "A failure that the cluster must survive: a number of servers, rack, zone, region, or a sum such as "
+    "zone+server (repeatable).",
 )
 SERVER_FAILURE = FAILURES.option(
-    "P", "Compute the availability if each server is down with this probability, such as 0.01, 1% or 1%,s4=5%."
+    "P",
+    "Compute the availability, assuming that each server is down with probability P, such as 0.01 or 1%. To give "
+    "one server its own probability, write 1%,s4=5%.",
 )
 ZONE_FAILURE = FAILURES.option(
     "P",
-    "Compute the availability if each zone is down with this probability, such as 1%. "
-    "With 1%,eu=0.1%, the whole region eu is also down with probability 0.1%.",
+    "Compute the availability, assuming that each zone is down with probability P, such as 1%. A region can fail "
+    "too: 1%,eu=0.1% adds a 0.1% chance that the whole region eu is down.",
 )
 SMALLEST = FAILURES.flag("Find the smallest deployment that survives the losses in --survive.", "--smallest")
 MAX_ZONES = FAILURES.option("N", "The maximum number of zones for --smallest. [default: 5]")
-REPLACE = CHANGE.option("SERVER", "Plan to replace this server; OLD=NEW names the new one (repeatable).", "--replace")
+REPLACE = CHANGE.option(
+    "SERVER", "Plan how to replace this server. To name the new server, write OLD=NEW (repeatable).", "--replace"
+)
 TO = CHANGE.option(
     "ZONES",
-    "Plan a change to this new layout, written as for --zones or --servers. "
-    "If a zone shrinks to a given count, its failed servers are removed first.",
+    "Plan how to move to this new deployment, which you write like the value of --zones or --servers. If you "
+    "lower the number of servers in a zone, the plan removes its failed servers first.",
 )
-TO_RULE = CHANGE.option("RULE", "Plan a change to this quorum rule for elections and commits.")
+TO_RULE = CHANGE.option("RULE", "Plan how to switch elections and commits to this quorum rule.")
 PROMOTE = CHANGE.option("SERVER", "Plan to make this learner a voter (repeatable).")
-NO_JOINT = CHANGE.flag("Change one server at a time, without joint consensus, as etcd's API does.", "--no-joint")
+NO_JOINT = CHANGE.flag(
+    "Plan without joint consensus, and change one server at a time, as etcd's API does.", "--no-joint"
+)
 TEMPORARY = CHANGE.option(
     "ZONES",
-    "The zones, existing or new, in which a plan may add one temporary server each. "
-    "'none' forbids temporary servers. [default: all zones]",
+    "Let the plan add one temporary server in each of these zones, which may be new zones. Write 'none' to forbid "
+    "temporary servers. [default: all zones]",
 )
 PICTURE = o.OUTPUT.option("FILE", "Draw the zones, failed servers and disjoint quorums in this SVG file.")
 
@@ -143,22 +157,31 @@ def prove_quorum(
 ) -> int:
     """Prove that quorums overlap, and find out which failures a deployment survives.
 
-    With --servers or --zones, it counts how many failures a deployment tolerates while it can still elect a leader,
-    commit, and keep every acknowledged write. The deployment must tolerate one failure, unless --survive requires
-    something else. With --replace or --to, it finds a safe order of membership changes, or proves that there is none;
-    --verbose adds a script of etcdctl commands. These answers are about sets of servers. To run the implementation
+    If you describe a deployment with --servers or --zones, the command counts how many failures it survives. To
+    survive, the deployment must still elect a leader, commit, and keep every acknowledged write. By default, the
+    command requires it to survive the loss of one server; use --survive to change that.
+
+    If you add --replace or --to, the command finds a safe order of membership changes, or proves that there is none.
+    --verbose then also prints a script of etcdctl commands.
+
+    This command only reasons about which servers form a quorum, and does not run a cluster. To run the implementation
     with failed servers, use `raftproof fault-tolerance`.
+
+    To describe regions or racks in --zones, write a name as REGION/ZONE or REGION/ZONE/RACK, as in eu/a=2,us/a=1.
 
     --servers, --zones and --down also read the JSON output of etcdctl and kubectl, from files or standard input (-).
 
-    A RULE is a formula or an expression. A formula computes the quorum size from n, the number of voters, with
-    + - * // %, min, max, and 'a if n > 3 else b'. Without a deployment, a formula is either proved safe for every n,
-    even while a server joins or leaves, or refuted with the smallest counterexample. An expression nests
-    majority(...), all(...), any(...) and at_least(K, ...) over the names of servers and zones; 2*a gives a two votes.
-    If a rule breaks Raft, the report includes a command that shows a safety violation.
+    A RULE is a formula or an expression. A formula computes the quorum size from n, the number of voters, and may use +
+    - * // %, min, max, and 'a if n > 3 else b'. If you give no deployment, the command proves that the formula is safe
+    for every n, or shows the smallest counterexample. The proof also covers a server joining or leaving.
 
-    Without options, it proves the theorems about the implementation's quorum functions: any two quorums share a
-    server, 2k+1 servers survive k failures, two zones are never enough, and others.
+    A RULE that is an expression combines the names of servers and zones with majority(...), all(...), any(...) and
+    at_least(K, ...), which can be nested. To give the server s0 two votes, write 2*s0. If a rule breaks Raft, the
+    report includes a command that shows a safety violation.
+
+    If you give no options, the command proves theorems about the implementation's quorum functions. For example, any
+    two quorums share a server, 2k+1 servers survive k failures, and surviving the loss of any one zone takes at least
+    three zones.
 
     Exit codes:
       0  proved: quorums overlap, and every required loss is survived

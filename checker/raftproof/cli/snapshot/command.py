@@ -20,9 +20,11 @@ BACKUP = o.OptionGroup("The backup")
 FILE = typer.Argument(metavar="FILE", help="A backup file from `etcdctl snapshot save`.")
 DATA_DIR = SERVER.option("DIR", "The data directory to create. [default: NAME.raftproof]")
 SKIP_HASH_CHECK = BACKUP.flag("Accept a backup that has no integrity hash.", "--skip-hash-check")
-BUMP_REVISION = BACKUP.option("N", "Add N to the revision, so that clients never see it go backwards.")
+BUMP_REVISION = BACKUP.option(
+    "N", "Add N to the store's revision, so that clients never see the revision go backwards."
+)
 MARK_COMPACTED = BACKUP.flag(
-    "Compact the store at the bumped revision. Required with --bump-revision.", "--mark-compacted"
+    "Mark the history before the new revision as compacted. Required with --bump-revision.", "--mark-compacted"
 )
 
 

@@ -29,9 +29,16 @@ RUNS = o.OptionGroup("Runs")
 
 SIMULATED = CLUSTER.flag("Simulate time, disks and the network, which makes runs fast and reproducible.", "--simulated")
 RULES = CLUSTER.option("MODULE:CLASS", "Use your subclass of Raft, such as my_rules:MyRaft.")
-MUTANT = CLUSTER.option("NAME", "Run servers with a known bug; `--mutant list` lists them.")
-CUT = CLUSTER.option("LINKS", "Keep these links cut: 0-2 cuts both directions, '1>0' only the messages from s1 to s0.")
-SECONDS = RUNS.option("SECONDS", "How long each run injects faults. With --simulated, how long to keep starting runs.")
+MUTANT = CLUSTER.option("NAME", "Run servers that have this known bug. `--mutant list` prints the names of the bugs.")
+CUT = CLUSTER.option(
+    "LINKS",
+    "Cut these links for the whole run. 0-2 cuts both directions between s0 and s2; '1>0' drops only the messages "
+    "from s1 to s0.",
+)
+SECONDS = RUNS.option(
+    "SECONDS",
+    "How long each run injects faults. If you use --simulated, this is instead the time after which no new run starts.",
+)
 SEED = RUNS.option("N", "Seed for the first run; later runs use N+1, N+2, and so on. [default: random]")
 RUN_COUNT = RUNS.option("N", "Number of runs. [default: 1; with --simulated, as many as fit in --seconds]")
 FAULTS = RUNS.option("N", "With --simulated, inject only the first N faults of each run.")
@@ -65,8 +72,9 @@ def torture(
 
     With --simulated, complete servers run on virtual disks and virtual TCP, and a run takes a few seconds. The faults
     include lost, duplicated and reordered messages, failed fsyncs, damaged files, wrong clocks, and membership changes.
-    Each run also tests library nodes under lasting faults and interrupted recoveries. The same seed gives the same run,
-    byte for byte, and a failed run is shrunk to fewer faults.
+    Each run also tests a cluster that uses raftimpl as a library. There, some faults are never repaired, and others
+    strike while a node is recovering. The same seed gives the same run, byte for byte. If a run fails, raftproof looks
+    for a run that fails with fewer faults.
 
     `raftproof docs guides/torture` lists all faults and checks.
 
