@@ -126,8 +126,13 @@ def test_an_unknown_from_z3_exits_as_inconclusive(
     [
         (["everything"], "unknown proof 'everything': expected one of all, quorum"),
         (["election-safty"], "did you mean 'election-safety'?"),
-        (["Persist First"], "no proof of its own: model-check it with raftproof check --property persist-first"),
-        (["no-panic"], "No Panic has no proof of its own: raftproof judge"),
+        (
+            ["Flow Is Controlled"],
+            "no proof of its own: model-check it with raftproof check --property flow-is-controlled",
+        ),
+        (["no-panic"], "No Panic has no proof of its own: the closest one is raftproof prove code"),
+        (["linearizability"], "the closest one is raftproof prove linearizable-reads"),
+        (["leader-stability"], "Leader Stability has no proof of its own: raftproof judge"),
         (["no-smaller-quorum-is-safe", "--mutant", "forget-log"], "--mutant is for the proof of code"),
         (["election-safety", "--commit-rule", "n"], "are for prove code"),
         (["election-safety", "--write-certificate", "x"], "--write-certificate is for the proof of raft alone"),

@@ -32,6 +32,18 @@ OVERLAP_THEOREMS = (
 )
 """The theorems that justify the axioms of the specification."""
 
+RELATED_PROOFS = {
+    "safety": "raft",
+    "linearizability": "linearizable-reads",
+    "no-panic": "code",
+    "persist-first": "code",
+    "disk-holds-durable-state": "code",
+    "applies-committed-entries-in-order": "code",
+    "liveness-under-synchrony": "liveness",
+    "availability": "liveness",
+}
+"""Names that users may try, and the proof that contains a theorem about the same subject."""
+
 FIRST_ARGUMENT_THEOREM = "Invariants"
 """From this one on, the liveness theorems follow from the step lemmas, without reading the code."""
 
@@ -84,6 +96,9 @@ def resolve_name(given: str) -> str:
     for known_slug, name in known.items():
         if known_slug.replace("-", "") == slug.replace("-", ""):
             return name
+    if slug in RELATED_PROOFS:
+        name = unproved.get(slug, repr(given))
+        raise UsageError(f"{name} has no proof of its own: the closest one is raftproof prove {RELATED_PROOFS[slug]}")
     if slug in unproved:
         name = unproved[slug]
         if any(name in exploration.properties for exploration in SUITE):
@@ -194,7 +209,7 @@ class PropertyReporter(Reporter):
             overlap = "any two quorums share a server, even across a change of one server or joint consensus."
             lines += wrapped(f"Quorum overlap: {overlap}", "✓ ", INDENT)
         return [
-            f"It rests on {counted(len(lemmas), 'lemma')}, which Z3 has just proved. The closest come first:",
+            *wrapped(f"It rests on {counted(len(lemmas), 'lemma')}, which Z3 has just proved. The closest come first:"),
             *lines,
         ]
 

@@ -24,7 +24,7 @@ INDENT = " " * 4
 TITLES = {"quorum": "Quorums", "raft": "Specification", "code": "Code", "liveness": "Liveness"}
 
 CLAIMS = {
-    "quorum": "for every number of servers",
+    "quorum": "majorities overlap in clusters of every size",
     "raft": "safe for any number of servers, terms and entries",
     "code": "every step of {rules} follows the specification",
     "liveness": "a live quorum elects a leader and answers all requests",
