@@ -121,7 +121,8 @@ def simulate_model(model: ModelFile, only: list[str] | None, **walks: Any) -> en
     """Take random walks through a user-defined model."""
     properties = select_properties(model.properties, only)
     undecidable = [each.name for each in properties if each.kind.needs_all_states]
-    if undecidable and not only:  # `simulate` refuses one that the user asks for
+    # The engine refuses such a property if the user asks for it, or if nothing else would be left to check.
+    if undecidable and not only and len(undecidable) < len(properties):
         typer.echo(f"simulate: skipping {', '.join(undecidable)}, which only `raftproof check` can decide", err=True)
         properties = [each for each in properties if each.name not in undecidable]
     with blaming(model), redirect_stdout(sys.stderr), progress_on_stderr("simulate", walk_progress) as progress:

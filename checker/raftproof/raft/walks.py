@@ -101,8 +101,7 @@ class RaftWalks:
                 if total.limit or total.verdict != "not violated":
                     break
         except KeyboardInterrupt:
-            if total is None:
-                raise
+            total = total or self.walk(deadline=0, seed=seed)  # no walk has ended, so report one without steps
             total = replace(total, verdict="inconclusive", limit=INTERRUPTED)
         assert total is not None
         return replace(total, seconds=budget.seconds)

@@ -26,6 +26,9 @@ TITLE_WIDTH = 10
 MAX_LISTED_PROPERTIES = 6
 """A short report gives each property a line only up to this number."""
 
+MAX_FAIRNESS_LENGTH = 160
+"""A short report gives the fairness conditions only if they take at most this many characters."""
+
 MAX_UNUSED_LINES = 10
 
 MAX_UNDECIDED_LINES = 3
@@ -63,7 +66,8 @@ def verdict_text(result: Result | Simulation, condition: str = "") -> str:
     elif isinstance(result, Simulation) and result.verdict != "deviates":
         explanation = f"no violation found in {counted(result.walks, 'walk')}; a simulation proves nothing"
         if result.verdict == "inconclusive":
-            explanation = f"the simulation was cut short; {explanation}"
+            reason = "the simulation was cut short" if result.limit else "no step was possible"
+            explanation = f"{reason}; {explanation}"
     elif result.verdict == "inconclusive" and result.limit == INTERRUPTED:
         explanation = "the exploration was interrupted"
     elif result.verdict == "holds" and condition:
@@ -73,6 +77,8 @@ def verdict_text(result: Result | Simulation, condition: str = "") -> str:
         explanation += "; behaviours beyond it were not explored"
     elif result.verdict == "holds" and isinstance(result, Result) and result.has_tour:
         explanation = HOLDS_WITH_TOURS
+    elif result.verdict == "vacuous" and all(checked.verdict != "missing" for checked in result.properties):
+        explanation = "no property is violated, but the check shows nothing (see the warning)"
     else:
         explanation = EXPLANATIONS[result.verdict]
     return "\n".join(wrapped(f"{explanation}.", f"{result.verdict.upper()}: ", "  "))
@@ -124,9 +130,11 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str], verbose
         yield from row("terminal", f"{counted(result.stuck, 'state')}, in which {nothing}")
     yield from row("unused", _unused_text(result.unused or (), MAX_UNUSED_LINES if verbose else 2))
     recoverable = "recoverable, even if all messages are lost" if result.loses_messages else "recoverable"
+    is_listed = verbose or len(result.fairness) <= MAX_FAIRNESS_LENGTH
+    fairness = result.fairness if is_listed else "the model's fairness conditions, which --verbose lists"
     titles = {kind: kind.value for kind in PropertyKind} | {
         PropertyKind.RECOVERABLE: recoverable,
-        PropertyKind.LIVENESS: f"eventually, assuming {result.fairness}",
+        PropertyKind.LIVENESS: f"eventually, assuming {fairness}",
     }
     undecided = sum(each.verdict == "inconclusive" for each in result.properties)
     if result.counterexample and (not result.complete or undecided > 1):

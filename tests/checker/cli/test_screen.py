@@ -1,9 +1,11 @@
 """In a terminal of 80 by 24, a successful check fits on the screen, and every other report ends with its verdict."""
 
+import json
 import os
 import pty
 import sys
 import termios
+from pathlib import Path
 
 import pytest
 
@@ -13,6 +15,7 @@ from raftproof.raft.suite import Exploration
 from raftproof.raft.suite.runs import SuiteTask, run_task
 from raftproof.tasks import Tasks
 from raftproof.wrapping import abridged, terminal_columns
+from tests.conftest import ROOT
 from tests.support.screens import assert_fits_the_screen, run_on_screen, too_wide
 
 Capture = pytest.CaptureFixture[str]
@@ -119,3 +122,64 @@ def test_an_abridged_list_counts_what_it_leaves_out(monkeypatch: pytest.MonkeyPa
     words = [letter * 9 for letter in "abcde"]
     assert abridged(words[:3], "> ", ".") == ["> aaaaaaaaa, bbbbbbbbb and ccccccccc."]
     assert abridged(words, "> ", ".") == ["> aaaaaaaaa, bbbbbbbbb and 3 more."]
+
+
+def test_custom_quorums_admit_the_properties_that_they_skip(capsys: Capture) -> None:
+    _, out = run_on_screen(f"{SMALL} --writes 0 --crashes 0 --election-rule n --commit-rule 1", capsys)
+    assert "  skipped   Acknowledged Writes Are Never Lost, " in out
+    assert "Not covered: 3 other safety properties" in out
+    assert_fits_the_screen(out)
+
+
+def test_ctrl_c_before_the_first_walk_ends_still_gives_a_report(
+    monkeypatch: pytest.MonkeyPatch, capsys: Capture
+) -> None:
+    def interrupt(*_: object) -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("raftproof.tasks.LocalTasks.map", interrupt)
+    code, out = run_on_screen("simulate --seed 7 --json -", capsys)
+    document = json.loads(out)
+    assert (code, document["seed"], document["steps"], document["limit"]) == (3, 7, 0, "interrupted")
+
+
+MODEL = """
+from raftproof import always_eventually, shared_variables
+
+START = 0
+ACTIONS = {f"a step with the long name {number}": lambda count: 1 - count for number in range(30)}
+SYSTEM = shared_variables(START, ACTIONS, dict.fromkeys(list(ACTIONS)[1:], "weak"), constraint=lambda count: count < 2)
+PROPERTIES = [always_eventually("One", lambda count: count == 1)]
+"""
+
+
+@pytest.fixture
+def model(tmp_path: Path) -> Path:
+    path = tmp_path / "toggle.py"
+    path.write_text(MODEL)
+    return path
+
+
+def test_many_fairness_conditions_fit_the_screen(model: Path, capsys: Capture) -> None:
+    code, out = run_on_screen(f"check {model}", capsys)
+    assert (code, "long name 29" in out) == (0, False)
+    assert_fits_the_screen(out)
+    assert "long name 29" in " ".join(run_on_screen(f"check {model} --verbose", capsys)[1].split())
+
+
+def test_a_vacuous_verdict_blames_no_situation_if_none_is_missing(model: Path, capsys: Capture) -> None:
+    code, out = run_on_screen(f"check {model} --set START=5", capsys)
+    assert code == 4
+    assert out.endswith("but the check shows nothing (see the warning).\n")
+
+
+def test_a_simulation_that_could_check_no_property_is_refused(model: Path, capsys: Capture) -> None:
+    assert run_on_screen(f"simulate {model}", capsys) == (2, "")
+
+
+def test_many_accepted_histories_fit_the_screen(capsys: Capture) -> None:
+    files = " ".join([str(ROOT / "tests/data/histories/read-your-write.log")] * 30)
+    code, out = run_on_screen(f"judge history {files} --workers 1", capsys)
+    assert (code, out.splitlines()[-1]) == (0, "30 histories: 30 accept")
+    assert "Not covered: " in out
+    assert_fits_the_screen(out)

@@ -15,7 +15,7 @@ from raftproof.raft.coverage.situations import SituationCount, count_situations
 from raftproof.raft.coverage.source import Coverage, coverage_of
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import has_fixed_members
-from raftproof.raft.properties import raft_properties
+from raftproof.raft.properties import ABOUT_MAJORITIES, raft_properties
 from raftproof.raft.properties.continuations import CONTINUING_PROPERTIES, lifted_restrictions, lifting_text
 from raftproof.raft.recovery.chain import MAX_EXACT_SERVERS, MAX_TERM_GAP
 from raftproof.raft.recovery.survey import (
@@ -42,7 +42,7 @@ from raftproof.report.svg import svg
 from raftproof.report.text import result_rows, row, verdict_text
 from raftproof.report.web.page import Page, html
 from raftproof.version import __version__
-from raftproof.wording import counted
+from raftproof.wording import counted, listed
 from raftproof.wrapping import abridged, wrapped, wrapped_list
 
 FIXED_MEMBERS = "fixed: these rules refuse membership changes, so none was explored"
@@ -143,12 +143,15 @@ def bounds_text(result: Result | Simulation, bounds: Bounds | None, options: Rep
     # A counterexample stays within the exact bounds, which replay needs.
     by_terms = isinstance(result, Result) and result.by_rounds and not result.counterexample
     words = bounds.in_words(by_terms) + variant_text(options.variant)
-    return "" if words == options.title_bounds and not options.verbose else words
+    has_scrolled = options.verbose or (isinstance(result, Result) and result.cases > 1)  # each case prints a line
+    return "" if words == options.title_bounds and not has_scrolled else words
 
 
 def qualifying_rows(result: Result | Simulation, bounds: Bounds | None, options: ReportOptions) -> list[str]:
     """Return the rows that limit the meaning of the verdict in ways that the bounds do not show."""
     rows = row("members", FIXED_MEMBERS) if has_fixed_members(variant_named(options.variant)) else []
+    if bounds and bounds.has_own_quorums:
+        rows += row("skipped", f"{listed(sorted(ABOUT_MAJORITIES))}, because these properties assume majorities")
     if bounds:
         rows += row("note", lifting_text(bounds, checked_names(result)))
     if isinstance(result, Result) and result.counts and not result.counterexample:
@@ -179,7 +182,8 @@ def coverage_rows(
 def uncovered_parts(result: Result | Simulation, bounds: Bounds | None, variant: str | None) -> list[str]:
     """Return the properties and features that a result says nothing about, starting with the most important."""
     checked = set(checked_names(result))
-    available = raft_properties(bounds or Bounds(), variant_named(variant))
+    with_majorities = replace(bounds, election_rule=None, commit_rule=None) if bounds else Bounds()
+    available = raft_properties(with_majorities, variant_named(variant))
     skipped = [known for known in available if known.kind is PropertyKind.ALWAYS and known.name not in checked]
     parts = [counted(len(skipped), "other safety property", "other safety properties")] if skipped else []
     if checked.isdisjoint(CONTINUING_PROPERTIES):

@@ -13,6 +13,7 @@ from raftproof.engine.case_split import WHOLE, Case, CaseSplit
 from raftproof.model import Network
 from raftproof.raft.case_split import RaftCheck
 from raftproof.tasks import Tasks
+from raftproof.wrapping import wrapped
 
 LARGE_SIZE = 24
 """From this product of servers, terms and log entries, a search is divided among the cores. The defaults have 18.
@@ -63,4 +64,4 @@ def is_worth_dividing(level: RaftCheck) -> bool:
 
 
 def print_note(text: str) -> None:
-    typer.echo(f"check: {text}", err=True)
+    typer.echo("\n".join(wrapped(text, "check: ")), err=True)

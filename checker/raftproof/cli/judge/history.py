@@ -1,5 +1,6 @@
 """`raftproof judge history`: check the histories that a store's clients recorded."""
 
+import math
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
@@ -26,6 +27,7 @@ from raftproof.history.models.transactions import ISOLATION_LEVELS
 from raftproof.judgement import JudgeInterrupt
 from raftproof.report.history_picture import page, picture, require_picture
 from raftproof.tasks import Tasks, tasks_on
+from raftproof.wrapping import wrapped
 
 HISTORY = o.OptionGroup("The history")
 STORE = o.OptionGroup("The expected behaviour")
@@ -63,6 +65,14 @@ PICTURE = o.OUTPUT.option(
 JUNIT = o.OUTPUT.option("FILE", "Write JUnit XML, with a test for each history.")
 
 NOT_COVERED = "any behaviour of the store that this history does not record"
+
+SEVERAL_NOT_COVERED = (
+    "Not covered: any behaviour that these histories do not record. "
+    "For the model, the assumptions and the gaps of each history, add --verbose."
+)
+
+MAX_LISTED_FILES = 8
+"""With more files, the accepted ones are only counted, so that a success still fits on the screen."""
 
 FileJudge = Callable[..., HistoryJudgement]
 """`judge_with_progress` with the options of the command line."""
@@ -198,10 +208,17 @@ def judge_several(
     reports = []
     for report in reports_in_order(files, judge, tasks):
         reports.append(report)
-        print_text(f"{report.text}\n" if verbose else report.headline, json)
+        if verbose:
+            print_text(f"{report.text}\n", json)
+        elif report.verdict != "accept" or len(files) <= MAX_LISTED_FILES:
+            print_text(report.headline, json)
+        elif len(reports) % math.ceil(len(files) / MAX_LISTED_FILES) == 0:
+            print_text(history_report.progress_line(reports, len(files)), json)
     verdict = history_report.worst_verdict(reports)
     write_junit(reports, junit)
     write_document("histories", {"verdict": verdict, "histories": [report.document for report in reports]}, json)
+    if not verbose:
+        print_text("\n".join(["", *wrapped(SEVERAL_NOT_COVERED)]), json)
     print_text(f"\n{history_report.summary_line(reports)}", json)
     return USAGE_ERROR if verdict == history_report.UNREADABLE else EXIT_CODES[verdict]
 

@@ -52,6 +52,11 @@ def worst_verdict(reports: Sequence[FileReport]) -> str:
     return min((report.verdict for report in reports), key=WORST_FIRST.index)
 
 
+def progress_line(reports: Sequence[FileReport], total: int) -> str:
+    accepted = sum(report.verdict == "accept" for report in reports)
+    return f"{len(reports)} of {total} histories judged, {accepted} accepted"
+
+
 def summary_line(reports: Sequence[FileReport]) -> str:
     counts = Counter(report.verdict for report in reports)
     listed = ", ".join(f"{counts[verdict]} {verdict}" for verdict in WORST_FIRST if verdict in counts)
