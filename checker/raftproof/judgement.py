@@ -67,7 +67,7 @@ class Deviation:
         times = f"{self.count:,} times, first in" if self.count > 1 else "once, in"
         yield f"{self.guard} ({kind}{allowed}) occurred {times} {first.where}:"
         yield f"  {first.event}"
-        yield f"  This deviates from {first.rule}: {first.reason}."
+        yield f"  This deviates from the specification ({first.rule}): {first.reason}."
 
 
 @dataclass(frozen=True)
@@ -207,10 +207,8 @@ class Judgement:
             # No full stop, because the reason may end with an option to copy, such as "--initial 0".
             yield f"  This violates {self.violation.rule}: {self.violation.reason}"
             yield from self._state_lines(self.violation)
-            if self.checked and self.deviations:
-                yield f"  The {checked} before it {'violates' if is_one else 'violate'} no property."
-            elif self.checked:
-                yield f"  The {checked} before it {'is' if is_one else 'are'} allowed."
+            if self.checked:
+                yield f"  No violation was found in the preceding {checked}."
         elif self.inconclusive_reason:
             yield f"{checked} {'was' if is_one else 'were'} checked before that."
 

@@ -15,7 +15,7 @@ VIOLATION = Violation("step 2", "an event", "a rule", "a reason")
     [
         (Judgement("a", 1, "operations", ""), "a: 1 operation is allowed"),
         (Judgement("a", 2, "operations", ""), "a: all 2 operations are allowed"),
-        (Judgement("a", 1, "steps", "", violation=VIOLATION), "The 1 step before it is allowed"),
+        (Judgement("a", 1, "steps", "", violation=VIOLATION), "found in the preceding 1 step."),
         (Judgement("a", 1, "events", "", inconclusive_reason="a limit"), "1 event was checked before that"),
     ],
 )

@@ -64,10 +64,11 @@ def effects_of(step: TraceStep, before: TraceState | None) -> Iterator[str]:
     old = before.described() if before else {}
     for name, value in step.state.described().items():
         if value != old.get(name) and name != "last":
-            yield str(value) if name == "role" else f"{name} {value}"
+            role = f"becomes {value}" if before else str(value)
+            yield role if name == "role" else f"{name} {value}"
     if step.log and step.log.entries:
         indexes = span(step.log.keep + 1, step.log.keep + len(step.log.entries))
-        yield f"{'appends' if step.pending else 'stores'} {entries_text(step.log.entries)} at {indexes}"
+        yield f"{'appends' if step.pending else 'stores'} {entries_text(step.log.entries)} at index {indexes}"
     elif step.log:
         yield f"log ends at {step.log.keep}"
     if step.disk:
@@ -92,7 +93,7 @@ def disk_text(disk: TraceDisk) -> str:
     text = f"term {disk.term}" + (f" with a vote for {disk.vote}" if disk.vote else "")
     if disk.log and disk.log.entries:
         indexes = span(disk.log.keep + 1, disk.log.keep + len(disk.log.entries))
-        return f"{text} and {entries_text(disk.log.entries)} at {indexes}"
+        return f"{text} and {entries_text(disk.log.entries)} at index {indexes}"
     return f"{text} and a log that ends at {disk.log.keep}" if disk.log else text
 
 

@@ -49,7 +49,7 @@ def coverage_summary(coverage: Coverage, situations: Sequence[SituationCount]) -
     """Return a row that says how much of the core ran."""
     branches = sum(not gap.is_whole_rule for gap in coverage.gaps)
     text = f"{coverage.rules_run} of {coverage.rules} rules ran"
-    text += f"; {counted(branches, 'branch', 'branches')} in them did not" if branches else ", with all their branches"
+    text += f"; {branches:,} of their branches never ran" if branches else ", with all their branches"
     if holes := sum(len(count.holes) for count in situations):
         text += f"; {counted(holes, 'expected situation')} never occurred"
     return row("coverage", text)

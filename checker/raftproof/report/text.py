@@ -172,7 +172,7 @@ def _constraint_text(result: Result | Simulation) -> str | None:
         return f"nothing: every reachable state satisfies {constraint}"
     text = f"{counted(result.cut_off, 'state')} beyond {constraint}"
     if any(checked.kind is PropertyKind.LIVENESS for checked in result.properties):
-        text += "; liveness was checked only for behaviours that always satisfy it"
+        text += "; liveness was checked only for behaviours that always satisfy the constraint"
     return text
 
 
@@ -271,7 +271,7 @@ def _simulation_lines(found: Simulation, bounds: str, verbose: bool) -> Iterator
     rate = f"{found.steps_per_second:,.0f} steps per second"
     yield from row("took", f"{found.seconds:.1f} s, {rate}, {_memory_text(found)}")
     if found.walk is not None:
-        shrunk = f", then shrunk to {found.counterexample.length}" if found.counterexample else ""
+        shrunk = f", then shrunk to {counted(found.counterexample.length, 'step')}" if found.counterexample else ""
         yield from row("found", f"in walk {found.walk}, after {counted(found.found_after or 0, 'step')}{shrunk}")
         yield from row("", f"(to repeat only this walk: --seed {found.walk_seed} --walks 1)")
     titles = {PropertyKind.ALWAYS: "always", PropertyKind.SOMETIMES: "sometimes"}

@@ -52,7 +52,7 @@ def ask(options: str, capsys: Capture) -> tuple[int, str]:
         (
             "--cut 0-1 --cut 0-2",
             0,
-            ["AVAILABLE: writes resume after 1.4", "If s1 or s2 leads at first, writes are not"],
+            ["AVAILABLE: writes resume after 1.4", "If s1 or s2 starts as leader, writes are not"],
         ),
         ("--down 1 --leader 1 --stale 0 --pre-vote", 0, ["AVAILABLE: with PreVote, writes resume", "final leader s2 "]),
         ("--servers 1 --pause 0:0.1/1", 0, ["AVAILABLE: writes continue, but may wait"]),

@@ -102,7 +102,7 @@ def test_a_stopped_check_of_five_servers_says_what_holds_and_what_to_try(capsys:
     code, out, _ = run(["check", "--servers=5", "--workers=1", "--max-states=100"], capsys)
     assert code == 3
     assert out.startswith("Checking 5 servers, 2 terms, 2 writes")
-    assert "The largest bounds that hold: 5 servers, 1 term" in out
+    assert "So far, the properties hold for 5 servers, 1 term" in out
     assert [words[:3] for words in suggestions(out)] == [["check", "--servers", "5"], ["simulate", "--servers", "5"]]
     assert "inconclusive" not in out
     assert len(out.splitlines()) < 30
@@ -112,7 +112,7 @@ def test_named_bounds_that_are_too_large_get_smaller_ones_that_run(capsys: Captu
     command = "check --terms 4 --crash-points --candidates 4:0 --mutant vote-only-once --property log-matching"
     code, out, _ = run([*command.split(), "--max-states=1"], capsys)
     assert code == 3
-    assert "No bounds were shown to hold." in out
+    assert "No check was completed." in out
     smaller, _, simulate = suggestions(out)
     assert smaller[-4:] == command.split()[-4:]
     assert answer(shlex.join([*smaller, "--max-states=1"]), capsys)[1]["bounds"]["terms"] == 2
@@ -161,7 +161,7 @@ def test_an_end_without_any_result_still_has_a_report(
 ) -> None:
     fail_at(writes, error, monkeypatch)
     code, out, _ = run([*THREE_LEVELS.split(), option], capsys)
-    assert (code, out.count("✓"), "The largest bounds that hold" in out) == (3, writes, writes > 0)
+    assert (code, out.count("✓"), "So far, the properties hold" in out) == (3, writes, writes > 0)
     assert suggestions(out)
 
 

@@ -81,7 +81,7 @@ def test_json_in_a_file_leaves_the_text(tmp_path: Path, capsys: pytest.CaptureFi
         (
             ["--rule", "(2*n)//3 + 1"],
             0,
-            ["PROVED", "tolerates (n - 1) // 3 failures", "first tolerates fewer at n = 3"],
+            ["PROVED", "tolerates (n - 1) // 3 failures", "tolerates fewer is n = 3"],
         ),
         (["--rule", "n // 2"], 1, ["REFUTED", "with 1 server, {} and {}", "has 2 servers: {s0} and {s1}"]),
         (["--rule", "(n + 1) // 2"], 1, ["REFUTED", "with 2 servers, {s0} and {s1} are disjoint"]),
@@ -178,9 +178,9 @@ def test_refuted_code(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Non
     assert code == 1
     found = json.loads(file.read_text(encoding="utf-8"))["refutation"]
     assert f"safety.py:{found['line']}: in ForgetSnapshot.start\n    return super().start(" in out
-    assert f"Broken:    {found['condition']}" in out
+    assert f"Violates:  {found['condition']}" in out
     assert "may be unreachable" in out
-    assert out.splitlines()[-1] == "REFUTED: Start, by a step through ForgetSnapshot.start."
+    assert out.splitlines()[-1] == "REFUTED: a step that runs ForgetSnapshot.start violates the theorem 'Start'."
 
 
 @pytest.mark.thorough
@@ -202,9 +202,10 @@ def test_a_refuted_law(capsys: pytest.CaptureFixture[str]) -> None:
     assert code == 1
     assert ": in RestartsWithALeader.start\n    return replace(" in out
     assert "This step was replayed on CPython" in out
-    assert "sufficient for liveness, not necessary" in out
+    assert "may still be live for another reason" in out
     assert f"  raftproof check --rules {rules}\n" in out
-    assert out.splitlines()[-1] == "REFUTED: Step lemmas for Restart, by a step through RestartsWithALeader.start."
+    verdict = "REFUTED: a step that runs RestartsWithALeader.start violates the theorem 'Step lemmas for Restart'."
+    assert out.splitlines()[-1] == verdict
 
 
 def test_a_refuted_theorem(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:

@@ -112,7 +112,7 @@ QUESTIONS = {
     ],
     "Fast Paxos": [("--fast-rule (3*n+3)//4", 0, ["PROVED"]), ("--fast-rule 2*n//3+1", 1, ["with 7 servers"])],
     "Others": [
-        ("--smallest --survive zone+server --max-zones 3", 0, ["has 9 servers: 3,3,3"]),
+        ("--smallest --survive zone+server --max-zones 3", 0, ["has 9 servers (per zone: 3,3,3)"]),
         ("--smallest --survive zone --max-zones 2", 1, ["impossible with any number of servers"]),
         ("--zones 1,1,1 --server-failure 1%", 0, ["Availability: 99.9702%", "2.61 hours per year"]),
         ("--zones 1,1,1 --server-failure s0=1,0.5 --zone-failure z1=0", 0, ["Availability: 25%"]),
@@ -162,7 +162,7 @@ def test_a_question(options: str, code: int, says: list[str], capsys: pytest.Cap
         ("--zones 2,2,2 --read-rule 3 --write-rule 4", "Assumed: there are no elections"),
         ("--zones 1,1,1,1,1 --server-failure 1%", "correlated failures"),
         ("--zones 2,2,1 --witness s4 --down s0 --survive 0", "Assumed: s0 is down permanently"),
-        ("--zones 2,2,1 --replace s0 --no-joint --survive zone", "✗ add first fails at 'add s5 in z0': without z0"),
+        ("--zones 2,2,1 --replace s0 --no-joint --survive zone", "'add first' fails at 'add s5 in z0': without z0"),
         ("--servers 5 --replace s0 --down s0,s1", "Warning: another failure"),
         ("--election-rule n --commit-rule 2 --fixed-members", "membership changes"),
         ("--smallest --survive zone+server", "3,3,3"),

@@ -251,7 +251,7 @@ def test_a_broken_argument_neither_proves_nor_refutes_a_property(
     assert code == 3
     assert verdict_paragraph(out).startswith("INCONCLUSIVE: ")
     assert failing in verdict_paragraph(out)
-    assert ("It rests on" in out) == (failing == "Compact"), "only a failure of the code leaves the lemmas proved"
+    assert ("proof rests on" in out) == (failing == "Compact"), "only a failure of the code leaves the lemmas proved"
 
 
 @pytest.mark.thorough

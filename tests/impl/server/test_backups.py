@@ -259,7 +259,7 @@ def test_restore_refuses_a_directory_with_data(
 ) -> None:
     command = ["restore", backup, "--data-dir", tmp_path / "data"]
     assert main(["snapshot", *map(str, command)]) == 0
-    assert capsys.readouterr().out == (f"restored revision 6 for server default in {tmp_path}/data\n")
+    assert capsys.readouterr().out == (f"restored revision 6 for server default into the directory {tmp_path}/data\n")
     before = (tmp_path / "data" / "identity").read_bytes()
     assert "data already contains the data of a server: expected an empty or a new directory" in run(capsys, *command)
     assert (tmp_path / "data" / "identity").read_bytes() == before

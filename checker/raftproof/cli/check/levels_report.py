@@ -28,7 +28,7 @@ def requested_words(problem: RaftCheck) -> str:
 def levels_title(plan: Sequence[RaftCheck]) -> str:
     lines = wrapped_list(f"{requested_words(plan[-1])}.".split(", "), ",", "Checking ")
     if len(plan) > 1:
-        lines += wrapped(f"The bounds that you did not set grow in {len(plan)} levels:")
+        lines += wrapped(f"The check runs in {len(plan)} levels, which raise the bounds that you did not set:")
     return "\n".join(lines)
 
 
@@ -78,7 +78,7 @@ def levels_report(problem: RaftCheck, levels: Sequence[LevelResult], options: Ch
     }
     lines = list(report.lines)
     if last.result.verdict == "inconclusive":
-        known = f"The largest bounds that hold: {level_words(largest)}." if largest else "No bounds were shown to hold."
+        known = f"So far, the properties hold for {level_words(largest)}." if largest else "No check was completed."
         lines += ["", *wrapped(known), *advice_lines(problem, levels, options)]
     return ResultReport(document, lines, report.verdict)
 
@@ -96,7 +96,7 @@ def advice_lines(problem: RaftCheck, levels: Sequence[LevelResult], options: Che
     elif options.checkpoint:
         lines.append(f"To continue from {options.checkpoint}, repeat the command with a higher limit or none.")
     else:
-        lines += ["To check the unfinished bounds without a limit:", f"  {check_command(bounds, options)}"]
+        lines += ["To repeat the unfinished check without a limit:", f"  {check_command(bounds, options)}"]
     unrestricted = replace(problem.bounds, candidates={}, cut=())  # `simulate` has neither option
     simulate = f"raftproof simulate {unrestricted.as_options()} {shlex.join(variant_options(options.variant))}"
     return [*lines, "To look for violations in random walks:", f"  {simulate.rstrip()}"]

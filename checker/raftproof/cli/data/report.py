@@ -125,7 +125,8 @@ def inspection_text(reports: Sequence[DirectoryReport], verbose: bool) -> str:
 def salvage_text(report: DirectoryReport, target: Path, server: str) -> str:
     steps = [
         "Keep all old servers stopped.",
-        f"Start server {server} once with the copy and --force-new-cluster (in the library, force_new_cluster=True).",
+        f"Start server {server} on the copy. For this first start only, pass --force-new-cluster "
+        "(in the library, force_new_cluster=True).",
         "Add the other servers as new members.",
     ]
     lines = [directory_text(report, verbose=False), "", f"Saved entries 1 to {report.last_index} in {target}. Next:"]
@@ -151,7 +152,7 @@ def conclusion(reports: Sequence[DirectoryReport]) -> list[str]:
     elif not best and any(report.last_index for report in reports):
         lines += wrapped("The directories belong to different clusters, so their logs cannot be compared.")
     if damaged:
-        lines += wrapped("If most servers are intact, replace the damaged ones, which loses nothing.")
+        lines += wrapped("If a majority is intact, you can replace the damaged servers without data loss.")
         lines.append(f"Otherwise, {last_resort(best)}")
     return lines
 

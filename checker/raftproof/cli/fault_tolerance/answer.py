@@ -252,14 +252,15 @@ def alternative_lines(answer: FaultAnswer) -> Iterator[str]:
         yield f"The outcome depends on the state when the fault begins ({effort}):"
     elif all(setting.alternatives and setting.forecast.outcome != "may not resume" for setting in answer.settings):
         server = "one more server" if answer.scenario.stale else "a server"
-        yield f"The outcome is the same if another server leads at first, or if {server} has missed a write ({effort})."
+        cases = f"if another server starts as leader, or if {server} has missed a write"
+        yield f"The outcome is the same {cases} ({effort})."
     for clause, names in settings_by_clause.items():
         yield f"  - {clause}." if len(names) == len(answer.settings) else f"  - {clause} {names[0]}."
 
 
 def conditions_of(starts: Sequence[FaultScenario], given: FaultScenario) -> Iterator[str]:
     if leaders := [start.leader for start in starts if start.leader != given.leader]:
-        yield f"{any_of(leaders)} leads at first"
+        yield f"{any_of(leaders)} starts as leader"
     if stale := [server for start in starts if start.fault == given.fault for server in start.stale - given.stale]:
         yield f"{any_of(stale)} has {'also ' if given.stale else ''}missed a write"
     for stale_logs in dict.fromkeys(start.stale for start in starts if start.fault != given.fault):

@@ -37,7 +37,7 @@ def server_notes(scenario: FaultScenario, server: int) -> list[str]:
 def scenario_summary(scenario: FaultScenario) -> str:
     """Describe the scenario in a line or two, for the report that has no room for the grid of links."""
     fault = scenario.fault
-    clauses = [counted(scenario.servers, "server"), f"s{scenario.leader} leads at first"]
+    clauses = [counted(scenario.servers, "server"), f"s{scenario.leader} starts as leader"]
     if cut_links := {frozenset(link) for link in fault.cut}:
         one_way = sum((receiver, sender) not in fault.cut for sender, receiver in fault.cut)
         directions = f" ({one_way} in one direction only)" if one_way else ""

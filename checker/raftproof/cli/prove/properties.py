@@ -206,12 +206,10 @@ class PropertyReporter(Reporter):
         if shown < len(lemmas):
             lines.append(f"✓ ... and {len(lemmas) - shown} more, which --verbose lists")
         if "quorum" in self.subjects:
-            overlap = "any two quorums share a server, even across a change of one server or joint consensus."
+            overlap = "any two quorums share a server, even during a single-server change or joint consensus."
             lines += wrapped(f"Quorum overlap: {overlap}", "✓ ", INDENT)
-        return [
-            *wrapped(f"It rests on {counted(len(lemmas), 'lemma')}, which Z3 has just proved. The closest come first:"),
-            *lines,
-        ]
+        count = counted(len(lemmas), "lemma")
+        return [*wrapped(f"The proof rests on {count}, which Z3 has just proved (most relevant first):"), *lines]
 
     def scope_lines(self) -> list[str]:
         if self._property.subject == "raft" and not self.run.variant:

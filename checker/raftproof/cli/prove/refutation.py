@@ -23,7 +23,7 @@ def advice_lines(subject: str, found: Refutation, check_options: list[str]) -> l
             "cluster reaches. To search for a real bug:"
         )
     elif subject == "liveness":
-        advice = "The step lemma is sufficient for liveness, not necessary. To search for a real liveness violation:"
+        advice = "Rules that violate this lemma may still be live for another reason. To search for a liveness bug:"
     elif found.is_deviation:
         advice = "Rules that deviate from Raft may still be safe for another reason. To search for a violated property:"
     else:
@@ -38,7 +38,7 @@ def refutation_lines(found: Refutation) -> Iterator[str]:
     replay = found.replay
     yield f"{shown_path(found.place.file)}:{found.place.line}: in {found.place.function}"
     yield f"    {linecache.getline(found.place.file, found.place.line).strip()}"
-    yield from labelled("Broken", found.condition)
+    yield from labelled("Violates", found.condition)
     yield ""
     yield from wrapped("This step was replayed on CPython. Its state satisfies the invariant, but may be unreachable.")
     yield from labelled("Options", ", ".join(f"{name}={value}" for name, value in replay.options.items()))

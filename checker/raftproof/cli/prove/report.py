@@ -179,11 +179,14 @@ class Reporter:
             return f"PROVED: all {len(outcomes)} theorems, by Z3 {z3.get_version_string()} in {seconds:.1f} s."
         if self.verdict == "inconclusive":
             return f"INCONCLUSIVE: {self.open_theorems_text()}."
-        names = listed([outcome.name for outcome in outcomes if outcome.verdict == self.verdict])
-        place = f", by a step through {self.refutation.place.function}" if self.refutation else ""
+        names = [outcome.name for outcome in outcomes if outcome.verdict == self.verdict]
+        failure = listed(names)
+        if self.refutation:
+            theorems = listed([f"the theorem '{name}'" for name in names])
+            failure = f"a step that runs {self.refutation.place.function} violates {theorems}"
         if self.verdict == "deviates":
-            return f"DEVIATES: {names}{place}. The proof does not cover these rules."
-        return f"REFUTED: {names}{place}."
+            return f"DEVIATES: {failure}. The proof does not cover these rules."
+        return f"REFUTED: {failure}."
 
     def open_theorems_text(self) -> str:
         """Say what is not proved, and whether Ctrl-C is the reason."""

@@ -27,7 +27,8 @@ def deployment_headline(result: DeploymentResult, conditions: Sequence[str] = ()
         claim = f"the quorums overlap, and the running servers form a quorum{describe_quorum(result.deployment)}"
         return f"PROVED: {condition}{claim}."
     survived = [loss for loss in result.failures if loss.includes_domains and result.survives(loss)]
-    domains = f" The cluster survives the loss {of_losses(survived)}." if survived else ""
+    losses = ", and also ".join(f"the loss of {loss}" for loss in survived)
+    domains = f" The cluster survives {losses}." if survived else ""
     return f"PROVED: {condition}{describe_tolerance(result)}.{domains}"
 
 
@@ -88,7 +89,7 @@ def describe_limit(result: DeploymentResult) -> str:
     """Return a sentence about the first loss that was not required and is not survived, if the verdict is PROVED."""
     for loss in result.failures:
         if result.verdict == "proved" and not result.survives(loss):
-            return f"The cluster does not survive the loss of {loss}. Use --survive to make that a requirement."
+            return f"The cluster does not survive the loss of {loss}. If it has to, name that loss in --survive."
     return ""
 
 

@@ -277,7 +277,7 @@ def survival_lines(result: DeploymentResult) -> Iterator[str]:
         table.add_row("probability of yes", *(percentage(result.availability[ability]) for ability in abilities))
     yield table_text(table)
     if any(failure and failure.lost for failures in result.failures.values() for failure in failures.values()):
-        yield from wrapped('The names after "no" are the smallest example of such a loss.')
+        yield from wrapped('Each "no" is followed by a minimal example of the zones or servers that fail.')
     if limit := describe_limit(result):
         yield from ("", *wrapped(limit))
     if result.availability:
@@ -474,7 +474,7 @@ def plan_lines(plan: ChangePlan, result: PlanResult, verbose: bool) -> Iterator[
     if plan.flaw and not verbose:
         last_step = plan.stages[-1].step if plan.stages else NO_STEP
         place = "" if last_step == NO_STEP else f" at '{last_step}'"
-        yield from wrapped(f"{plan.name} fails{place}: {plan.flaw.text}", "✗ ")
+        yield from wrapped(f"the plan '{plan.name}' fails{place}: {plan.flaw.text}", "✗ ")
         return
     yield f"{'✗' if plan.flaw else '✓'} {plan.name}"
     for number, (step, deployment) in enumerate(plan.stages, 1):
@@ -520,4 +520,7 @@ def smallest_headline(result: SmallestResult) -> str:
     servers = counted(result.smallest.servers or 0, "server")
     if not any(loss.includes_domains for loss in result.survive):
         return f"PROVED: the smallest deployment that survives {goal} has {servers}."
-    return f"PROVED: in {zones}, the smallest deployment that survives {goal} has {servers}: {placed(result.smallest)}."
+    return (
+        f"PROVED: the smallest deployment that survives {goal} has {servers} (per zone: {placed(result.smallest)}). "
+        f"The search allowed {zones}."
+    )

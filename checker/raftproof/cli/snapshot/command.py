@@ -98,7 +98,9 @@ def restore(
     with open_backup(file) as backup:
         options = options_of(given, "options")
         store, _ = backups.restore(backup, options, skip_hash_check, bump_revision)
-    typer.echo(f"restored revision {store.revision} for server {options.name} in {data_dir_of(options)}")
+    typer.echo(
+        f"restored revision {store.revision} for server {options.name} into the directory {data_dir_of(options)}"
+    )
     return SUCCESS
 
 

@@ -26,7 +26,7 @@ from raftproof.wording import counted
 NO_MEMBERS = msg.TraceConfiguration()
 
 DURABILITY = {
-    False: "the changes of a step are durable before its messages are sent, except for a leader's new entries",
+    False: "servers persist their changes before sending messages, but a leader may send new entries first",
     True: "a crash keeps the reported disk, and no disk is lost",
 }
 """The assumption without and with pending writes."""

@@ -62,7 +62,10 @@ def table_of(quorums: FlexibleQuorums) -> Term:
 def sizes_text(quorums: FlexibleQuorums) -> str:
     counts = range(1, len(quorums.election_sizes) + 1)
     elect, commit = (", ".join(map(str, map(size, counts))) for size in (quorums.election_size, quorums.commit_size))
-    return f"the voters never change. Of 1 to {counts[-1]} voters, at least {elect} elect, and at least {commit} commit"
+    return (
+        f"the voters never change. For 1 to {counts[-1]} voters, the election quorum sizes are {elect}, "
+        f"and the commit quorum sizes are {commit}"
+    )
 
 
 def election_formula(variant: type[Raft]) -> Term | None:

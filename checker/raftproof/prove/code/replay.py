@@ -154,7 +154,7 @@ def confirmed(seen: SymbolicStep, goal: Goal, example: PathExample, replay: Step
     error = error_in_driver(replay)
     if goal.kind != "exception" and is_as_predicted(seen, example, replay):
         if goal.kind == "condition" and error:
-            return Refutation(f"{goal.name}; a server then raises {error}", blamed_place(replay), replay)
+            return Refutation(f"{goal.name}. A server then raises {error}", blamed_place(replay), replay)
         return Refutation(goal.name, blamed_place(replay), replay, is_deviation=goal.kind == "condition")
     if error:
         return Refutation(f"a server accepts the step, but here it raises {error}", blamed_place(replay), replay)

@@ -80,7 +80,8 @@ class Tolerance(msgspec.Struct, frozen=True, rename={"compared": "compared_with_
             return f"{known}This rule tolerates as many failures as a majority does, for every n (proved)."
         if self.compared is None:
             return f"{known}Z3 could not compare this rule's fault tolerance with a majority's for every n."
-        fewer = f" It first tolerates fewer at n = {self.first_fewer:,}." if self.first_fewer else ""
+        size = self.first_fewer
+        fewer = f" The smallest cluster in which it tolerates fewer is n = {size:,}." if size else ""
         return f"{known}This rule never tolerates more failures than a majority does (proved).{fewer}"
 
 

@@ -294,7 +294,7 @@ class ExampleRun:
 def explain_unavailability(stuck: Situation, failure: str, bounds: Bounds, rules: Raft) -> str:
     """Return the survivors and their `failure`, followed by the explanation of one of their runs."""
     names = listed([f"s{node.server.id}" for node in stuck if node is not FAILED])
-    summary = f"if all messages are lost now, {names} alone {failure}"
+    summary = f"suppose that the messages in flight are lost, and only {names} can run. This quorum {failure}"
     run = ExampleRun(stuck, bounds, rules)
     if run.commits_write():
         term = run.steps[-1].result.state.current_term
@@ -333,7 +333,7 @@ def availability_property(bounds: Bounds, variant: type[Raft] = Raft) -> Propert
                 return None
         except UnfinishedError as error:
             return f"can fail: on the way to a new write, {error}"
-        return f"cannot commit a write in {more_terms(bounds)} more terms"
+        return f"cannot commit a write within {more_terms(bounds)} more terms"
 
     by_logs: dict[tuple[core.Entries, ...], list[Situation]] = {}
 

@@ -105,7 +105,7 @@ def listed_requests(found: Reproduction) -> Iterator[ListedStep]:
 
 def fold_idle_ticks(found: Reproduction) -> list[str]:
     """Return the texts of the requests. The first of several idle ticks describes them all, and the others get ""."""
-    texts = list(found.requests)
+    texts = [f"server {request}" for request in found.requests]
     headings = schedule_headings(found)
     stretches: dict[int, list[str]] = {}
     first = end = -1
@@ -141,7 +141,8 @@ def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iter
         label = "cause" if found.symptom.kind == "safety" else "after"
         for request, deviation in found.causes:
             first = deviation.first
-            yield ReportRow(label, f"{deviation.guard}, in request {request}: {first.rule}: {first.reason}")
+            place = f"Request {request} deviates from the specification ({first.rule})"
+            yield ReportRow(label, f"{deviation.guard}. {place}: {first.reason}")
         if found.needs:
             yield ReportRow("with", listed(found.needs))
     setup = found.saved.schedule.setup
@@ -247,7 +248,7 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
     yield from exploration_sentences(judgement)
     if parts := judgement.sampled:
         runs = counted(sum(part.runs for part in parts), "run")
-        recoveries = counted(sum(part.recoveries for part in parts), "recovery", "recoveries")
+        recoveries = counted(sum(part.recoveries for part in parts), "recovery test")
         scope = f"with {describe_cluster_sizes(judgement)}" if judgement.cluster_sizes else "from the explorations"
         yield f"Sampled: {runs} {scope}, {recoveries}, {sum(part.requests for part in parts):,} requests."
     if steps := judgement.queue_steps[False]:

@@ -33,7 +33,7 @@ def unseen_input_sections(unseen: Sequence[UnseenInput]) -> Iterator[CoverageSec
 def unseen_code_summary(coverage: CodeCoverage) -> str:
     """Return `unseen_code_section` as one sentence."""
     if coverage.not_measured:
-        return f"{CODE_TITLE}: not measured."
+        return "The library's code coverage was not measured."
     caveat = " (the measurement is incomplete)" if coverage.is_only_main or coverage.lost_processes else ""
     return f"{CODE_TITLE}: {describe_totals(coverage)}{caveat}."
 

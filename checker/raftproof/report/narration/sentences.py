@@ -75,7 +75,7 @@ def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep, 
             effect = f"{'commits' if commits or is_lagging else 'applies'} {entries}"
             told.text = f"{told.text} and {effect}" if told.text else effect
     if step.message and before.role != "follower" and after.role == "follower":
-        told.text += "; it steps down"
+        told.text += " and steps down"
     told.is_key = is_elected or commits or step.event == "propose" or told.kind == "crash"
 
 

@@ -141,7 +141,7 @@ def test_the_step_in_which_a_library_fails_is_shown_and_drawn() -> None:
     (finding,) = judgement.findings
     assert finding.kind == "panic"
     shown = report_text(adapter_report(judgement)).partition("✗ it fails in this request")[0]
-    assert f"{finding.main.length}. {finding.main.saved.failed.server} receives AppendEntries" in shown
+    assert f"{finding.main.length}. server {finding.main.saved.failed.server} receives AppendEntries" in shown
     narration = narrate_schedule(finding.main.saved)
     last = narration.steps[-1]
     assert (last.kind, narration.lanes[last.lane]) == ("receive", finding.main.saved.failed.server)
