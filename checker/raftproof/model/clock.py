@@ -18,7 +18,7 @@ def _nothing(state: Any) -> None:
 
 @dataclass(frozen=True)
 class Voting:
-    """Describes how the processes elect the winner of a round, such as the leader of a term or a ballot's proposer.
+    """Describes how the processes elect the winner of a round, such as the proposer of a ballot in Paxos.
 
     If you pass a `Voting` to the system's `Clock`, then `System.abstraction_key` does not need to include the votes.
 
@@ -37,7 +37,7 @@ class Voting:
     """The number of votes usually needed to win, including the winner's own vote, or None if the number varies."""
 
     is_evidence: Callable[[Any], bool] = _everything
-    """Returns True for a message that an elected leader relies on for safety, such as an acknowledgement.
+    """Returns True for a message that the winner of a round relies on for safety, such as an acknowledgement.
 
     Return False for other messages, such as refusals. The search saves time by assuming that those messages may arrive
     even if nobody has sent them.
