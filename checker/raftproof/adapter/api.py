@@ -197,7 +197,7 @@ def replay_schedule(
     allow: Collection[str] = (),
     timeout: float = RESPONSE_TIMEOUT_S,
 ) -> AdapterJudgement:
-    """Replay a saved schedule on the same implementation or on a different one.
+    """Replay a saved schedule on a Raft library, which need not be the library that it was recorded with.
 
     If the schedule was saved because the cluster stopped making progress, the replay ends by checking again whether the
     cluster recovers.
@@ -207,12 +207,12 @@ def replay_schedule(
         schedule: A file written by `raftproof judge adapter --save`, or a saved schedule from the result of
             `judge_adapter`, such as `judgement.findings[0].main.saved`.
         baseline: A file that lists known deviations from the specification. The judge accepts these deviations.
-        allow: Names of specification guards that the library may violate, as for `judge_adapter`.
+        allow: The names of guards (preconditions of the specification's actions) that the library may violate.
         timeout: How long to wait for each response from the adapter, in seconds.
 
     Returns:
-        The judgement. If the implementation could not execute some of the schedule's requests, it never reached the
-        situation that the schedule tests. In that case, a replay that finds nothing wrong is inconclusive.
+        The judgement. If the replay finds nothing wrong but the library could not execute the whole schedule, the
+        verdict is inconclusive, because the library never reached the situation that the schedule tests.
 
     Raises:
         AdapterError: The adapter cannot begin the run.

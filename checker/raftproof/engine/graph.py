@@ -56,10 +56,10 @@ def state_graph(
     - `violates`: the names of the violated `properties`, plus "No Exception" if an enabled step raises an exception.
       Only state invariants (`always`) are checked, and a violation does not stop the exploration.
 
-    An edge is a transition, labelled by its `event` attribute. Edge keys are numbered from 0, in the order of their
-    source nodes. There is no edge for an event that changes nothing, or for a step that raises an exception. Unless a
-    step raises an exception, the graph has as many nodes and edges as `check(system, [], mode="bfs")` reports in
-    `.states` and `.transitions`.
+    An edge is a transition, labelled by its `event` attribute. Each edge has a unique number as its key,
+    starting from 0 and ordered by source node. There is no edge for an event that changes nothing, or for a step that
+    raises an exception. If no step raises an exception, the numbers of nodes and edges equal `states` and
+    `transitions` in the result of `check(system, [], mode="bfs")`.
 
     If `symmetry` is true and the system defines `permute`, the result is the quotient graph. Each node is then an orbit
     (a state and all its permutations), represented by the state that was found first. The first edge to a node leads to

@@ -148,25 +148,25 @@ def shared_variables(
 ) -> System:
     """Return a TLA+-style system, in which each step applies one enabled action atomically to a shared state.
 
-    Property predicates receive the shared state. As in TLA+, stuttering steps (which change nothing) do not count, and
-    a behaviour may stop wherever fairness allows.
+    The predicate of each property receives the shared state. As in TLA+, stuttering steps (which change nothing) are
+    ignored, and a behaviour may stop in any state unless fairness requires another action to happen.
 
     Args:
         initial: The initial state. It must be an immutable value, such as a NamedTuple with a field for each variable.
             For several initial states, pass a list, set, range or generator. A tuple or frozenset counts as one state.
         actions: Maps each action's name to a function that takes a state and returns the next state, or None if the
             action is not enabled. A nondeterministic action yields each possible next state.
-        fairness: The fairness that liveness properties assume. A "weak" action eventually happens if it stays enabled
-            (WF), a "strong" action eventually happens if it is enabled infinitely often (SF), and a "none" action need
-            never happen. To treat all actions alike, pass one of these words. Otherwise, pass a dict that maps action
-            names to these words; the actions that you omit get "none". A key may also be a tuple of names, which stands
-            for the disjunction of those actions, so `{tuple(actions): "weak"}` is `WF(Next)`. Fairness never constrains
+        fairness: The fairness that liveness properties assume. With "weak" (WF), an action eventually happens if it
+            stays enabled. With "strong" (SF), it eventually happens if it is enabled infinitely often. With "none", it
+            need never happen. Pass one of these strings for all actions, or a dict from action names to these strings.
+            Actions that are missing from the dict get "none". A key may also be a tuple of names, which stands for
+            the disjunction of those actions, so `{tuple(actions): "weak"}` is `WF(Next)`. Fairness never constrains
             which successor an action chooses.
         constraint: A state constraint, like TLC's CONSTRAINT, which makes an infinite model finite. It takes a state,
             and returns whether to explore that state's successors. A state that violates the constraint is still
-            checked against the invariants, but is neither a deadlock nor the end of a behaviour. Liveness is checked
-            only for behaviours that never violate the constraint, and the verdict is "vacuous" if none of them is
-            fair. `recoverable` properties cannot be checked under a state constraint.
+            checked against the invariants, but is not reported as a deadlock. Liveness is checked only for behaviours
+            that always satisfy the constraint. If none of those behaviours is fair, the verdict is "vacuous".
+            `recoverable` properties cannot be checked under a state constraint.
 
     Returns:
         The system, for `check`, `simulate` or `explorer`.

@@ -264,11 +264,11 @@ def sometimes(
     Args:
         name: The name shown in results. It must be unique within a check.
         predicate: Returns True in the situation that should be reachable, and False otherwise.
-        over: What the predicate receives; see `always`, or `always_step` for "step".
+        over: What the predicate receives. "process", "pair" and "cluster" pass the states of one, two or all processes,
+            as in `always`. "step" passes a single step of a process, as in `always_step`.
         source: Where the property comes from, such as a section of a paper.
         view: Reduces a process state to the part that the predicate receives.
-        ghost_view: Reduces the ghost (the history variables of the system's `ActionConstraint`) to the part that the
-            predicate receives.
+        ghost_view: Like `view`, but for the history variables, which the system's `ActionConstraint` maintains.
         symmetric: Whether the predicate is independent of process names; see `always_step`.
 
     Returns:
@@ -296,8 +296,10 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        goal: Returns whether the goal is reached. If `over` is "process" or "pair", one process or pair is enough.
-        over: What `goal` receives; see `always`.
+        goal: A predicate that returns True when the goal is reached.
+        over: What `goal` receives. With "process", it receives the state of one process, and the goal is reached if it
+            returns True for any process. With "pair", it receives the states of two processes, and any two may satisfy
+            it. With "cluster", it receives a tuple of all process states, and the history variables.
         source: Where the property comes from, such as a section of a paper.
 
     Returns:

@@ -46,8 +46,8 @@ def verdict_of(outcomes: Iterable[TheoremResult]) -> Verdict:
         outcomes: The outcomes of the theorems.
 
     Returns:
-        "refuted" if any theorem is refuted; otherwise "deviates" if any theorem deviates; "proved" if there is at least
-        one theorem and all are proved; and "inconclusive" in all other cases.
+        The worst verdict among the theorems, or "inconclusive" if there are no theorems. From worst to best, the
+        verdicts are "refuted", "deviates" (the code does not follow the specification), "inconclusive" and "proved".
 
     Examples:
         >>> verdict_of([])

@@ -51,21 +51,22 @@ class Bounds:
             and leaving the joint configuration together count as one change.
         replacements_only: Allow only one kind of membership change, in which joint consensus replaces one of the
             initial voters with a spare.
-        redundant_changes: Leaders also replicate membership changes that are already in effect. If `forwarding` is set
-            too, followers forward membership changes to the leader. A forwarded change counts as one write each time
-            that it reaches a leader.
+        redundant_changes: A leader may also be asked for a membership change that is already in effect, such as adding
+            an existing member. If `forwarding` is set too, followers forward membership changes to the leader. Each
+            time a forwarded change reaches a leader, it counts towards the `writes` limit.
         pre_vote: A server starts an election only if it would win (PreVote). This also enables leader stickiness: a
-            server ignores candidates if it has recently heard from a leader. The model lets this happen to any server.
+            server ignores candidates if it has recently heard from a leader. The model has no clock, so it explores
+            both cases for every server: the server has recently heard from a leader, or it has not.
         crash_points: A server may also crash in the middle of a step, such as between a disk write and a send.
         saved_commits: A server may also restart with any commit index that it had before.
         lost_entries: A leader may also crash before it has written its latest entries to disk. This applies only to
             Raft variants in which a leader may send entries before writing them.
         batch: The maximum number of entries in one AppendEntries.
         batch_bytes: The maximum total size of the commands in one AppendEntries, in bytes.
-        election_rule: The quorums to use for elections instead of majorities. Pass either the quorum size as a formula
-            in the number of servers n, or an expression that names servers.
-        commit_rule: The quorums for commits, in the same form as `election_rule`. If either rule is set, the properties
-            that count majorities are skipped.
+        election_rule: A rule that replaces majorities in elections. It is either a formula for the quorum size, such as
+            "n // 2 + 2" (n is the number of voters), or an expression that says which servers form a quorum.
+        commit_rule: The quorums for commits, in the same form as `election_rule`. If either rule is set, the check
+            skips the properties that assume majority quorums.
         network: The kind of network, which determines the possible message faults.
         lossy: Whether an unordered or fifo network may lose messages.
         candidates: Maps a term to the only server that may start an election in it. Other terms are unrestricted.
@@ -128,8 +129,8 @@ class Bounds:
     def is_symmetric(self) -> bool:
         """Whether the bounds treat all servers alike, so that symmetry reduction applies.
 
-        Bounds that name particular servers are not symmetric. Neither are bounds with `crash_points`, because a crash
-        in the middle of a step makes it matter which server a message is sent to first.
+        The bounds are not symmetric if they name particular servers, or if `crash_points` is set. A server sends its
+        messages in a fixed order, so if it crashes partway through, only the first servers in that order get a message.
         """
         has_names = names_servers(self.election_rule) or names_servers(self.commit_rule)
         return not (self.candidates or self.cut or self.crash_points or has_names)
@@ -151,11 +152,11 @@ class Bounds:
     def in_words(
         self, by_terms: bool = False, name: Callable[[int], str] = "s{}".format, with_batch: bool = True
     ) -> str:
-        """Return the bounds in words, as shown with the verdict.
+        """Describe the bounds in words, for the report of a check.
 
-        Set `by_terms` if the search explores one term at a time. Such a search does not count crashes and similar
-        events, so the text says "any number of" for them. `name` converts a server's index to its name. If `with_batch`
-        is true, the text includes the limit on entries per message.
+        Set `by_terms` if the search explores one term at a time. Such a search puts no limit on crashes and similar
+        events, so the text says, for example, "any number of crashes". `name` converts a server's index to its name.
+        If `with_batch` is true, the text includes the limit on entries per message.
         """
 
         def number(count: int, one: str, many: str) -> str:
@@ -222,7 +223,7 @@ class Bounds:
         return ", ".join(parts) + star
 
     def as_options(self) -> str:
-        """Return the options of `raftproof check` for these bounds."""
+        """Return the command-line options that make `raftproof check` use these bounds."""
         words = []
         for name, default in vars(Bounds()).items():
             value = getattr(self, name)
@@ -237,7 +238,7 @@ class Bounds:
 
     @staticmethod
     def from_dict(plain: dict[str, Any]) -> "Bounds":
-        """Return the bounds from the result of `to_dict`. Raises UsageError if they are invalid."""
+        """Create bounds from a dict that `to_dict` returned. Raises UsageError if the dict is invalid."""
         missing = ALWAYS_SAVED - plain.keys()
         unknown = plain.keys() - {field.name for field in fields(Bounds)}
         differing = missing | unknown

@@ -59,7 +59,7 @@ def command_text(command: bytes | None) -> str:
 
 
 class RaftLabels:
-    """Tells reports how to display the states, inputs and messages of the Raft model."""
+    """Formats the states, inputs and messages of the Raft model as text for reports."""
 
     def process(self, pid: int) -> str:
         """Return a server's name."""
@@ -130,7 +130,7 @@ class RaftLabels:
         ]
 
     def input(self, input: Any) -> str:
-        """Describe an input as a verb phrase, which reports print after the server's name."""
+        """Describe an input as a phrase that follows the server's name, such as "is asked by a client to write x"."""
         if isinstance(input, ExtraRequest):
             return self.input(input.request)
         if isinstance(input, Deliver):
@@ -152,7 +152,7 @@ class RaftLabels:
         return INPUT_TEXTS[type(input)].format(input)
 
     def sends(self, sends: Any) -> list[str]:
-        """Return an empty list, because Raft reports show a message when it arrives, not when it is sent."""
+        """Return an empty list, because a Raft message is displayed when it arrives, not when it is sent."""
         return []
 
     def state(self, state: ModelNode) -> str:
@@ -167,7 +167,7 @@ class RaftLabels:
         return ", ".join([*texts, *self._deviations(state)])
 
     def changes(self, before: ModelNode, after: ModelNode) -> list[str]:
-        """Return the differences between two states of a server, one text per difference.
+        """Describe the differences between two states of a server, with one string for each difference.
 
         The disk and the state machine are shown only if they do not match the server's state in memory.
         """
@@ -185,5 +185,5 @@ class RaftLabels:
             yield f"applied: {self.value(node.applied)}"
 
     def field(self, name: str, value: Any) -> str:
-        """Return a field of a server as text."""
+        """Format the value of one field of a server's state as text."""
         return self.process(value) if name in SERVER_FIELDS and value is not None else self.value(value)

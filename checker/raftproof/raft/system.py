@@ -36,8 +36,8 @@ def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftPr
     """Return a system for `check` or `simulate`, in which each server runs the real Raft implementation.
 
     Args:
-        bounds: The size of the cluster, its network, and the limits of its behaviours.
-        variant: The rules: `Raft`, the `variant` of a mutant, or your own subclass.
+        bounds: The cluster size, the kind of network, and the limits on terms, writes, crashes and other events.
+        variant: The class that implements Raft's rules: `Raft` itself, a mutant's `variant`, or your own subclass.
         process: The class that gives inputs to a server and executes its outputs.
 
     Returns:

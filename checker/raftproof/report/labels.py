@@ -16,7 +16,7 @@ from raftproof.model.process import as_named
 
 
 class Labels(Protocol):
-    """Tells reports how to display a model's values. The defaults show values the way people would write them."""
+    """Formats a model's states, inputs and messages as text for reports. Every method has a readable default."""
 
     def process(self, pid: int) -> str:
         """Return the name of a process."""
@@ -37,7 +37,7 @@ class Labels(Protocol):
         return text
 
     def state(self, state: Any) -> str:
-        """Return the state of a process as short text; different states have different texts."""
+        """Format the state of a process as a short string. Different states must produce different strings."""
         return self.value(state)
 
     def input(self, input: Any) -> str:
@@ -48,14 +48,14 @@ class Labels(Protocol):
         return named if isinstance(named, str) else self.value(named)
 
     def sends(self, sends: Sequence[Send]) -> list[str]:
-        """Describe the messages that a step sends, with one text for each distinct message and its receivers."""
+        """Describe the messages that a step sends. Each string describes one message and lists all its receivers."""
         receivers: dict[str, list[str]] = {}
         for to, message in sends:
             receivers.setdefault(self.value(message), []).append(self.process(to))
         return [f"sends {message} to {', '.join(names)}" for message, names in receivers.items()]
 
     def changes(self, before: Any, after: Any) -> list[str]:
-        """Return the differences between two states of a process, one text per difference."""
+        """Describe the differences between two states of a process, with one string for each difference."""
         return [f"{path}: {self.value(old)} → {self.value(new)}" for path, old, new in differences(before, after)]
 
 

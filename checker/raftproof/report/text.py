@@ -50,11 +50,16 @@ MARKS = {
 
 
 def result_text(result: Result | Simulation, bounds: str, rows: Sequence[str] = (), condition: str = "") -> str:
-    """Return the verdict of a result, followed by its statistics and properties, but without its counterexample.
+    """Format the result of `check` or `simulate` as text: the verdict, the statistics and the properties.
 
-    `bounds` describes the model's bounds. The other two arguments apply only to the result of an exploration. `rows`
-    are extra lines to show after the bounds. `condition` is a clause to append to a "holds" verdict, such as "provided
-    that the cut links heal".
+    The text does not include the counterexample.
+
+    Args:
+        result: The result of `check` or `simulate`.
+        bounds: A description of the model's bounds.
+        rows: Extra lines to show after the bounds. They are ignored for a simulation.
+        condition: A clause to append to a "holds" verdict, such as "provided that the cut links heal". It is ignored
+            for a simulation.
     """
     return "\n".join([verdict_text(result, condition), *result_rows(result, bounds, rows, verbose=True)])
 

@@ -197,9 +197,10 @@ def scripted(
         command: The command that starts the adapter.
         servers: The initial members.
         spares: Servers that can join later.
-        judged: Whether to check each step. The results are in the cluster's `violation` and `validator.deviations`.
-        pending_writes: Whether disk writes complete asynchronously. If so, the cluster's `settle` and similar methods
-            complete the pending writes. To hold back a server's writes, add the server to the cluster's `stalled`.
+        judged: Whether to check each step against the Raft specification. A safety violation is stored in
+            `cluster.violation`, and deviations from the specification in `cluster.validator.deviations`.
+        pending_writes: Whether disk writes complete asynchronously. If so, a write stays pending until you call a
+            method such as `cluster.settle`. To keep a server's writes pending, add the server to `cluster.stalled`.
         timeout: How long to wait for each response from the adapter, in seconds.
 
     Yields:

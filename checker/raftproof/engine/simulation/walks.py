@@ -148,16 +148,16 @@ def simulate(
         seed: The random seed. The same seed produces the same walks.
         steps: The maximum number of events in one walk.
         walks: The number of walks. Each starts in an initial state.
-        faults: The maximum rates of network faults.
-        rates: Maps each kind of input to its relative frequency, which is 1 by default. The kind of an input is
-            normally its type. For a string, the kind is the string itself, and for a tuple, it is the kind of the first
-            item.
-        measure: Computes statistics of a walk from its last state.
+        faults: The maximum rates of network faults. Each walk picks its own rates, up to these limits.
+        rates: How often to choose each kind of input, as relative weights. The default weight is 1. A key is normally
+            the type of an input. For an input that is a string, use the string itself as the key. For an input that is
+            a tuple, use the key of its first item.
+        measure: A function that takes the last state of a walk and returns named counts, to add to the statistics.
         max_seconds: The time limit for the walks. Shrinking a counterexample does not count towards this limit.
         progress: Called with a `SearchProgress` a few times per second. Its `states` field counts the steps so far,
             `depth` counts the steps in the current walk, and `frontier` counts the remaining walks.
-        bounds: A description of the bounds built into the model, for reports. It does not limit the walks.
-        record: Called for each step of the first walk.
+        bounds: A description of the model's own bounds. It only appears in reports, and does not limit the walks.
+        record: Called as `record(pid, state_before, input, step)` for each step of the first walk.
 
     Returns:
         The verdict and the statistics. Ctrl-C during the walks gives the verdict "inconclusive". Ctrl-C during

@@ -26,16 +26,16 @@ class Mutant:
     violates: str | None
     """The name of the property that the mutant violates, or None if the mutant is harmless."""
     bounds: Bounds
-    """Bounds within which a check finds a shortest counterexample for this mutant."""
+    """The bounds to use when checking this mutant. They are large enough to find a shortest counterexample."""
     source: str
     """Where the bug was reported, such as an issue or a paper."""
     action: str | None = None
-    """The specification action that the mutant's first incorrect step violates."""
+    """The name of the first action that the mutant performs incorrectly, according to the specification."""
     invisible: str = ""
-    """The reason why a refinement check cannot detect this mutant.
+    """An explanation of why a refinement check cannot detect this mutant's bug.
 
-    Some mutants are harmful even though the specification allows all of their steps. For all other mutants, the text is
-    empty.
+    It is set only for mutants that are harmful even though the specification allows all of their steps. Otherwise, it
+    is the empty string.
     """
 
     @property

@@ -37,15 +37,15 @@ ABOUT_MAJORITIES = {
 def safety(bounds: Bounds = DEFAULT, variant: type[Raft] = Raft) -> tuple[Property, ...]:
     """Return the safety properties of a Raft cluster.
 
-    They cover Raft's guarantees to its users, refinement of the specification, and the Raft core's contract with the
-    code that drives it.
+    The properties check that Raft keeps its guarantees to users, that the implementation refines the specification,
+    and that each step produces the outputs that the surrounding disk and network code relies on.
 
     Args:
         bounds: The cluster's bounds. Some properties depend on its size and limits.
         variant: `Raft` or a subclass. If it defines flexible quorums, the properties use them instead of majorities.
 
     Returns:
-        The properties, the most important first: if a step violates several, the first one is reported.
+        The properties, in order of importance. If a step violates several of them, the first is reported.
 
     Examples:
         >>> [each.name for each in safety(Bounds(servers=5))][:3]
@@ -84,7 +84,10 @@ SAFETY = safety()
 
 
 def raft_properties(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:
-    """Return all safety properties, plus those reachability properties that the bounds make possible.
+    """Return the safety and reachability properties to check for a Raft cluster.
+
+    A reachability property confirms that the check reaches some situation, such as a restart after a vote. It is
+    included only if that situation can occur within the bounds.
 
     Args:
         bounds: The bounds of the check.

@@ -93,7 +93,8 @@ def replay_lab(
     Args:
         folder: The folder that contains raft.go, or the root of the course.
         schedule: A file written by `raftproof judge lab --save`.
-        fields: The solution's own names for its variables, as for `judge_lab`.
+        fields: Maps "term", "vote", "commit" or "log" to the name of that variable in the solution. This is needed only
+            if the solution uses unusual names.
         progress: Called with a status line while the solution is built.
 
     Returns:

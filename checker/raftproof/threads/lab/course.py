@@ -131,11 +131,12 @@ def run_course_tests(
     Args:
         folder: The folder that contains raft.go, or the root of the course.
         tests: A regular expression that selects tests by name. By default, all tests run.
-        effort: A multiplier for the test budget, which is measured in simulated work rather than seconds.
-        runs: A fixed number of seeds for each test, which overrides the budget.
+        effort: How much testing to do, relative to the default: 2 does twice as much. The amount is measured in
+            simulated work rather than seconds.
+        runs: How many times to run each test, with a different seed each time. This overrides `effort`.
         seed: Seed for the first run of each test; later runs use `seed + 1`, `seed + 2`, and so on.
         fail_fast: Stop at the first failed test.
-        max_seconds: The time limit. If it is reached before a test fails, the verdict is inconclusive.
+        max_seconds: The time limit. If time runs out and no test has failed, the verdict is inconclusive.
         workers: The number of processes. By default, one for each core.
         progress: Called with a status line after each run.
 

@@ -37,10 +37,11 @@ SHOWN_COMMANDS = 20
 
 @dataclass(frozen=True)
 class MachineResult:
-    """The result of `torture_machine`. `str()` returns the report.
+    """The result of `torture_machine`. Print it to get a readable report.
 
     Attributes:
-        violation: The first violation found, if any. Its `check` names the kind, such as "incomplete snapshot".
+        violation: The first violation found, if any. Its `check` attribute says what kind of violation it is, such as
+            "incomplete snapshot".
         seed: The seed of the last run. If there is a violation, this is the run that found it.
         commands: Descriptions of the commands that lead to the violation, shrunk if possible.
         counts: The numbers of runs, commands, faults, crashes and restored snapshots.
@@ -92,12 +93,13 @@ def torture_machine(
     """Test a state machine on real nodes that crash, lose messages and install snapshots, all in virtual time.
 
     Replicas that have applied the same commands must have returned equal results and must have equal attributes. Even
-    the order of dict keys must match. The test also compares replicas that were restored from a snapshot, which may be
-    taken in any state, and a replica that runs in another process. If the machine defines `state_hash`, all these
-    replicas must have equal hashes too.
+    the order of dict keys must match. This also applies to replicas that were restored from a snapshot, and to a
+    replica that runs in another process. The test may take a snapshot after any command. If the machine defines
+    `state_hash`, all replicas must have equal hashes too.
 
-    A `DiskMachine` runs on real files, and the test also crashes it between any two of its own writes. After a crash,
-    the machine reports the index of its last applied command, and its files must contain the state at that index.
+    A `DiskMachine` runs on real files, and the test may also crash the machine between any two writes to those files.
+    After a crash, the machine reports the index of its last applied command, and its files must contain the state at
+    that index.
 
     Args:
         machine: The class of your `raftimpl.node.StateMachine` or `DiskMachine`.
@@ -106,9 +108,9 @@ def torture_machine(
         invariant: Called with the machine after each command. It reports a violation by failing an assertion or
             returning False.
         left_out: The attributes that may differ between replicas, such as a cache. Name each one as "Class.attribute".
-        state: A function that returns a machine's state. If you pass one, the test compares its results instead of the
-            machines' attributes. A `DiskMachine` requires this function, unless the machine stores its state in SQLite
-            and keeps the connections in its attributes.
+        state: A function that returns a machine's state. If you pass it, the test compares replicas by calling this
+            function instead of reading their attributes. A `DiskMachine` requires this function, unless the machine
+            stores its state in SQLite and keeps the database connections in its attributes.
         runs: The number of runs, of about 200 commands each.
         seed: Seed for the first run; later runs use `seed + 1`, `seed + 2`, and so on. The same seed produces the same
             commands and faults.
