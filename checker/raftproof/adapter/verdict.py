@@ -54,26 +54,30 @@ class SampledPart(NamedTuple):
 
 @dataclass(frozen=True)
 class AdapterJudgement(SuiteJudgement[Reproduction]):
-    """The result of `judge_adapter`. Its `findings` omit the deviations that the baseline file lists as accepted.
+    """The result of testing a Raft library with `judge_adapter`.
+
+    A deviation is a step in which the library departs from the specification. If your baseline file lists a deviation
+    as accepted, that deviation is left out of `findings`.
 
     Attributes:
         command: The command that starts the adapter.
-        questions: The results of the self-check, which tests the adapter itself before the library.
+        questions: The results of the self-check, which tests the adapter before the judge tests the library.
         explorations: The explorations that ran, including incomplete ones.
-        sampled: Summaries of the scripts and the random runs.
-        sent_inputs: How often each kind of input was sent during the scripts and the random runs. This includes the
-            inputs that tested whether the cluster recovers from those runs.
+        sampled: Summaries of the scripted runs and the random runs.
+        sent_inputs: How often the judge sent each kind of input in the scripted and random runs. The counts include the
+            inputs that the judge sent afterwards, to check that the cluster recovers.
         unseen_inputs: The kinds of input that went untested, each with the reason. Either the judge never sent such an
             input, or the input was refused every time.
         code_coverage: The library's functions and branches that never ran. None for a replay, or if only the self-check
             ran.
-        queue_steps: If the library writes to disk asynchronously, `queue_steps[True]` is the number of steps that our
-            safety proof for asynchronous writes covers, and `queue_steps[False]` is the number that it does not.
+        queue_steps: Step counts for a library that writes to disk asynchronously. Our safety proof covers only some
+            uses of asynchronous writes. `queue_steps[True]` counts the steps that are covered, and `queue_steps[False]`
+            counts the steps that are not.
         deviation_counts: The number of steps with each kind of deviation, including accepted deviations.
         baseline: The known deviations from the specification, which are accepted.
         adapter_errors: The ways in which the adapter itself broke the adapter protocol.
-        is_vacuous: Whether you selected one exploration with `explore`, and it never reached a situation that it is
-            meant to test.
+        is_vacuous: True if you used `explore` to run a single exploration, and that exploration never reached the
+            situation that it was designed to test.
     """
 
     command: str = ""
@@ -92,7 +96,10 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
 
     @property
     def verdict(self) -> Verdict:
-        """The overall verdict. Library failures and a lack of progress in the cluster both count as violations."""
+        """The overall verdict on the library.
+
+        The judge reports a violation if the library breaks a safety property or panics, or if the cluster gets stuck.
+        """
         verdict = super().verdict
         return "vacuous" if verdict == "accept" and self.is_vacuous else verdict
 

@@ -54,10 +54,12 @@ class Clock:
 
     The search mode "abstraction" uses this information to explore one round at a time.
 
-    The technique is called communication closure (Elrad and Francez, 1982). The model must meet three conditions.
-    First, no process returns to an earlier round. Second, a message has no effect on its receiver until the receiver
-    has reached the sender's round. Third, if steps of different rounds are reordered, the history variables of the
-    system's `ActionConstraint` end up the same.
+    Exploring round by round is sound if the model is communication-closed (Elrad and Francez, 1982), which means:
+
+    - No process returns to an earlier round.
+    - A message has no effect on its receiver until the receiver has reached the sender's round.
+    - Reordering steps that belong to different rounds does not change what the system's `ActionConstraint` records in
+      its history variables.
 
     The search verifies these conditions, and explores without the clock if any of them fails. A wrong clock therefore
     costs time, but cannot cause a wrong verdict.

@@ -73,18 +73,19 @@ FORBID: Final = Prohibition.FORBID
 
 
 class ActionConstraint(Protocol):
-    """An action constraint: it observes every step, records what it needs in history variables, and may forbid steps.
+    """An observer that sees every step of the model, can remember facts about past steps, and can forbid steps.
 
-    The history variables form a single value, the *ghost*, which is part of the global state. Use the ghost for budgets
-    (at most two crashes) and for history (all acknowledged writes). A constraint must be deterministic.
+    The constraint keeps its history variables in a single value, called the *ghost*, which is part of the global state.
+    For example, the ghost can count crashes so that you can allow at most two, or it can record every acknowledged
+    write. A constraint must be deterministic.
 
     Forbidding a step excludes every behaviour that contains it, as an ACTION_CONSTRAINT does in TLC. A message whose
     delivery is forbidden stays in the network; on a FIFO network it also blocks all messages behind it. To let a
     process ignore a message, return None from `Process.step`.
 
-    If a process raises an exception, there is no step to observe. The checker still calls `observe`, but with a `step`
-    argument that cannot be read. If `observe` returns FORBID based on the other arguments alone, the exception is
-    ignored. Otherwise, the exception counts as a violation.
+    If a process raises an exception during a step, the checker still calls `observe`, to learn whether the step was
+    allowed at all. The step has no result, so the `step` argument cannot be read. If `observe` returns FORBID without
+    reading `step`, the checker ignores the exception. Otherwise, the checker reports the exception as a violation.
     """
 
     @property

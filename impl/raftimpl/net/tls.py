@@ -22,14 +22,17 @@ class TlsFiles(NamedTuple):
     trusted_ca: Path | None = None
 
     def context(self, protocol: Any = ssl.PROTOCOL_TLS_SERVER) -> ssl.SSLContext:
-        """Return an SSL context for asyncio that reloads the files when they change.
+        """Return an SSL context for use with asyncio. The context reloads the TLS files whenever they change.
 
-        The default is a server-side context. Raises OSError if a file is invalid.
+        By default, the context is for the server side of a connection. Raises OSError if a file is invalid.
         """
         return RenewingContext(protocol, self)
 
     def load(self, protocol: Any) -> ssl.SSLContext:
-        """Return an SSL context built from the files as they are now. Use `context` to pick up renewed files."""
+        """Read the TLS files once, and return an SSL context.
+
+        This context does not notice when a certificate is renewed. If you need that, call `context` instead.
+        """
         context = ssl.SSLContext(protocol)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         context.load_cert_chain(self.cert, self.key, password="")  # never ask the terminal
@@ -43,7 +46,7 @@ class TlsFiles(NamedTuple):
         return context
 
     def contents(self) -> list[bytes] | None:
-        """Return the contents of the files, or None if any file cannot be read."""
+        """Return the contents of the certificate, key and CA files, or None if any file cannot be read."""
         with suppress(OSError):
             return [path.read_bytes() for path in self if path]
         return None

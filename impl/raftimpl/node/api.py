@@ -73,10 +73,11 @@ class Node(Generic[Machine]):
 
     Create a node with `start`, and use it in an `async with` block to stop it on exit.
 
-    You can send requests to any node, not just the leader. A failed request raises RequestRefusedError if it had no
-    effect. If `Timing.request_timeout` expires or the node stops while a request is in progress, the request may have
-    taken effect, so it raises OutcomeUnknownError instead. Methods that take a member accept either the member's name
-    or its id.
+    You can send requests to any node, not just the leader. If a request fails without any effect, the call raises
+    RequestRefusedError. If the request times out (see `Timing.request_timeout`) or the node stops before it finishes,
+    the call raises OutcomeUnknownError, because the request may have taken effect.
+
+    Wherever a method asks for a member, you can pass either the member's name or its id.
 
     Attributes:
         configuration: The node's configuration, including the members recorded on disk.
@@ -134,13 +135,13 @@ class Node(Generic[Machine]):
             listen: The URL to listen on, such as "http://0.0.0.0:2380". Defaults to this node's URL in `peers`.
             tls: This node's certificate and key. If `trusted_ca` is set, other nodes must also present a certificate.
                 Otherwise peers are not authenticated, so make sure that only trusted hosts can reach the port.
-            token: A name for the cluster, which must be the same on all initial members. A new cluster has not chosen
-                its `cluster_id` yet, so it relies on the token to reject nodes of other clusters.
+            token: A name for the cluster, which must be the same on all initial members. Until a new cluster has chosen
+                its `cluster_id`, its nodes use the token to reject connections from other clusters.
             timing: The heartbeat interval and the timeouts.
             limits: Batch and queue sizes, and how often to take snapshots.
             force_new_cluster: Make this node the only member, to recover from the permanent loss of a majority.
                 Commands that never reached this node are lost. Use this option once, and omit it on later starts. As a
-                precaution, the node refuses to start if enough members still respond to form a quorum.
+                precaution, the node refuses to start if a quorum of the old cluster is still reachable.
 
         Raises:
             ConfigurationError: An argument is invalid, the port is in use, or the cluster refuses this node.
@@ -158,7 +159,7 @@ class Node(Generic[Machine]):
     async def open(
         cls, machine: Callable[..., Machine], configuration: NodeConfiguration, parts: Parts
     ) -> "Node[Machine]":
-        """Like `start`, but for programs that build their own `NodeConfiguration`, such as the etcd server."""
+        """Start a node from a `NodeConfiguration` that you have built yourself. Most programs use `start` instead."""
         system = parts.system
         machine = bootstrap.valid_machine(machine)
         members, is_new = await bootstrap.identity(machine, configuration, parts.directory, system)
@@ -308,9 +309,10 @@ class Node(Generic[Machine]):
 
         Args:
             command: The command, which must be of the type that the state machine's `apply` method accepts.
-            request_id: A unique string of at most 128 bytes, such as a UUID. If the id is among the last
-                `Limits.request_ids` ids that the cluster has applied, the command is skipped and the call returns the
-                original result. This makes it safe to retry with the same id on any node (thesis 6.3).
+            request_id: A unique string of at most 128 bytes, such as a UUID, which makes it safe to retry the command
+                on any node (Raft thesis, section 6.3). If the cluster has already applied a command with this id, the
+                call returns the original result instead of applying the command again. The cluster remembers only the
+                most recent ids; `Limits.request_ids` sets how many.
 
         Raises:
             RequestRefusedError: This call had no effect, for example because the command is of the wrong type.
@@ -329,21 +331,21 @@ class Node(Generic[Machine]):
     async def read(self, function: Callable[[Machine], T]) -> T: ...
 
     async def read(self, function: Callable[[Machine], T] | None = None) -> Machine | T:
-        """Perform a linearizable read of the state machine (thesis 6.4).
+        """Perform a linearizable read of the state machine (Raft thesis, section 6.4).
 
         The read waits until every command that was committed before the call has been applied.
 
         You can also use a read to learn the outcome of a command that timed out or was cancelled on this node. When the
-        read returns, that command either has been applied or never will be. This includes commands that were submitted
-        before the node restarted.
+        read returns, that command either has been applied or never will be. The same holds for commands that were
+        submitted to this node before it last restarted.
 
         Args:
             function: Called with the state machine, in the machine's thread. No command is applied while the function
                 runs. The function must not modify the machine. Any exception that it raises propagates to the caller.
 
         Returns:
-            A deep copy of the function's result. If you pass no function, the state machine itself is returned. Finish
-            using the machine before your next `await`, because the node may then modify or replace it.
+            A deep copy of the function's result, or the state machine itself if you pass no function. In that case,
+            finish using the machine before your next `await`, because the node may then modify or replace it.
 
         Raises:
             RequestFailedError: No quorum responded in time, or the node has stopped.
@@ -365,7 +367,11 @@ class Node(Generic[Machine]):
 
     @property
     def machine(self) -> Machine:
-        """The local state machine, which may be stale or may have diverged. Use `read` for a linearizable read."""
+        """This node's copy of the state machine.
+
+        The copy may be stale, or may even have diverged from the other nodes' copies. For a linearizable read, use
+        `read` instead.
+        """
         if self.driver.replica.on_disk:
             raise TypeError("a disk machine belongs to its own thread: use read(function)")
         return self.driver.replica.machine  # type: ignore[no-any-return]
@@ -403,17 +409,21 @@ class Node(Generic[Machine]):
 
     @property
     def leadership(self) -> Leadership:
-        """This node's view of who leads. Do not use it as a lock: a new leader may already have been elected."""
+        """The current term and leader, as far as this node knows.
+
+        Do not rely on `is_leader` for mutual exclusion, because the other nodes may already have elected a new leader.
+        """
         state = self.driver.state
         leader_id = self.driver.live_leader
         leader = None if leader_id is None else self.driver.membership_view.members.get(leader_id)
         return Leadership(state.current_term, leader, leader_id == state.id)
 
     async def next_leadership(self, known: Leadership | None, timeout: float | None = None) -> Leadership:
-        """Wait until the leadership differs from `known`, and return the new leadership.
+        """Wait for the term or the leader to change, and return the new value of `leadership`.
 
-        Returns immediately if the leadership changed before the call. If `timeout` seconds pass without a change,
-        returns the unchanged leadership. Raises RequestRefusedError if the node has stopped.
+        Pass the last value that you saw as `known`. If `leadership` already differs from that value, the call returns
+        immediately. If `timeout` seconds pass without a change, the call returns the current value. Raises
+        RequestRefusedError if the node has stopped.
         """
         self.driver.require_running()
         with suppress(TimeoutError):
@@ -424,7 +434,10 @@ class Node(Generic[Machine]):
         return self.leadership
 
     async def watch_leadership(self) -> AsyncIterator[Leadership]:
-        """Yield the current leadership, then each change, until the node stops. A slow consumer may miss changes."""
+        """Yield the value of `leadership` now and whenever it changes, until the node stops.
+
+        If the value changes several times while your loop is busy, you receive only the latest value.
+        """
         last = None
         while not self.driver.is_stopping:
             if self.leadership != last:
@@ -434,9 +447,10 @@ class Node(Generic[Machine]):
                 await self.driver.wait_for_change()
 
     async def transfer_leadership(self, to: int | str) -> None:
-        """Transfer leadership to the voter `to` (thesis 3.10).
+        """Transfer leadership to another voter (Raft thesis, section 3.10).
 
-        Only the leader accepts this request. The call returns once another node has become the leader.
+        Call this method on the leader, and pass the voter's name or id as `to`. The call returns once another node has
+        become the leader.
         """
         number = self.driver.membership_view.find(to).number
         if number not in self.driver.membership_view.configuration.voters:
@@ -456,9 +470,10 @@ class Node(Generic[Machine]):
                 logger.warning("failed to transfer leadership", error=str(error))
 
     async def ask_leader(self, question: int) -> float:
-        """Send `question` to the leader, and return what the leader's `answer` callback returns (see `set_hooks`).
+        """Ask the leader for a value that only the leader knows, such as the time left on a lease.
 
-        Use this for values that only the leader knows, such as the time left on a lease.
+        Your application decides what the number `question` means; it could be the id of a lease. The leader passes the
+        number to the `answer` callback that you installed with `set_hooks`. This method returns that callback's result.
         """
         self.driver.require_own_loop()
         try:
@@ -491,9 +506,9 @@ class Node(Generic[Machine]):
     def cluster_id(self) -> int:
         """The cluster's id, an unsigned 64-bit number that the first leader chooses at random.
 
-        The leader records the id in a log entry. Until this node has applied that entry, it reports a provisional id,
-        which is computed from `token` and the names of the initial members. A cluster that was created by an earlier
-        version of this library keeps the provisional id permanently.
+        The leader records the id in a log entry. Until this node has applied that entry, this property returns a
+        provisional id, which is computed from the names of the initial members and the `token` passed to `start`. A
+        cluster that was created by an earlier version of this library keeps the provisional id permanently.
         """
         members = self.configuration.members
         return members.unique_id or self.driver.replica.cluster_id or members.cluster_id

@@ -184,12 +184,12 @@ class BlockingNode(Generic[Machine]):
         return result
 
     def status(self) -> NodeStatus:
-        """Return the node's status without waiting for the node's thread. See `Node.status`."""
+        """Return the node's status. This call does not block, even if the node is busy. See `Node.status`."""
         return self._node.status()
 
     @property
     def leadership(self) -> Leadership:
-        """This node's view of who leads, which may be stale. See `Node.leadership`."""
+        """The current term and leader, as far as this node knows. See `Node.leadership`."""
         return self._node.leadership
 
     @property

@@ -27,33 +27,33 @@ INDEX_BYTES = 8
 
 
 class DiskMachine(Protocol):
-    """A state machine that stores its state in files, such as a database.
+    """A state machine that keeps its state on disk, for example in a database.
 
     The node constructs the machine with one argument: the `Path` of the directory for its files. All calls, including
     the constructor, run in one dedicated thread, so they may block.
 
     The machine does not need to fsync each command. After a crash it may recover to any earlier state, as long as
-    `applied_index` matches that state.
+    `applied_index` returns the index of the last command that the recovered state includes.
     """
 
     def applied_index(self) -> int:
-        """Return the index of the last command that the files reflect, or 0 if the directory is empty."""
+        """Return the index of the last command applied to the stored state, or 0 if nothing has been stored yet."""
 
     def apply(self, command: Any, index: int, /) -> Any:
-        """Apply a command like `StateMachine.apply`, and store its effects and `index` in one atomic write.
+        """Apply a command, as `StateMachine.apply` does. Store the changes together with `index` in one atomic write.
 
-        Commands are numbered 1, 2, 3 and so on. These indexes differ from log indexes, because a log entry holds a
-        whole batch of commands.
+        `index` counts commands: 1, 2, 3 and so on. It is not the Raft log index, because one log entry can hold several
+        commands.
         """
 
     def snapshot(self) -> Iterator[bytes]:
-        """Yield the state, including its applied index, in pieces of about a megabyte.
+        """Yield a snapshot of the state, including its applied index, in pieces of about a megabyte.
 
-        The node keeps applying commands while it reads the pieces, but those commands must not affect the snapshot. All
-        pieces must describe the state as it was when the first piece was produced. At that moment, `applied_index` must
-        return the index of the last command that was passed to `apply`.
+        The snapshot must capture the state at the moment when the first piece is produced. It must include every
+        command passed to `apply` so far, and `applied_index` must return the index of the last of them. The node keeps
+        applying commands between pieces, and those later commands must not affect the snapshot.
 
-        The node does not call `snapshot` again, or `restore`, until the iterator has finished. If this method raises an
+        Until the iterator has finished, the node calls neither `snapshot` nor `restore`. If this method raises an
         exception, the node logs a warning and tries again later.
         """
 

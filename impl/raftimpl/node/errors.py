@@ -16,8 +16,8 @@ class ConfigurationError(RaftError):
 class DiskError(RaftError):
     """The storage is unusable, for example because it is full, damaged, or in use by another process.
 
-    The message names the path and says what to do. A running node must stop when its data directory fails, because it
-    cannot know which of its latest writes are durable.
+    The message names the path and says what to do. If a disk error occurs in the data directory of a running node, the
+    node stops, because it cannot know which of its latest writes are durable.
     """
 
 

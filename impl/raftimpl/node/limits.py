@@ -11,9 +11,10 @@ class Timing(NamedTuple):
         election_timeout: The minimum election timeout. Each timeout is random, between one and two times this value.
         request_timeout: How long a request may take. The default, as in etcd, is 5 seconds plus two election timeouts.
         work_slice: How long the state machine may work on a long task before it yields to the event loop.
-        work_pause: The pause between work slices. The pause gives other requests time to finish, because a request
-            needs several iterations of the event loop.
-        batch_interval: How long a new batch collects commands while an earlier batch is still waiting to be applied.
+        work_pause: How long the state machine pauses after each `work_slice`. The pause gives other requests time to
+            finish, because a request needs several iterations of the event loop.
+        batch_interval: The minimum time between two batches of commands that this node proposes. The node does not wait
+            if all of its earlier batches have been applied.
     """
 
     heartbeat_interval: float = 0.1
@@ -27,23 +28,23 @@ class Timing(NamedTuple):
 class Limits(NamedTuple):
     """Size limits for a node's batches, queues and log.
 
-    - `batch_requests`, `batch_bytes`: the maximum size of a batch, which is the group of requests in one log entry
-    - `proposed_batches`: how many of this node's batches may be proposed but not yet applied
+    - `batch_requests`, `batch_bytes`: the maximum size of a batch, which is the group of requests in one log entry.
+    - `proposed_batches`: how many batches this node may propose before it must wait for one to be applied.
     - `append_entries`: the maximum number of entries in one AppendEntries message. Up to twice that many entries may be
-      in flight to each follower
-    - `waiting_requests`, `waiting_bytes`: the maximum number and total size of pending writes; `waiting_requests` also
-      limits pending reads, which are counted separately
-    - `inputs`: the maximum number of inputs, such as messages and timeouts, that the node handles before an fsync
-    - `input_bytes`: the maximum total size of queued messages from other servers
-    - `unapplied_rounds`, `unapplied_bytes`: how far the state machine may fall behind the commit index before the node
-      stops accepting new entries. A round is a group of entries that were committed together
-    - `snapshot_entries`, `snapshot_bytes`: how much the log grows between snapshots
+      in flight to each follower.
+    - `waiting_requests`: how many writes may be queued. The same limit applies separately to reads.
+    - `waiting_bytes`: the maximum total size of the queued writes.
+    - `inputs`: the maximum number of inputs, such as messages and timeouts, that the node handles before an fsync.
+    - `input_bytes`: the maximum total size of queued messages from other servers.
+    - `unapplied_rounds`, `unapplied_bytes`: how much committed data may be waiting to be applied. At this limit, the
+      node stops accepting new entries. Entries that were committed together count as one round.
+    - `snapshot_entries`, `snapshot_bytes`: how much the log grows between snapshots.
     - `catch_up_entries`, `catch_up_bytes`: how much of the log to keep after taking a snapshot, so that slow followers
-      can catch up without a snapshot transfer
-    - `retained_entries`, `retained_bytes`: how much extra log a leader keeps for a connected follower that is still
-      catching up, such as a follower that has just received a snapshot. If the state is larger than `retained_bytes`,
-      the size of the state is used as the limit instead
-    - `request_ids`: how many recent request ids the cluster remembers; use the same value on all nodes
+      can catch up without a snapshot transfer.
+    - `retained_entries`, `retained_bytes`: how much more of the log a leader keeps while a connected follower is
+      catching up, for example after the follower has received a snapshot. If the state machine's data is larger than
+      `retained_bytes`, the limit is raised to the size of that data.
+    - `request_ids`: how many recent request ids the cluster remembers. Use the same value on all nodes.
     """
 
     batch_requests: int = 512

@@ -33,8 +33,8 @@ class StateMachine(Protocol):
 
     The node calls every method from its event loop. If the state does not fit in memory, use a `DiskMachine`.
 
-    Nodes compare their command results at run time to detect divergence. Any kind of state machine can customize this
-    comparison with three optional members:
+    To detect replicas that have diverged, the nodes check that each command returns the same result on every node. You
+    can customize this check with three optional members, which also work on a `DiskMachine` or a `SteppedMachine`:
 
     - `state_hash()` returns a hash of the state, as bytes, a string or an int. Equal states must have equal hashes,
       even in different processes. If the state is large, the method can be a generator that yields the data in pieces.
@@ -71,7 +71,7 @@ class StateMachine(Protocol):
         """
 
     def snapshot(self) -> bytes:
-        """Serialize the whole state. Equal states do not have to produce identical bytes."""
+        """Serialize the whole state. Two snapshots of the same state do not have to be identical byte for byte."""
 
     def restore(self, snapshot: bytes, /) -> None:
         """Load the state from bytes that `snapshot` returned. The node calls this method on a new instance."""
@@ -79,20 +79,24 @@ class StateMachine(Protocol):
 
 @runtime_checkable
 class SteppedMachine(Protocol):
-    """A state machine that works in small steps, so that large commands and states do not block the event loop.
+    """A state machine that splits long operations into small steps, so that they do not block the event loop.
 
-    The etcd store is an example. If a client retries a command with the same request id, the node returns the stored
-    result, which it decodes as the type in the machine's optional `result_type` attribute.
+    The key-value store of our etcd-compatible server is an example.
 
-    By default, nodes do not compare the results of a stepped machine to detect divergence, because a result may depend
-    on the `is_awaited` argument of `apply_in_steps`. To turn the comparison on, define `compared_result` (see
-    `StateMachine`).
+    If a client retries a command with the same request id, the node returns the stored result of the first attempt. Set
+    the optional `result_type` attribute to tell the node which type to decode that result into.
+
+    Nodes normally compare command results to detect replicas that have diverged. For a stepped machine, this check is
+    off by default, because the result of `apply_in_steps` may depend on whether a client is waiting for it
+    (`is_awaited`). To turn the check on, define `compared_result` (see `StateMachine`).
     """
 
     command_type: Any
 
     skips_invalid_commands: bool
-    """Whether to skip a committed batch that contains a command of the wrong type, instead of stopping the node.
+    """What the node does when a committed log entry contains a command of the wrong type.
+
+    If true, the node skips the whole entry. If false, the node stops.
 
     Skipping is safe only if all versions of the state machine accept the same commands.
     """
@@ -102,16 +106,17 @@ class SteppedMachine(Protocol):
         """The approximate size of a snapshot, in bytes. The node takes snapshots less often as the state grows."""
 
     def apply_in_steps(self, command: Any, is_awaited: bool) -> Steps[Any]:
-        """Apply a command like `StateMachine.apply`, but as a generator that yields between steps.
+        """Apply a command in small steps. This is a generator version of `StateMachine.apply`.
 
-        Reads that run between steps must see the state from before the command. If `is_awaited` is false, no client
-        will receive the result.
+        Yield after each step. The node may serve reads between steps, and those reads must see the state as it was
+        before the command. If `is_awaited` is false, no client will receive the result.
         """
 
     def tidy_in_steps(self) -> Steps[None] | None:
-        """Return a generator that does housekeeping, such as freeing memory, or None if there is nothing to do.
+        """Return a generator that does housekeeping, such as freeing memory. Return None if there is nothing to do.
 
-        Commands are applied between the generator's steps, and the housekeeping must not affect their results.
+        The node may apply commands whenever the generator yields. The housekeeping must not change what those commands
+        return.
         """
 
     def snapshot_in_pieces(self) -> Iterator[bytes]:
@@ -122,11 +127,10 @@ class SteppedMachine(Protocol):
         """
 
     def restore_from_pieces(self, pieces: Iterable[bytes]) -> None:
-        """Load a snapshot into a new instance, like `StateMachine.restore`.
+        """Load the state from a snapshot, which arrives in pieces of any size.
 
-        The node runs both the constructor and this method in a background thread.
-
-        The pieces can be of any size. Raises MalformedInputError if the snapshot is invalid.
+        The node creates a new instance of the state machine, and then calls this method on it. Both calls run in a
+        background thread. Raises MalformedInputError if the snapshot is invalid.
         """
 
 

@@ -22,9 +22,9 @@ class Member(NodeRecord, frozen=True):
         id: The id by which clients refer to the member, an unsigned 64-bit number.
         name: The member's name, or an empty string if the member has never started.
         peer_urls: The URLs at which other members reach this member.
-        is_learner: Whether the member is a learner (a non-voting member). In the result of `Node.members`, this is the
-            member's current role. In a record on disk, true means that the member must be promoted explicitly, instead
-            of becoming a voter as soon as it has caught up.
+        is_learner: Whether the member is a learner (a non-voting member). `Node.members` sets this field from the
+            member's current role. The copy that is stored on disk has a different meaning: it is true only for a
+            learner that you must promote yourself, and false for a learner that will be promoted automatically.
     """
 
     number: Annotated[int, msgspec.Meta(ge=0)]

@@ -28,7 +28,8 @@ class PeerStatus(NamedTuple):
             responded within the last election timeout. Followers do not check for responses, so they report a hung peer
             as reachable.
         lag: The number of log entries that the peer has not acknowledged, or None if this node is not the leader.
-        differs: Whether the peer's state machine is known to have diverged, either from this node or from the majority.
+        differs: Whether the peer's state is known to differ from this node's state, or from the state that a majority
+            of the nodes agree on.
     """
 
     id: int
@@ -39,7 +40,9 @@ class PeerStatus(NamedTuple):
 
 
 class NodeStatus(NamedTuple):
-    """A node's status at one point in time. Indexes count log entries, each of which can hold a batch of commands.
+    """A node's status at one point in time.
+
+    The indexes below refer to log entries, not to commands. One entry can hold several commands.
 
     Attributes:
         role: "leader", "follower", "pre-candidate", "candidate" or "stopped".
@@ -49,13 +52,13 @@ class NodeStatus(NamedTuple):
         pending_commands: The number of commands proposed on this node that are waiting for a result.
         leader_changes: The number of new leaders that the node has seen since it started.
         term: The latest term that the node has seen.
-        is_ready: Whether the node can serve: it has a live leader, and has recently completed a request.
+        is_ready: Whether the node can serve requests: it knows a live leader, and has recently completed a request.
         peers: The other members, ordered by id.
-        error: The error that stopped the node. If the node's state has diverged or may have diverged, this field
-            describes that problem. None if neither has happened.
+        error: A message that describes the error that stopped the node, or that says that the node's state has (or may
+            have) diverged from the other nodes' state. None if there is no such problem.
         is_diverged: Whether this node's state differs from the majority's. A diverged node refuses requests.
-        warning: A non-fatal problem that needs attention: failing snapshots, failing state hashes, or a backlog that
-            blocks new entries. None if there is no such problem.
+        warning: A message about a non-fatal problem, or None. The node warns if it fails to take a snapshot, if it
+            fails to hash its state, or if it is too far behind to accept new entries.
     """
 
     role: str
