@@ -134,7 +134,9 @@ class Limit:
 
     @staticmethod
     def at(kind: LimitKind, value: float | None) -> "Limit":
-        """Return a Limit which says that a search stopped at a configured maximum. `value` is that maximum.
+        """Create the Limit for a search that reached a configured maximum, such as `max_states=1000`.
+
+        `kind` says which maximum was reached, and `value` is the number that it was set to.
 
         >>> print(Limit.at(LimitKind.STATES, 1000))
         max_states=1000

@@ -103,7 +103,9 @@ def with_gaps(summary: str, gaps: Sequence[str]) -> str:
 
 @dataclass(frozen=True)
 class Judgement:
-    """The result of checking a trace, history or adapter. `verdict` gives it in one word, and `str()` as a report.
+    """The result of checking a trace, history or adapter.
+
+    Read `verdict` for the outcome in one word, or call `str()` on the judgement for the full report.
 
     Attributes:
         subject: What was checked, such as a file name.
@@ -116,8 +118,8 @@ class Judgement:
         details: Additional results, whose type depends on what was checked.
         seconds: How long the check took.
         deviations: The deviations from the specification that violate no property.
-        gaps: What an "accept" verdict does not cover, as short clauses such as "no cas succeeded". Gaps appear in the
-            report's first line, and do not change the verdict.
+        gaps: Caveats to an "accept" verdict, such as "no cas succeeded" if the history never exercised a successful
+            compare-and-set. They appear in the report's first line, and do not change the verdict.
     """
 
     subject: str
@@ -148,12 +150,13 @@ class Judgement:
 
     @property
     def unsafe(self) -> tuple[Deviation, ...]:
-        """The deviations that break an assumption of the safety proof, including those accepted with `allow`."""
+        """The deviations from the specification that are unsafe, because they break a rule that Raft's safety proof
+        relies on. A deviation is listed even if the caller chose to tolerate it with the `allow` option."""
         return tuple(deviation for deviation in self.deviations if deviation.is_unsafe)
 
     @property
     def summary(self) -> str:
-        """The reason for the verdict, or the place of the violation."""
+        """A short explanation of the verdict. If there is a violation, the text says at which event it occurred."""
         if self.violation:
             return self.violation.where
         summary = self.inconclusive_reason or with_gaps(self._passed(self._checked_text), self.gaps)

@@ -129,13 +129,14 @@ class Result:
     """Whether every reachable state was visited."""
 
     limit: Limit | None
-    """The limit that ended the search."""
+    """The limit, such as a time limit, that stopped the search early. None if no limit was reached."""
 
     states: int
-    """The number of states explored. What counts as a state depends on `mode`.
+    """The number of states explored. What counts as a state depends on the search `mode`.
 
-    Modes "reference" and "bfs" count distinct global states, after symmetry reduction if that is on. Mode "subsumption"
-    counts only the states that no other state made redundant. Mode "abstraction" counts abstract states.
+    In "reference" and "bfs" modes, this is the number of distinct global states, after any symmetry reduction. In
+    "subsumption" mode, a state is not counted if another state makes it redundant. In "abstraction" mode, states that
+    were merged count as one.
     """
 
     all_states: int | None
@@ -158,10 +159,11 @@ class Result:
     """The number of distinct (process state, input) pairs that were executed."""
 
     local_vectors: int | None
-    """The number of distinct combinations of process states and history variables, ignoring the messages in flight.
+    """The number of distinct global states if the messages in flight are ignored, so that only the process states and
+    the history variables are compared.
 
-    This number does not depend on symmetry reduction or on the search mode, except that it is None in mode
-    "abstraction".
+    The number is the same with or without symmetry reduction, and in every search mode that computes it. It is None in
+    "abstraction" mode.
     """
 
     seconds: float
@@ -181,8 +183,11 @@ class Result:
     """A description of the model's bounds, as the caller passed it to `check`."""
 
     deviation: Counterexample | None = None
-    """A behaviour with a step that the model's specification forbids. None if the model has no specification, if no
-    such step was found, or if there is a `counterexample`."""
+    """A behaviour in which the model takes a step that its specification forbids.
+
+    None if the model has no specification, or if no such step was found. Also None if a property is violated, because
+    the result then has a `counterexample` instead.
+    """
 
     stuck: int | None = None
     """The number of visited states in which no process can act.
@@ -198,7 +203,7 @@ class Result:
     """True if the system can never leave its initial state. The verdict is then "vacuous"."""
 
     fairness: str = ""
-    """A description of the fairness that liveness properties assume."""
+    """A description of the fairness assumptions under which the liveness properties were checked."""
 
     state_constraint: str | None = None
     """The name of the model's state constraint (for a lambda, "at file:line"), or None if the model has none."""
@@ -218,14 +223,18 @@ class Result:
     """
 
     fingerprints: bytes = field(default=b"", repr=False)
-    """Internal data for computing `local_vectors` when a search is split up. No verdict depends on it.
+    """Hashes of the visited states, for internal use. No verdict depends on them.
 
-    The field is filled only on request. Each combination of process states and history variables is stored as two
-    8-byte numbers: its hash, and its number of permutations.
+    When a search is split into sub-searches, the hashes let `local_vectors` count a state only once, even if several
+    sub-searches visited it. The field is empty unless the hashes were requested.
+
+    Each record is two 8-byte numbers: the hash of a state without its messages in flight, and the number of symmetric
+    states that the record stands for.
     """
 
     covered: Covered = field(default=frozenset(), repr=False)
-    """The code and the situations that a complete exploration covered. Empty unless coverage was requested."""
+    """Coverage data: the code branches that the model executed, and the names of the notable situations that it
+    reached. Empty unless coverage was requested and the exploration is complete."""
 
     unused: tuple[Unused, ...] | None = None
     """The inputs and messages that never had an effect. None if the search is incomplete or `System.audit` is off."""
@@ -238,15 +247,15 @@ class Result:
     """
 
     by_rounds: bool = False
-    """Whether the result comes from a search that used `System.clock`."""
+    """Whether the search explored one round (term or ballot) at a time, using `System.clock`."""
 
     clock_failure: str | None = None
     """If the checker tried to use `System.clock` but had to search without it, this field says why."""
 
     counts: dict[str, int] = field(default_factory=dict)
-    """Named counters from the properties that run searches of their own.
+    """Extra statistics, by name, from properties that are checked by a separate search, such as Recovery.
 
-    If the main search was split into `cases`, each counter is the sum over all cases.
+    If the main search was split into sub-searches (see `cases`), each number is the total for all sub-searches.
     """
 
     @property
@@ -263,4 +272,4 @@ class Result:
 
 
 class VerificationError(AssertionError):
-    """Raised by `assert_holds` if the verdict is not "holds"; the text includes the statistics."""
+    """Raised by `assert_holds` if the verdict is not "holds". The error message includes the search statistics."""

@@ -20,7 +20,8 @@ def _nothing(state: Any) -> None:
 class Voting:
     """Describes how the processes elect the winner of a round, such as the proposer of a ballot in Paxos.
 
-    If you pass a `Voting` to the system's `Clock`, then `System.abstraction_key` does not need to include the votes.
+    Pass a `Voting` to the system's `Clock`. The search then accounts for the votes itself, so your
+    `System.abstraction_key` function can leave them out.
 
     Raises:
         ModelError: The quorum is not a positive integer.
@@ -34,13 +35,17 @@ class Voting:
     """Returns whether a process in the given state has won the vote in its current round (term or ballot)."""
 
     quorum: int | None = None
-    """The number of votes usually needed to win, including the winner's own vote, or None if the number varies."""
+    """The number of votes that a process needs to win a round, including its own vote, or None if the number varies.
+
+    The number is only a hint for the search, which also covers wins with more or fewer votes.
+    """
 
     is_evidence: Callable[[Any], bool] = _everything
-    """Returns True for a message that the winner of a round relies on for safety, such as an acknowledgement.
+    """A function that returns whether a message is needed to keep the protocol safe.
 
-    Return False for other messages, such as refusals. The search saves time by assuming that those messages may arrive
-    even if nobody has sent them.
+    Return True for messages that an elected process relies on, such as acknowledgements. Return False for the others,
+    such as refusals. To save time, the search does not track whether those other messages were sent, and assumes that
+    they can arrive anyway.
     """
 
     def __post_init__(self) -> None:
@@ -74,18 +79,21 @@ class Clock:
     voting: Voting | None = None
 
     remembered: Callable[[Any], Hashable] = _nothing
-    """Takes a process's state, and returns the facts about it that still matter in later rounds (terms or ballots).
+    """A function that extracts from a process's state the facts that still matter in later rounds (terms or ballots).
 
-    Once a round is over, the search merges the process states of that round that look alike. This function keeps states
-    apart: two states are merged only if their facts are equal. If you omit a fact that matters, the search may report a
-    violation that cannot really happen.
+    To save time, the search merges similar process states once their round is over. It never merges two states for
+    which this function returns different values. If you omit a fact that matters, the search may report a violation
+    that cannot really happen.
     """
 
     audits_a_sample: bool = False
-    """Whether to save time by auditing only some deliveries of messages from other rounds (terms or ballots).
+    """Whether to save time by auditing only a sample of the model's steps.
 
-    The audits run steps again to test that the model is deterministic and symmetric. Coverage is measured on the same
-    sample. Sampling can hide a mistake in the model, so turn it on only after the code has passed the full audits.
+    An audit runs a step again, to test that the model is deterministic and symmetric. Sampling applies only to steps in
+    which a process receives a message from a round (term or ballot) other than its own. The steps that are left out
+    also do not count towards code coverage.
+
+    Sampling can hide a mistake in the model, so turn it on only after the model has passed a check without sampling.
     """
 
     def __post_init__(self) -> None:

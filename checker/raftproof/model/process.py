@@ -80,8 +80,8 @@ START: Final = Start.START
 class Process(Protocol):
     """The behaviour of a process, which must be deterministic. Several processes may share one `Process` object.
 
-    The checker may call each method once per distinct argument and cache the result, so results must depend only on the
-    arguments.
+    The result of each method must depend only on its arguments, because the checker may cache the result instead of
+    calling the method again.
     """
 
     def initial(self, pid: int) -> Value:

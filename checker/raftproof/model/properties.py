@@ -46,16 +46,17 @@ class Property:
     name: str
     kind: PropertyKind
     over: Scope
-    """The arguments of the predicate.
+    """Selects which arguments the property's predicate receives.
 
     - "process": one process's state.
     - "pair": the states of two different processes. Each pair is passed in both orders.
-    - "cluster": a tuple of all process states, indexed by pid, and the history variables (the ghost).
+    - "cluster": two arguments. The first is a tuple of all process states, indexed by pid. The second is the value of
+      the history variables (the ghost).
     - "step": a process's state before the step, the input, and the resulting Step.
     """
 
     function: Predicate
-    """The predicate as the user wrote it. To evaluate it, call the method `predicate` or `says`."""
+    """The user's original predicate function. Do not call it directly: use `Property.predicate` or `Property.says`."""
 
     source: str = ""
     """Where the property comes from, such as a section of a paper."""
@@ -68,7 +69,8 @@ class Property:
     """A function that reduces the history variables (the ghost) to the part that the predicate receives."""
 
     symmetric: bool = False
-    """Whether the predicate is independent of process names, so that a search need not try all their permutations."""
+    """Whether the predicate gives the same answer however the processes are numbered. If so, the search does not need
+    to evaluate it for every permutation of the pids."""
 
     explain: Explanation | None = None
     """Takes the same arguments as the predicate, and returns a description of the violation."""
@@ -77,7 +79,8 @@ class Property:
     """For `leads_to`: the condition after which the goal must eventually hold."""
 
     unfair: Predicate | None = None
-    """Selects the inputs and deliveries that are exempt from fairness; see `eventually`."""
+    """A function that returns True for the inputs and message deliveries that are exempt from fairness, and so may
+    never happen. A crash is a typical example."""
 
     stays: bool = False
     """Whether the goal must eventually become true and then stay true, as in `eventually_always`."""
@@ -86,9 +89,10 @@ class Property:
     """Whether the goal must be true infinitely often: see `always_eventually`."""
 
     reachability: "Property | None" = None
-    """A `sometimes` property that guards against a vacuous result, and that `check` adds automatically.
+    """An extra `sometimes` property that detects when this property holds only vacuously.
 
-    For example, `leads_to` uses it to check that the trigger occurs in at least one reachable state.
+    The `check` function checks the extra property automatically. For example, a `leads_to` property comes with an extra
+    property that requires its trigger to be true in at least one reachable state.
     """
 
     def __post_init__(self) -> None:
@@ -106,9 +110,10 @@ class Property:
 
     @property
     def goal_scope(self) -> str | None:
-        """Who must reach the goal: "some process" or "some pair" if one is enough, and None in all other cases.
+        """A note for reports, saying that the property's goal does not have to be reached by every process.
 
-        Reports show this text, because users might otherwise assume that every process must reach the goal.
+        The note is "some process" if it is enough for one process to reach the goal, and "some pair" if it is enough
+        for one pair of processes. For all other properties, the value is None.
         """
         is_goal = self.kind is PropertyKind.RECOVERABLE or (self.kind is PropertyKind.LIVENESS and self.trigger is None)
         return f"some {self.over}" if is_goal and self.over != "cluster" else None
@@ -127,9 +132,10 @@ class Property:
         return tuple(map(self._seen, states)), self.ghost_view(ghost) if self.ghost_view else ghost
 
     def says(self, *seen: Any) -> bool:
-        """Evaluate the predicate on values to which `view` and `ghost_view` have already been applied.
+        """Evaluate the predicate on the given arguments, without first reducing them with `view` or `ghost_view`.
 
-        Raises ModelError if the predicate raises an exception or does not return a truth value.
+        Use this method if the arguments are already reduced. It raises ModelError if the predicate raises an exception
+        or does not return a truth value.
         """
         if self.over == "step":
             seen = (seen[0], as_named(seen[1]), seen[2])

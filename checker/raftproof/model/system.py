@@ -97,11 +97,11 @@ class ActionConstraint(Protocol):
 
 
 class LabelledConstraint(ABC):
-    """An `ActionConstraint` that is faster to check, because `observe` is split into `label` and `update`.
+    """An `ActionConstraint` that is faster to check, because its `observe` method is split into two methods.
 
-    `label` returns a step's *action label*: the facts about the step that matter to the constraint. `update` then
-    computes the new history variables (the ghost) from the old ones and the label. Because a label does not depend on
-    the history variables, a search can reuse it, and makes far fewer calls than it would to `observe`.
+    The `label` method summarizes a step as a *label*, which contains only the facts that matter to the constraint. The
+    `update` method uses that label to update the constraint's history variables (the ghost). A label does not depend on
+    the history variables, so the search can compute it once and reuse it wherever the same step occurs.
     """
 
     initial: Value
@@ -123,13 +123,14 @@ class LabelledConstraint(ABC):
         return ghost if label is None else self.update(ghost, label)
 
     def forbids(self, ghost: Any, pid: int, before: Any, input: Any) -> bool:
-        """Return whether an input is forbidden regardless of the step that it produces.
+        """Return whether the constraint forbids an input, no matter how the process would respond to it.
 
-        The checker calls this method only when a process raises an exception. If the input is forbidden, the exception
-        does not count as a violation.
+        The checker calls this method only when a process raises an exception while handling the input. If the input is
+        forbidden, the exception does not count as a violation.
 
-        The default implementation calls `label` and `update` without a real step, and returns False if `label` tries to
-        read the step. Override this method if your `label` needs to read the step of a forbidden input.
+        By default, this method calls `label` with a placeholder as its `step` argument, and passes the result to
+        `update`. If `label` tries to read the placeholder, the input counts as allowed. Override this method if that
+        answer is wrong for your constraint.
         """
         try:
             return self.observe(ghost, pid, before, input, UnknownStep(before)) is FORBID
@@ -200,11 +201,11 @@ class System:
     """
 
     abstraction_key: Callable[[Any, Any], Value] | None = None
-    """Computes a key for each state of a process. In "abstraction" mode, `check` merges states that have equal keys.
+    """A function that tells the "abstraction" search mode which states of a process to merge: those with equal keys.
 
-    When a process enters a state, `abstraction_key(key, state)` returns the new key. The `key` argument is the previous
-    key, or None for the initial state. A poor choice of key costs time, but cannot cause a wrong verdict. If the system
-    defines `permute`, that function must also accept keys.
+    Whenever a process enters a state, the search calls `abstraction_key(previous_key, state)` to get the key of that
+    state. For the initial state, `previous_key` is None. A poor choice of key slows the search down, but cannot cause a
+    wrong verdict. If you define `System.permute`, it must be able to rename the pids in a key too.
     """
 
     audit: bool = True
@@ -215,10 +216,10 @@ class System:
     """
 
     repeats_calls: bool = True
-    """Whether an exploration ends by calling the processes again, to verify that they are deterministic.
+    """Whether to verify that the processes are deterministic, by repeating calls to them at the end of an exploration.
 
-    Turn this check off only if your processes cache their own results. In that case, you need to test their determinism
-    in another way.
+    Turn this check off only if your processes cache their own results, which makes repeating a call pointless. You then
+    need to test their determinism in another way.
     """
 
     fair_inputs: bool = False
@@ -226,10 +227,11 @@ class System:
     happens. By default, fairness is per process: a process eventually takes one of its enabled inputs."""
 
     permute_outputs: Callable[[Any, tuple[int, ...]], Any] | None = None
-    """Renames the pids in a step's `outputs`, as `permute` does for states.
+    """A function that renames the pids in a step's `outputs`, just as `permute` renames the pids in a state.
 
-    The renamed outputs may omit details that no property reads. Providing this function saves time in "abstraction"
-    mode: once a symmetric property has been checked on a step, the search can skip steps that differ only in the pids.
+    The function is optional, and speeds up the "abstraction" search mode. When several steps differ only in their pids,
+    it lets the search check symmetric properties on just one of those steps. The function may drop any part of the
+    outputs that no property reads.
     """
 
     clock: Clock | None = None

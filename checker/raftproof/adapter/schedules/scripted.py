@@ -22,10 +22,11 @@ from raftspec import properties
 class ScriptedCluster(AdapterCluster):
     """A cluster that a script drives through an adapter. Nothing happens unless the script calls a method.
 
-    A *group* is a sequence of servers. With single-character names, "123" is the group of servers 1, 2 and 3.
+    Several methods take a `group`, which is a sequence of server names. If every name is a single character, you can
+    pass a string: "123" means servers 1, 2 and 3.
 
-    A `violation` does not stop the cluster, so the script can continue and show the consequences of the bug. The steps
-    after a violation are not checked.
+    If a step violates a property, the cluster records that in its `violation` attribute and keeps running, so the
+    script can show the consequences of the bug. Later steps are not checked.
 
     Methods raise InconclusiveError if the adapter cannot follow the script, StoppedError if the library fails, and
     AdapterError if the adapter breaks the protocol.
@@ -152,7 +153,7 @@ class ScriptedCluster(AdapterCluster):
         self.elect(server, group)
 
     def step_down(self, server: str) -> None:
-        """Make a leader step down by firing its election timeout. If the server is still leader, it is rebooted."""
+        """Make a leader step down by firing its election timeout. If that does not work, reboot the server."""
         macro_steps.step_down(self, server)
 
     def replicate(self, leader: str, group: Sequence[str], *values: str) -> None:
@@ -173,7 +174,7 @@ class ScriptedCluster(AdapterCluster):
         return [entry.data for entry in self.logs[server]]
 
     def committed(self, server: str) -> list[str | None]:
-        """Return the data of the entries up to a server's commit index."""
+        """Return the data of each log entry that `server` considers committed."""
         return self.values(server)[: self.states[server].commit]
 
     def note(self, text: str) -> None:

@@ -20,10 +20,12 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Faults:
-    """The maximum rates of network faults in a simulation. Each random walk picks its own rates, up to these.
+    """Upper limits for the rates of network faults in a simulation.
+
+    Each random walk picks its own fault rates, which do not exceed these limits.
 
     - loss: probability that a message is lost instead of delivered.
-    - repeats: probability that the next event delivers an old message, which was already delivered or treated as lost.
+    - repeats: probability that the next event delivers a message that was already delivered or lost earlier.
     - partitions: probability, per event, that a partition splits the processes into two random groups for a while.
     """
 

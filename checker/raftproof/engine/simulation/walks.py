@@ -95,18 +95,19 @@ class Simulation:
     seconds: float
     peak_memory: int
     statistics: Mapping[str, WalkStatistic]
-    """The statistics computed by the `measure` argument of `simulate`."""
+    """Statistics about the random walks, by name. They come from the `measure` function that was passed to
+    `simulate`."""
 
     properties: tuple[SimulatedProperty, ...]
     counterexample: Counterexample | None = None
-    """The walk that violates a property, after shrinking. None if there is no violation, or if Ctrl-C interrupted the
-    simulation before the counterexample was built."""
+    """A shortened version of the random walk that violated a property. None if there is no violation, or if Ctrl-C
+    interrupted the simulation before the counterexample was built."""
 
     deviation: Counterexample | None = None
     """A behaviour that deviates from the model's specification; see `Result.deviation`."""
 
     walk: int | None = None
-    """The number of the walk that found the violation, counting from 1."""
+    """Which random walk found the violation: 1 for the first walk, 2 for the second, and so on."""
 
     walk_seed: int | None = None
     """The seed of the walk that found the violation. If you pass this seed to `simulate`, that walk runs first."""

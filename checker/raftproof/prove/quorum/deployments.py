@@ -49,12 +49,12 @@ class EtcdMember(NamedTuple):
 
 @dataclass(frozen=True)
 class Deployment:
-    """A cluster's servers and quorum rules. Rules default to a majority of the voters.
+    """A cluster's servers, and the rules that define its quorums. By default, a quorum is a majority of the voters.
 
     Args:
-        zones: The servers in each zone. Use `read_zones` to build this mapping from a string. If there are no zones,
-            the servers are taken from `weights`, or else from the rules. Use names such as "eu/a" or "eu/a/r1" to nest
-            regions, zones and racks.
+        zones: The servers in each zone. Use `read_zones` to build this mapping from a string. Use names such as "eu/a"
+            or "eu/a/r1" to nest regions, zones and racks. If you omit `zones`, the cluster consists of the servers
+            named in `weights`. If you omit both, it consists of the servers named in the rules.
         rule: The rule for elections and commits.
         election_rule: The rule for elections, instead of `rule`.
         commit_rule: The rule for commits, instead of `rule`.
@@ -65,8 +65,8 @@ class Deployment:
         witnesses: Servers that vote and acknowledge, but store no data, and so never lead.
         learners: Servers that do not count towards any quorum.
         down: Servers that have failed. They are still counted when quorum sizes are computed.
-        members: The servers' IDs and URLs from an etcd member list. They are used in the commands that are printed for
-            a planned membership change.
+        members: Each server's etcd member ID and URLs, as shown by `etcdctl member list`. When raftproof plans a
+            membership change, it puts these values into the commands that it prints.
 
     Raises:
         UsageError: A name, a weight or a rule is invalid.
@@ -132,7 +132,7 @@ class Deployment:
 
     @cached_property
     def rules(self) -> dict[QuorumKind, Rule | None]:
-        """The rule for each kind of quorum."""
+        """Maps each kind of quorum in use, such as "election" or "commit", to its rule. None means a majority."""
         return rules_by_kind(self.rule, self.election_rule, self.commit_rule, self.read_rule, self.write_rule)
 
     @cached_property
@@ -144,16 +144,20 @@ class Deployment:
 
     @cached_property
     def domains(self) -> tuple[Domain, ...]:
-        """The outermost failure domains. If there are no zones, each server is its own domain."""
+        """The top-level failure domains, such as regions or zones. If the deployment has no zones, each server counts
+        as a separate failure domain."""
         return nested(self.zones) or single_servers(self.servers)
 
     @cached_property
     def domains_by_name(self) -> dict[str, Domain]:
-        """The failure domains at every level, including individual servers, by name."""
+        """Maps the name of each region, zone, rack and server to its failure domain."""
         return {domain.name: domain for domain in with_parts(self.domains)}
 
     def servers_of(self, name: str) -> Servers:
-        """Return the servers in the named domain, or just the named server. Raises UsageError for an unknown name."""
+        """Return the servers in the region, zone or rack called `name`.
+
+        If `name` is a server, the result contains only that server. Raises UsageError if the name is unknown.
+        """
         if name not in self.domains_by_name:
             raise unknown_name("server or zone", name, self.domains_by_name)
         return self.domains_by_name[name].servers
@@ -182,12 +186,17 @@ class Deployment:
 
     @cached_property
     def quorums(self) -> dict[QuorumKind, QuorumSystem]:
-        """The quorum system for each kind of quorum."""
+        """Maps each kind of quorum in use, such as "election" or "commit", to a `QuorumSystem`, which defines the sets
+        of servers that form such a quorum."""
         return {kind: self._system(rule) for kind, rule in self.rules.items()}
 
     @cached_property
     def usable_quorums(self) -> dict[QuorumKind, QuorumSystem]:
-        """Like `quorums`, but if there are witnesses, each quorum must also include a server that can lead."""
+        """The quorums with which the cluster can make progress.
+
+        These are the same as `quorums`, unless the cluster has witnesses. Witnesses store no data, so a usable quorum
+        must then also include a server that can become leader.
+        """
         if not self.witnesses:
             return self.quorums
         return {kind: all_of(system, any_of(*self.leaders)) for kind, system in self.quorums.items()}

@@ -106,8 +106,8 @@ class CourseJudgement(SuiteJudgement[CourseFailure]):
     """The result of `run_course_tests`. Its `checked` attribute is the number of runs.
 
     Attributes:
-        runs: The runs of each test, without their output.
-        log: The test's output, if there was exactly one run.
+        runs: For each test name, the results of that test's runs. The output that the runs printed is not kept here.
+        log: The output that the test printed, if only one run was made in total. Otherwise empty.
     """
 
     runs: Mapping[str, Sequence[CourseRun]] = field(default_factory=dict)
