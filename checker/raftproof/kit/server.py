@@ -28,10 +28,10 @@ class Host:
         batch: The maximum number of entries in one AppendEntries, or None.
         options: This run's value for each of the server's `declared_options`. `Server.__init__` adds the defaults.
         lagging_apply: Whether the server must wait for a call to `Server.apply` before it applies a committed entry.
-        ticks: Whether this run uses the library's own timers. If so, `Server.advance_clock` makes time pass.
+        ticks: Whether this run uses the library's own timers, which the kit drives by calling `Server.advance_clock`.
         hears_leader: Whether the server should handle the current message as if it had recently heard from a leader.
-        writes: The pending writes, the oldest first.
-        stored: The number of pending writes that are already on disk.
+        writes: The asynchronous writes that the library is still waiting for, oldest first.
+        stored: How many of those writes have already reached the disk, although the library has not been told yet.
     """
 
     def __init__(self, name: str, begin: Mapping[str, Any]) -> None:
@@ -88,26 +88,29 @@ class Server(ABC):
     must have finished all its work. If a method raises an exception, that counts as a failure of the library.
     States, entries and messages use the formats in docs/reference/traces.md.
 
-    If a subclass defines one of these optional methods, the adapter declares the capability of the same name:
+    The following methods are optional. If you define one, the kit tells raftproof that your library has that feature.
 
-    - `applied()`: return all entries that the state machine has applied. Reads require this method.
-    - `change(member, to)`: make a server a "voter" or a "learner", or "removed".
+    - `applied()`: return all entries that the state machine has applied. If you define `read`, define this method too.
+    - `change(member, to)`: change the membership of one server. `to` is "voter", "learner" or "removed".
     - `change_voters(add, remove)`: change several voters by joint consensus.
     - `compact()`: replace the applied entries by a snapshot.
     - `read(name)`: begin a linearizable read, and call `host.answer` when it completes.
     - `transfer(member)`: transfer the leadership.
     - `check_quorum()`: act as if no quorum had responded within an election timeout.
 
-    Two more methods are used only if `can` lists their capability:
+    Two more optional methods must also be enabled in the class attribute `can`:
 
-    - `apply()`, for "apply": apply the oldest committed entry that is waiting. Called only if `host.lagging_apply`.
-    - `advance_clock()`, for "tick": let one tick pass. Called only if `host.ticks`. You must also set `declared_clock`.
+    - `apply()`: apply the next committed entry. Add "apply" to `can`. The kit calls this method only in runs where
+      `host.lagging_apply` is true.
+    - `advance_clock()`: advance the library's clock by one tick. Add "tick" to `can`, and set `declared_clock`. The kit
+      calls this method only in runs where `host.ticks` is true.
 
-    If the library writes asynchronously, pass each write to `host.write`. The "pending_writes" capability requires:
+    If the library writes to disk asynchronously, pass each write to `host.write`, and define the following methods. The
+    kit then declares the "pending_writes" capability.
 
     - `store(write)`: put a write on disk without notifying the library.
     - `written(write)`: notify the library that the write is on disk.
-    - `disk_state()`: return the term, the vote and the whole log on the disk, as "term", "vote" and "log".
+    - `disk_state()`: return what is on disk, as a dict with the keys "term", "vote" and "log" (the whole log).
     - `failed(writes)`: notify the library that these writes have failed. If you omit this method, a failed write stops
       the server.
     """
@@ -117,11 +120,12 @@ class Server(ABC):
     docs/reference/traces.md for their values."""
 
     can: ClassVar[Sequence[str]] = ("run",)
-    """The capabilities that the adapter declares explicitly, because the kit cannot infer them from your methods.
+    """The capabilities that you must declare yourself, because the kit cannot infer them from your methods.
 
-    List "run" to allow exhaustive explorations, and "learners" if the library supports learners. List "pre_vote",
-    "batch" or "hears_leader" if the server obeys the `Host` attribute of the same name. List "crash_after" if the
-    server calls `Host.may_write` before every disk write.
+    - "run": raftproof may explore the library's states exhaustively.
+    - "learners": the library supports learners.
+    - "pre_vote", "batch", "hears_leader": your server obeys the `Host` attribute of the same name.
+    - "crash_after": your server calls `Host.may_write` before every disk write.
     """
 
     declared_options: ClassVar[Mapping[str, Sequence[int]]] = {}
@@ -136,8 +140,10 @@ class Server(ABC):
     """Maps each request that the library cannot support, such as "crash", to the reason."""
 
     left_out: ClassVar[Sequence[str]] = ()
-    """The fields to ignore when an exploration hashes a server's state, each written as "Class.field". Typical examples
-    are statistics, loggers and random timeouts."""
+    """The fields to ignore when raftproof decides whether it has already explored a server's state.
+
+    Write each field as "Class.field". Typical examples are statistics, loggers and random timeouts.
+    """
 
     def __init__(self, host: Host) -> None:
         self.host = host

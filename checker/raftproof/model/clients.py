@@ -37,7 +37,7 @@ __all__ = [
 
 
 class Invoke(Struct, frozen=True):
-    """An output with which a step marks the start of a client operation.
+    """Marks the start of a client operation. Add it to the `outputs` of the step that starts the operation.
 
     If the client's previous operation has not been answered, that operation stays pending.
     """
@@ -48,7 +48,7 @@ class Invoke(Struct, frozen=True):
 
 
 class Return(Struct, frozen=True):
-    """An output with which a step records the result of the client's most recent operation."""
+    """Records the result of a client's latest operation. Add it to the `outputs` of the step that gets the result."""
 
     result: Hashable = None
 
@@ -316,7 +316,7 @@ def linearizable(model: Model, name: str = "Linearizable") -> Property:
 
 
 def answered(function: str | None = None) -> Property:
-    """Return the reachability property that at least one client operation can get an answer.
+    """Return a property that holds if a client operation is answered in at least one reachable state.
 
     If you pass `function`, such as "read", only operations with that function name count.
     """

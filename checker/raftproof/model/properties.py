@@ -322,16 +322,16 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
 
 
 def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over: Scope = "process") -> Property:
-    """Return the property that in every reachable state, some event changes the state.
+    """Return a property that forbids deadlocks. A deadlock is a state that no event can change.
 
-    Duplicate deliveries do not count, even on a DUPLICATING network. A state is therefore a deadlock if it can only
-    make progress by delivering a message more often than the message was sent. To find states that are stuck because a
-    message was lost, use `recoverable`.
+    Delivering a duplicate of a message does not count as an event, even on a DUPLICATING network. So if only a
+    duplicate could change a state, that state is a deadlock. To find states that are stuck because a message was lost,
+    use `recoverable`.
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        unless: Recognises normal termination. A state is not a deadlock if this predicate is true of every process (or
-            of every pair, or of the cluster, depending on `over`).
+        unless: A predicate that recognises normal termination, which is not a deadlock. It must be true of every
+            process. Depending on `over`, it is instead applied to every pair of processes, or to the whole cluster.
         over: What `unless` receives; see `always`.
 
     Returns:
@@ -447,15 +447,16 @@ def always_eventually(
 def leads_to(
     name: str, trigger: Predicate, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None
 ) -> Property:
-    """Return the property that whenever the trigger is true, the goal is true then or later (TLA+: trigger ~> goal).
+    """Return a liveness property: whenever `trigger` holds, `goal` holds then or later (TLA+: trigger ~> goal).
 
     Args:
         name: The name shown in results. It must be unique within a check.
         trigger: Returns whether the triggering condition holds. If it never does, the verdict is "vacuous".
-        goal: Returns whether the goal holds for the process or pair that satisfied the trigger.
+        goal: Returns whether the goal holds. If `over` is "process", the goal must be reached by the same process that
+            satisfied the trigger. If `over` is "pair", it must be reached by the same two processes.
         over: What `trigger` and `goal` receive; see `always`.
-        unfair: Returns True for an input or a message delivery (`Deliver`) that is exempt from fairness, and so may
-            never happen. See `eventually` for the fairness assumptions.
+        unfair: Exempts events from fairness. It receives an input or a message delivery (`Deliver`), and returns True
+            if that event may be postponed forever. See `eventually` for the fairness assumptions.
 
     Returns:
         The property, for `check`.

@@ -18,8 +18,8 @@ class TheoremResult:
         meaning: The statement of the theorem, in one sentence.
         source: Where the theorem comes from, such as a section of a paper.
         seconds: How long the proof took.
-        detail: A message for the user: a short counterexample, the reason for an inconclusive verdict, or a witness.
-        counterexample: The text of a counterexample that needs several lines.
+        detail: A message for the user, such as a short counterexample or the reason for an inconclusive verdict.
+        counterexample: The counterexample as text, if it is too long for `detail`.
         queries: The number of queries to Z3, or None if they were not counted.
     """
 

@@ -45,9 +45,9 @@ def judge_threads(
     workers: int | None = None,
     progress: Progress = lambda _: None,
 ) -> ThreadsJudgement:
-    """Test a goroutine-based Go Raft under reproducible random faults, and shrink each failure that is found.
+    """Test a Raft implementation that uses goroutines, by injecting reproducible random faults.
 
-    After a KeyboardInterrupt, the judgement contains the findings so far.
+    Each failing run is shrunk to a short schedule. If you press Ctrl-C, the function returns what it has found so far.
 
     Args:
         folder: The folder of a Go main package that calls simulation.Main; see docs/guides/threads.md.
@@ -63,8 +63,8 @@ def judge_threads(
         progress: Called with a status line while the suite runs.
 
     Returns:
-        The judgement. If a run was not reproducible or reached a limit, the verdict is inconclusive, unless the tests
-        found a failure.
+        The judgement. If no failure was found, but a run was not reproducible or reached a limit, the verdict is
+        "inconclusive".
 
     Raises:
         BuildError: The folder does not compile.

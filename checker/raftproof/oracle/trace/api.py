@@ -43,10 +43,11 @@ def judge_trace(
         network: The kind of network, which determines the message faults that are allowed. Defaults to the network that
             the trace declares, or else "duplicating".
         progress: Called regularly with the number of events checked and the elapsed seconds.
-        allow: Names of specification guards that the trace may violate; see docs/reference/guards.md. You can also
-            name an action, which allows violating those of its guards that the safety proof does not need.
-        strict: Whether to reject the trace at the first deviation that `allow` does not cover. The etcd format is
-            always strict.
+        allow: The names of guards (preconditions of the specification's actions) that the trace may violate; see
+            docs/reference/guards.md. If you name an action instead, the trace may violate any guard of that action,
+            except the guards that the safety proof needs.
+        strict: Whether to reject the trace as soon as it violates a guard that `allow` does not cover. Traces in the
+            etcd format are always checked strictly.
         observe: Called after each line of the trace is checked. It receives the trace validator and the line.
 
     Returns:

@@ -176,7 +176,10 @@ class CodeProof:
 
     @property
     def extensions(self) -> list[str]:
-        """The additions in your `Raft` subclass that the proof covers: options, fields and flexible quorums."""
+        """Descriptions of the options, fields and flexible quorums that your `Raft` subclass adds.
+
+        Only the additions that the proof covers are listed.
+        """
         return list(dict.fromkeys(text for result in self.results for text in result.extensions))
 
     @property

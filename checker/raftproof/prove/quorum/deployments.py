@@ -277,8 +277,8 @@ def read_zones(text: str, earlier: Zones | None = None) -> dict[str, Servers]:
         text: A comma-separated list of zones. Each zone is either a number of servers, or server names joined by "+".
             To name a zone, prefix it with "name=". Examples are "2,2,1", "east=2,west=1", "east=a+b,west=c" and
             "eu/a=2,eu/b=1,us/a=2". The default names are z0, z1, ... for zones and s0, s1, ... for servers.
-        earlier: The servers in each zone before a membership change. If `text` gives only a number for a zone, the zone
-            keeps its earlier servers, in order, up to that number.
+        earlier: The servers that each zone had before a membership change, so that they keep their names. For example,
+            if `text` says "east=2", the first two servers that were in east stay there.
 
     Returns:
         The servers in each zone. Empty zones are omitted.

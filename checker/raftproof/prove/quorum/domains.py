@@ -75,7 +75,7 @@ class Loss(NamedTuple):
         return self != Loss(servers=self.servers)
 
     def after(self, level: Level) -> "Loss":
-        """Return what remains of this scenario after one failure domain of the given level has failed.
+        """Return a copy of this loss with one fewer rack, zone or region, depending on `level`.
 
         For example, `Loss(zones=2).after("zone")` is `Loss(zones=1)`.
         """

@@ -85,13 +85,12 @@ class PlanResult:
             deployment was read from etcd's member list, the verdict is also "refuted" when safe plans exist but etcd
             would refuse all of them.
         survive: The losses that the cluster must survive at every stage of the change.
-        plans: The plans that were tried, simplest first. If the initial or the final deployment is itself unsafe, there
-            is only one plan, which consists of that deployment.
-        has_no_order: Whether every order of single-server changes was tried without success.
+        plans: The plans that were tried, simplest first. If the initial or the final deployment is itself unsafe, no
+            changes are tried, and `plans` contains a single item that describes the unsafe deployment.
+        has_no_order: True if every order of single-server changes was tried, and none was safe.
         inconclusive_reason: If the verdict is "inconclusive", the reason why no further plans were tried.
-        temporary: The zones in which a plan may add a temporary server, with one item for each such server.
-        etcd_refuses_all: True if safe orders of changes exist, but none of them passes the reconfiguration checks of
-            every etcd version.
+        temporary: The zones in which a plan may add a temporary server. A zone is listed twice if two are allowed.
+        etcd_refuses_all: True if safe plans exist, but each of them would be refused by at least one version of etcd.
     """
 
     verdict: Verdict
@@ -147,19 +146,20 @@ def plan_change(
             name.
         end: The target deployment.
         survive: The failures that the cluster must survive at every stage of the change, such as "zone" or "2 servers".
-            By default, three failures are considered: one server, one failure domain, and a zone plus a server. Each of
-            them is required only if both `start` and `end` survive it.
+            By default, the cluster must survive the loss of one server, of one rack, zone or region, and of a zone plus
+            a server. A failure is dropped from this default list if `start` or `end` does not survive it.
         joint: Whether the system supports joint consensus. etcd's API supports only single-server changes.
-        temporary: The zones in which a plan may add a temporary server, with one item for each such server. A temporary
-            server joins and later leaves again, and is used only if no other plan works. By default, one is available
-            in each zone of `start` or `end`. You may also name zones that neither deployment uses.
+        temporary: The zones in which a plan may add a temporary server, which joins the cluster and later leaves it.
+            List a zone twice to allow two such servers there. By default, one is allowed in each zone of `start` or
+            `end`, but you may also name other zones. Temporary servers are used only if no other plan works.
 
     Returns:
-        The verdict and the plans that were tried. The strategies are: add first, remove first, any other order, joint
-        consensus, and temporary servers.
+        The verdict and the plans that were tried. A plan may add the new servers first, remove the old servers first,
+        make these changes in another order, use joint consensus, or use temporary servers.
 
     Raises:
-        UsageError: A loss is invalid, nothing changes, or a server changes its zone.
+        UsageError: An item of `survive` is invalid, `start` and `end` are the same, or a server is in a different zone
+            in `end` than in `start`.
 
     Examples:
         >>> from raftproof.prove import read_zones

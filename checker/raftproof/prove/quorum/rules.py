@@ -54,12 +54,12 @@ LISTED_SIZES = 5
 class DisjointQuorums:
     """A counterexample to quorum intersection: two quorums that share no server, or too few servers.
 
-    Servers are numbered from 0. `first` is a quorum of the original cluster. `second` is a quorum of the cluster after
-    a membership change if `added` is 1, and of the original cluster if `added` is 0.
+    `first` and `second` are the two quorums, with servers numbered from 0. If `added` is 0, both are quorums of the
+    same cluster. If `added` is 1, a server joins the cluster: `first` is a quorum before it joins, and `second` is a
+    quorum afterwards.
 
-    If the two quorums do share servers, the overlap is insufficient for one of two reasons. If `has_third` is set,
-    there is a third quorum that contains none of the shared servers. Otherwise, all the shared servers may be
-    Byzantine.
+    Two quorums that do share servers can still be a counterexample. If `has_third` is true, the reason is that a third
+    quorum contains none of the shared servers. Otherwise, the reason is that all the shared servers may be Byzantine.
     """
 
     servers: int
@@ -87,20 +87,20 @@ class RuleResult:
     """The result of checking a quorum rule.
 
     Attributes:
-        verdict: "proved" if the rule is safe for every n >= 1, and "refuted" if it is not. The verdict is "vacuous" if
-            the rule is safe only because no cluster has a quorum. It is "inconclusive" if Z3 gave up and there is no
-            counterexample for n <= `checked_up_to`.
+        verdict: "proved" if the rule is safe for every cluster size, and "refuted" if it is not. The verdict is
+            "vacuous" if the rule is safe only because no cluster can form a quorum. It is "inconclusive" if Z3 gave up
+            and no cluster of up to `checked_up_to` servers is unsafe.
         rules: Maps each kind of quorum to its rule, as a string.
         counterexample: Two quorums that do not overlap enough, from the smallest unsafe cluster that was found. If that
-            cluster has more than `checked_up_to` servers, a smaller unsafe cluster may exist. The counterexample
-            includes a membership change only if none was found for a fixed membership.
-        without_empty: The smallest counterexample in which neither quorum is empty. It is set only if `counterexample`
-            has an empty quorum, and only clusters of up to `checked_up_to` servers are searched.
-        progress: The cluster sizes at which both main kinds of quorum can be formed. The main kinds are election and
-            commit quorums, or read and write quorums in a leaderless store.
-        tolerance: How many servers may fail while both main kinds of quorum can still be formed. None if the verdict is
-            "refuted" or "vacuous".
-        byzantine: The rule for the number of Byzantine servers, if any.
+            cluster has more than `checked_up_to` servers, a smaller unsafe cluster may exist. Counterexamples without a
+            membership change are preferred.
+        without_empty: If one of the quorums in `counterexample` is empty, the smallest counterexample with two
+            non-empty quorums. Only clusters of up to `checked_up_to` servers are searched.
+        progress: The cluster sizes at which the cluster can make progress, because it can form both an election quorum
+            and a commit quorum. A leaderless store needs a read quorum and a write quorum instead.
+        tolerance: How many servers may fail while the cluster can still make progress. None if the verdict is "refuted"
+            or "vacuous".
+        byzantine: The formula for the maximum number of Byzantine servers, or None if no server is Byzantine.
     """
 
     verdict: Verdict

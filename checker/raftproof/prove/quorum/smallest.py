@@ -43,7 +43,8 @@ class Placement(NamedTuple):
 class SmallestResult:
     """The result of `smallest_deployment`.
 
-    `placements` gives the fewest servers that suffice with one zone, with up to two zones, and so on.
+    `placements` has one item for each limit on the number of zones: one zone, at most two zones, and so on. Each item
+    gives the minimum number of servers that is needed within that limit.
     """
 
     survive: tuple[Loss, ...]
@@ -74,10 +75,10 @@ def smallest_deployment(
     read_rule: QuorumRule | None = None,
     write_rule: QuorumRule | None = None,
 ) -> SmallestResult:
-    """Find the smallest deployment whose quorums overlap and that survives the given losses.
+    """Find the smallest deployment that has overlapping quorums and survives the given failures.
 
     Args:
-        survive: The losses that the deployment must survive, such as "zone+server".
+        survive: The failures to survive. For example, "zone+server" is the loss of a zone and of one more server.
         max_zones: The maximum number of zones to use.
         rule: The quorum size for elections and commits, in terms of the server count n. Defaults to a majority.
         election_rule: The rule for elections, instead of `rule`.
@@ -86,10 +87,11 @@ def smallest_deployment(
         write_rule: The rule for writes in a leaderless store.
 
     Returns:
-        For each number of zones, the smallest placement, or a proof that there is none.
+        One placement of servers for each number of zones up to `max_zones`. Each placement uses as few servers as
+        possible, or has the verdict "refuted" if no number of servers is enough.
 
     Raises:
-        UsageError: A loss or a rule is invalid.
+        UsageError: A quorum rule or an item of `survive` is invalid.
 
     Examples:
         >>> [each.sizes for each in smallest_deployment(["zone+server"], max_zones=4).placements]

@@ -65,12 +65,13 @@ class DeploymentResult:
             reached its limit, in which case the other attributes are incomplete.
         outcomes: The result of each overlap check and each survival requirement.
         counterexample: Two quorums that do not overlap.
-        failures: For each kind of loss (such as "zone"), the smallest failure that leaves the cluster unable to elect a
-            leader, the smallest that leaves it unable to commit, and so on. Each such operation is called an *ability*.
-        resilience: For each ability, how many arbitrary servers may fail without the cluster losing that ability. The
-            value is -1 if the cluster lacks the ability to begin with.
-        availability: For each ability, the exact probability that the cluster has it. The key "serve" gives the
-            probability that all kinds of quorum are available at once.
+        failures: Shows which losses (such as "zone") break which abilities. An ability is something that the cluster
+            can do, such as "elect" or "commit". `failures[loss][ability]` is the smallest failure within that loss that
+            breaks the ability, or None if the ability survives.
+        resilience: For each ability, how many servers may fail without breaking it, no matter which servers they are.
+            The value is -1 if the cluster lacks the ability to begin with.
+        availability: For each ability, the exact probability that the cluster has that ability. The extra key "serve"
+            gives the probability that every kind of quorum can be formed at the same time.
         required: The losses that the deployment must survive.
     """
 
@@ -85,7 +86,7 @@ class DeploymentResult:
 
     @property
     def tolerated_failures(self) -> int | None:
-        """How many more servers may fail while every kind of quorum can still be formed.
+        """How many servers may fail, besides those already down, while every kind of quorum can still be formed.
 
         The value is -1 if some kind of quorum is already unavailable, and None if the search did not finish.
         """

@@ -24,11 +24,12 @@ MAX_SUMMED_PARTS = 14
 
 
 class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
-    """A weighted threshold quorum system, whose parts are servers or nested quorum systems.
+    """A rule that decides by weighted voting which sets of servers are quorums.
 
-    Each part has a weight. A set of servers earns the weight of each server that it contains, and of each nested system
-    in which it forms a quorum. The set is a quorum if these weights add up to at least `threshold`, so every superset
-    of a quorum is a quorum. Build a system with `at_least`, `majority_of`, `all_of` or `any_of`.
+    A quorum system consists of parts, each of which is a server or a nested quorum system and has a number of votes
+    (its weight). A set of servers is a quorum if it collects at least `threshold` votes. It gets a server's votes if it
+    contains that server, and a nested system's votes if it is a quorum of that system. Every superset of a quorum is
+    therefore a quorum too. Build a system with `at_least`, `majority_of`, `all_of` or `any_of`.
 
     Examples:
         >>> joint = all_of(majority_of("a", "b", "c"), majority_of("b", "c", "d"))
@@ -71,10 +72,11 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
         return self.given(servers, True) is ALWAYS
 
     def given(self, servers: Collection[str], are_in: bool) -> "QuorumSystem":
-        """Return the condition that the other servers must still meet, given that `servers` are all present or absent.
+        """Return the quorum system that remains for the other servers, once the votes of `servers` are known.
 
-        If `are_in` is true, all of `servers` count towards the quorum; otherwise none of them does. The result is a
-        quorum system over the other servers. If they can no longer affect the outcome, it is ALWAYS or NEVER.
+        If `are_in` is true, all of `servers` count towards the quorum; otherwise none of them does. For example, once
+        "a" has voted, a majority of "a", "b" and "c" needs only one of "b" and "c". The result is ALWAYS if a quorum
+        has already been reached, and NEVER if a quorum has become impossible.
         """
         threshold = self.threshold
         total = 0
@@ -145,9 +147,9 @@ def text_of(part: Part) -> str:
 
 
 def at_least(threshold: int, *parts: "Part | Weighted") -> QuorumSystem:
-    """Return a quorum system that requires `threshold` of the given servers or nested quorum systems.
+    """Return a quorum system that requires at least `threshold` votes from the given servers or nested quorum systems.
 
-    To give a server or a nested system several votes, pass a pair such as `(2, "a")`, with the weight first.
+    By default, each server or nested system has one vote. To give server "a" two votes, pass `(2, "a")`.
     """
     weighted = (part if isinstance(part, tuple) else (1, part) for part in parts)
     return QuorumSystem(threshold, tuple((weight, part) for weight, part in weighted if weight > 0))

@@ -77,7 +77,10 @@ def theorems(specification: Specification) -> tuple[SafetyTheorem, ...]:
 
 @dataclass(frozen=True)
 class SafetyProof:
-    """The result of `prove_raft`: the outcome of each theorem, and the proof found for each obligation."""
+    """The result of `prove_raft`: the outcome of each theorem, and the proofs that were found.
+
+    Each theorem is split into proof obligations, and `found` records how each obligation was proved.
+    """
 
     specification: Specification
     outcomes: tuple[TheoremResult, ...]
@@ -97,14 +100,14 @@ def prove_raft(
     tasks: Tasks | None = None,
     on_result: Callable[[TheoremResult], None] | None = None,
 ) -> SafetyProof:
-    """Prove a specification safe, for every number of servers, terms and entries.
+    """Prove that a specification is safe for any number of servers, terms and log entries.
 
     The proof assumes that any two quorums share a server. `prove_quorums` proves this assumption.
 
     Args:
-        certificate: Proofs that an earlier run found. The default is the certificate shipped with the package. A
-            certificate only saves search time, because Z3 still proves every obligation. Pass `{}` to search for all
-            proofs from scratch.
+        certificate: A record of how an earlier run proved each proof obligation. It only saves the time to search for
+            the proofs, because Z3 still proves every obligation again. The default is the certificate shipped with the
+            package. Pass `{}` to search for all proofs from scratch.
         specification: The specification to prove. Defaults to the Raft specification.
         progress: Called with the number of finished obligations, the total, and the name of the next obligation.
         tasks: Workers that prove the theorems in parallel. They are only used for the built-in specification.
