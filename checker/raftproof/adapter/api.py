@@ -63,13 +63,14 @@ def judge_adapter(
 ) -> AdapterJudgement:
     """Test a Raft library through its adapter.
 
-    The adapter itself is checked first. The library is then tested with scripted scenarios, random runs and exhaustive
-    explorations. The cluster must also be able to recover from the states that these tests reach. After a
-    KeyboardInterrupt, or if the adapter fails, the judgement contains the findings so far.
+    An adapter is a small program that lets raftproof drive the library. The judge first checks the adapter itself, and
+    then tests the library with scripted scenarios, random runs and exhaustive explorations. It also checks that the
+    cluster can recover from the states that these tests reach. After a KeyboardInterrupt, or if the adapter fails, the
+    judgement contains the findings so far.
 
     Args:
         command: The command that starts the adapter (see docs/guides/adapter.md), or an in-process adapter.
-        effort: A multiplier for the test budget, which is measured in requests rather than seconds.
+        effort: A multiplier for the test budget, which counts requests to the adapter rather than seconds.
         seed: The random seed. The same seed produces the same requests.
         servers: Test only clusters with this many initial members. By default, clusters of 1 to 7 are tested.
         only: The test methods to run, chosen from "self-check", "scripts", "random", "ticks" and "explorations". By
@@ -81,8 +82,8 @@ def judge_adapter(
         network: The kind of network, which determines the possible message faults. Defaults to the network that the
             adapter declares.
         baseline: A file that lists known deviations from the specification. The judge accepts these deviations.
-        allow: Names of specification guards that the library may violate; see docs/reference/guards.md. You can also
-            name an action, which allows violating those of its guards that the safety proof does not need.
+        allow: Names of specification guards that the library may violate; see docs/reference/guards.md. If you name
+            an action instead, the library may violate any guard of that action that the safety proof does not need.
         coverage: The library packages whose code coverage should be reported. For a Python adapter, coverage is
             measured only if you pass this argument. For a Go adapter, it is measured if you built with `-cover`.
         fail_fast: Stop at the first violation.

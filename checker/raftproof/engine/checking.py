@@ -65,16 +65,17 @@ def check(
     Args:
         system: The model.
         properties: The properties to check. Their names must differ.
-        mode: The search engine. By default, `raftproof.engine.modes` chooses one, and `Result.mode` reports which
-            engine reached the verdict. "variables" is the default for `shared_variables` models, and works only for
-            those models.
-            "reference" visits every state in plain Python, without symmetry, and finds shortest counterexamples.
-            "bfs" does the same in compiled code, on all cores. Both decide all kinds of properties.
-            "subsumption" skips a state if it has found another state that is identical except for having more messages
-            in the network. On a DUPLICATING network, this cannot hide a safety violation.
-            "abstraction" merges states with equal `System.abstraction_key`, and scales to the largest models. If an
-            abstract state violates a property, "subsumption" decides whether the violation is real.
-            Only "variables" and "reference" accept several initial states.
+        mode: The search algorithm. By default, it is chosen automatically (see `raftproof.engine.modes`), and
+            `Result.mode` tells you which algorithm reached the verdict.
+            The "variables" mode works only for `shared_variables` models, and is their default.
+            The "reference" mode is a breadth-first search in plain Python, without symmetry reduction.
+            The "bfs" mode is a breadth-first search in compiled code, on all cores. Like the "reference" mode, it finds
+            shortest counterexamples and can check every kind of property.
+            The "subsumption" mode skips a state if the search has already found the same state with additional messages
+            in the network. On a DUPLICATING network, skipping such states cannot hide a safety violation.
+            The "abstraction" mode merges states that have the same `System.abstraction_key`, and scales to the largest
+            models. If a merged state violates a property, a "subsumption" search checks whether the violation is real.
+            A model with several initial states needs the "variables" or the "reference" mode.
         symmetry: Whether to treat states that differ only in process names as one state. This has no effect unless the
             system defines `permute`.
         max_states: The maximum number of distinct states to explore.
@@ -91,7 +92,7 @@ def check(
 
     Raises:
         UsageError: An argument is invalid, or the mode cannot decide one of the properties.
-        ModelError: The model returns invalid values, is not deterministic, or is not as symmetric as it declares.
+        ModelError: The model returns invalid values, is not deterministic, or violates the symmetry that it declares.
 
     Examples:
         >>> from raftproof import Step, System, always

@@ -11,7 +11,8 @@ from raftproof.history.events import (
 from raftproof.history.explanation import (
     HistoryExplanation,
 )
-from raftproof.history.models.base import INVARIANTS, LINEARIZABLE, Anomaly, Model, SingleValueModel
+from raftproof.history.models.anomaly import Anomaly
+from raftproof.history.models.base import INVARIANTS, LINEARIZABLE, Model, SingleValueModel
 from raftproof.history.parts import HistoryPart
 from raftproof.history.result import HistoryJudgement, PartVerdict
 from raftproof.history.values import distinct, short_text, text_of

@@ -69,12 +69,12 @@ class ClientEvent:
             may take effect at any later time, or never).
         process: The client, which may have only one operation pending at a time.
         function: The operation's name, such as "read" or "put".
-        key: The key, if the store has keys. A completion may repeat it.
-        value: The argument. A completion may repeat it.
+        key: The key, if the store has keys. A completion event may omit the key.
+        value: The operation's argument, such as the value to write. A completion event may omit the argument.
         result: The response, for an "ok" event.
         time: The event's timestamp, in any unit. Timestamps matter only if they contradict the order of the events.
         line: The event's line number, or 0 if the history was not read from a file.
-        is_stale: For an invocation, whether the read may return stale data, like etcd's serializable reads.
+        is_stale: Whether the event invokes a read that may return stale data, such as a serializable read in etcd.
         error: The reason for a "fail". The checker uses the reason only if it reveals something about the store's
             state, as "key-does-not-exist" does.
         is_final: Whether this is a final read. Maelstrom marks a read as final if the read was issued after the store
@@ -105,8 +105,8 @@ class ClientCall:
         process: The client.
         operation: The request.
         result: The response, or UNKNOWN.
-        invoked: The position of the invocation. If the read may be stale, the checker moves this position earlier, so
-            that the read may return an older value. The position can then be negative.
+        invoked: The position of the invocation. If the call is a read that may return stale data, the checker treats
+            it as if it had been invoked earlier. The position can then be negative.
         completed: The position of the completion; None if the result is unknown.
         line: The invocation's line number, or 0 if the history was not read from a file.
         completion_line: The completion's line number, or 0 if there is none.
@@ -180,7 +180,8 @@ class ClientHistory:
         calls: The operations that have a result or may have taken effect, in the order of their invocations.
         failed: The operations that had no effect and reveal nothing about the store.
         attempted: For each function, such as "read", the number of operations that were invoked.
-        succeeded: For each function, the number of operations that were not refused, and did not fail or time out.
+        succeeded: For each function, the number of successful operations. An operation that was refused, failed or
+            timed out does not count.
         unanswered_final_reads: How many reads are marked as final, but have no result.
         refused: How many of the `calls` the store refused, for example because a key was not found. The result of such
             a call represents the reason for the refusal.
@@ -189,13 +190,14 @@ class ClientHistory:
         other_lines: The number of log lines that are not client events.
         other_processes: For each process that is not a client, such as :nemesis, the number of its events.
         initial: The initial value of the store, in the representation that the model expects, or UNKNOWN.
-        independent: Whether Jepsen's values are [key value] pairs, or None to detect this from the history.
+        independent: Whether each value is a [key value] pair, as in tests that use `jepsen.independent`. None means
+            that the parser should detect this.
         assumptions: What the parser had to guess about the file.
         gaps: What the parser skipped, as clauses such as "2 files were not read". If the history is accepted, these
             clauses appear in the report's first line.
         times: The time of each event, or None.
         ordered_by: Whether the events are ordered by line number or by timestamp.
-        watches: The recorded watches.
+        watches: The etcd watches that clients opened, with the responses that they received.
         has_split_reads: Whether the parser represents each read of an earlier etcd revision as two calls. The second
             call is marked as a stale read.
     """

@@ -34,7 +34,8 @@ from raftproof.history.explanation import (
 from raftproof.history.gaps import find_gaps
 from raftproof.history.linearizability import ModelSteps, SearchResult, search, search_all
 from raftproof.history.loading import load
-from raftproof.history.models.base import FINAL_READS, INVARIANTS, LINEARIZABLE, SEQUENTIAL, Anomaly, Model, StepCounter
+from raftproof.history.models.anomaly import Anomaly
+from raftproof.history.models.base import FINAL_READS, INVARIANTS, LINEARIZABLE, SEQUENTIAL, Model, StepCounter
 from raftproof.history.models.etcd import Etcd
 from raftproof.history.parts import HistoryPart, parts_of
 from raftproof.history.result import HistoryJudgement, PartVerdict
@@ -84,11 +85,14 @@ def judge_history(
         format: The name of one of the `FORMATS`. By default, the format is detected from the first line.
         model: The name of one of the `MODELS`, or a user-defined `Model`. By default, the format's usual model is used.
             If that model does not support the history's operations, the checker looks for a model that does.
-        consistency: The consistency level to check, one of the model's `consistencies`. Defaults to the strongest.
+        consistency: The consistency level to check, which must be listed in the model's `consistencies`. The default
+            is the first level in that list.
         initial: The initial value of the store, or of each key.
-        independent: Whether Jepsen's values are [key value] pairs. By default, this is inferred from the history.
-        shrink: Whether to find a minimal set of contradicting operations that explains a violation.
-        max_configurations: The maximum number of configurations that the search may visit, or None for no limit.
+        independent: Whether each value is a [key value] pair, as in tests that use `jepsen.independent`. By default,
+            this is inferred from the history.
+        shrink: Whether to reduce a violation to a minimal set of operations that contradict each other.
+        max_configurations: The maximum number of configurations (partial linearizations) that the search may visit,
+            or None for no limit.
         max_seconds: The time limit for the search.
         max_memory: The memory limit for the whole process, in bytes.
         progress: Called regularly during a long search.

@@ -13,7 +13,8 @@ from raftproof.history.explanation import (
 )
 from raftproof.history.gaps import hardly_succeeded
 from raftproof.history.linearizability import SearchResult
-from raftproof.history.models.base import LINEARIZABLE, Anomaly, Model
+from raftproof.history.models.anomaly import Anomaly
+from raftproof.history.models.base import LINEARIZABLE, Model
 from raftproof.history.parts import HistoryPart
 from raftproof.judgement import Judgement, Violation
 from raftproof.wording import counted

@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 from raftproof.history.events import ClientCall
 from raftproof.history.linearizability import IMPOSSIBLE, INITIAL_STATE, ModelSteps
-from raftproof.history.models.base import Anomaly, StepCounter
+from raftproof.history.models.anomaly import Anomaly
+from raftproof.history.models.base import StepCounter
 from raftproof.history.parts import HistoryPart
 from raftproof.wording import counted
 

@@ -350,18 +350,19 @@ def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over
 def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None) -> Property:
     """Return the property that every fair behaviour reaches the goal (TLA+: <>goal).
 
-    A `shared_variables` system declares its own fairness. Other systems are weakly fair: a process that can always take
-    an input eventually takes one, and a message that stays deliverable is eventually delivered. Messages on a
-    DUPLICATING network stay deliverable forever, so each is delivered at least once, although not necessarily twice.
-    Other lossy networks may lose every message.
+    A `shared_variables` system declares its own fairness. For other systems, the checker assumes weak fairness. If a
+    process always has some input enabled, such as a timeout, it eventually handles an input. A message that stays
+    deliverable is eventually delivered. On a DUPLICATING network, messages stay deliverable forever, so every message
+    is delivered at least once. Other lossy networks may lose every message.
 
-    On a DUPLICATING network, fairness treats an input separately if its only effect is to resend messages. Such an
-    input eventually happens if it stays enabled. However, a process that keeps resending must still eventually take one
-    of its other inputs. If it should be allowed to ignore those inputs forever, declare them `unfair`.
+    On a DUPLICATING network, an input that only resends messages has a fairness condition of its own: if the input
+    stays enabled, it eventually happens. Resending does not count as handling an input, so a process cannot resend
+    forever while it ignores its other enabled inputs. To allow such a behaviour, declare the other inputs `unfair`.
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        goal: Returns whether the goal is reached. If `over` is "process" or "pair", one process or pair is enough.
+        goal: Returns whether the goal is reached. The goal needs to hold for only one process if `over` is
+            "process", or for only one pair of processes if `over` is "pair".
         over: What `goal` receives; see `always`. Use "cluster" for a goal that all processes must reach.
         unfair: Returns True for an input or a message delivery (`Deliver`) that is exempt from fairness, and so may
             never happen. A crash is a typical example.
@@ -388,8 +389,8 @@ def eventually_always(
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        goal: Returns whether the goal holds. If `over` is "process" or "pair", the goal needs to hold for only one
-            process or pair in each state.
+        goal: Returns whether the goal holds. In each state, the goal needs to hold for only one process if `over` is
+            "process", or for only one pair of processes if `over` is "pair".
         over: What `goal` receives; see `always`.
         unfair: Returns True for an input or a message delivery (`Deliver`) that is exempt from fairness, and so may
             never happen. See `eventually` for the fairness assumptions.
@@ -419,9 +420,10 @@ def always_eventually(
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        goal: Returns whether the goal holds. If `over` is "process" or "pair", the goal needs to hold for only one
-            process or pair, which may be a different one each time. If every process must reach the goal infinitely
-            often, use `leads_to(name, lambda _: True, goal)` instead.
+        goal: Returns whether the goal holds. The goal needs to hold for only one process if `over` is "process", or
+            for only one pair of processes if `over` is "pair". Different processes may satisfy the goal at different
+            times. If every process must reach the goal infinitely often, use `leads_to(name, lambda _: True, goal)`
+            instead.
         over: What `goal` receives; see `always`.
         unfair: Returns True for an input or a message delivery (`Deliver`) that is exempt from fairness, and so may
             never happen. See `eventually` for the fairness assumptions.

@@ -16,8 +16,8 @@ RAFT_STATE_MODULE = "raftproof.raft.process"
 def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost: bool = False) -> str:
     """Return a result and its counterexample as text, wrapped to the width of the terminal.
 
-    A counterexample of the Raft model is explained in the same way as by `raftproof check`. The explanation points out
-    the step that caused the violation.
+    For the built-in Raft model, the text explains the counterexample as `raftproof check` does, and points out the step
+    that caused the violation.
 
     Args:
         result: The result of `check` or `simulate`.

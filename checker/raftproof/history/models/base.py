@@ -15,6 +15,7 @@ from raftproof.history.events import (
     with_deadlines,
     with_unseen_alike,
 )
+from raftproof.history.models.anomaly import Anomaly
 from raftproof.history.refusals import Refusal
 from raftproof.history.unique_values import UniqueValues
 from raftproof.history.values import ResultAtRevision, distinct, same, short_text, text_of, to_hashable
@@ -31,61 +32,6 @@ FINAL_READS = "final-reads"
 
 MIN_LOST_WRITES = 3
 """This many writes without success suggest a store without a quorum. Single ones also fail in a healthy store."""
-
-
-class Precedence(NamedTuple):
-    """Why one transaction must precede another.
-
-    `kind` is "wr", "ww", "rw", "realtime" or "process". For the first three, `write` names the write that matters, such
-    as "append of 2 to key :x". `is_assumed` is set if the edge exists only in one of the possible orders of the writes.
-    """
-
-    earlier: ClientCall
-    later: ClientCall
-    kind: str
-    write: str = ""
-    is_assumed: bool = False
-
-    def in_words(self, earlier: str, later: str) -> str:
-        """Return the edge as Elle explains it, given names for its two transactions."""
-        reason = {
-            "wr": f"{later} observed {earlier}'s {self.write}",
-            "ww": f"{later}'s {self.write} came after {earlier}'s",
-            "rw": f"{earlier} did not observe {later}'s {self.write}",
-            "realtime": f"{earlier} completed before {later} began",
-            "process": f"one process executed {earlier} before {later}",
-        }[self.kind]
-        return f"{earlier} < {later}, because {reason}" + (" (in this order of the writes)" if self.is_assumed else "")
-
-
-class DependencyCycle(NamedTuple):
-    """Transactions that each precede the next, and the last the first. `name` is Adya's, such as "G-single"."""
-
-    name: str
-    edges: tuple[Precedence, ...]
-
-
-class Anomaly(NamedTuple):
-    """Operations that contradict each other, with Jepsen's name for that.
-
-    Only transactions have `cycles`. Several are alternatives: each possible order of the writes leads to one of them,
-    or, with `has_more_cycles`, to one that is left out.
-
-    Only anomalies of watches name their `culprit` (the wrong response), and a `rule` other than the consistency.
-    """
-
-    name: str
-    reason: str
-    calls: tuple[ClientCall, ...]
-    cycles: tuple[DependencyCycle, ...] = ()
-    has_more_cycles: bool = False
-    culprit: ClientCall | None = None
-    rule: str = ""
-
-    @property
-    def last_call(self) -> ClientCall:
-        """The operation whose response completes the anomaly."""
-        return self.culprit or max(self.calls, key=lambda call: call.completed or 0)
 
 
 def require(is_valid: object, expected: str, value: Any) -> None:
@@ -177,8 +123,8 @@ class Model:
     """The reason why this model cannot check each key separately, or "" if it can."""
 
     search_cost: int = 1
-    """How expensive one search step is for this model, relative to a register. The higher the cost, the fewer steps the
-    checker spends on shrinking a violation."""
+    """The cost of one search step with this model, where a step with the `Register` model costs 1. When the checker
+    shrinks a counterexample, it divides its budget of steps by this number."""
 
     def initial(self) -> State:
         """Return the initial state. States must be hashable and immutable."""
@@ -204,22 +150,32 @@ class Model:
         return False
 
     def observable(self, state: State) -> Hashable:
-        """Return an equivalence key for a state. States with equal keys must allow the same operation sequences."""
+        """Return a value that identifies a state, leaving out any details that clients cannot observe.
+
+        The search merges states for which this value is equal, so they must allow the same sequences of operations.
+        """
         return distinct(state)
 
     def guided(self, calls: Sequence[ClientCall]) -> "Model | None":
-        """Return a faster but stricter model that the checker should try first, or None.
+        """Return a variant of this model that is faster to search, or None if there is no such variant.
 
-        If the stricter model rejects `calls`, the checker searches again with the original model.
+        The checker tries the variant first. The variant may reject a valid history, so after a rejection, the checker
+        searches again with the original model.
         """
         return None
 
     def hints(self, calls: Sequence[ClientCall]) -> SearchHints | None:
-        """Return hints that tell the search when writes with an unknown outcome may have taken effect, or None."""
+        """Return hints that speed up the search, or None if this model has no hints.
+
+        A write with an unknown outcome could take effect at any time. The hints narrow down the possible times.
+        """
         return None
 
     def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """Shorten explanations by dropping each call that has an unknown outcome and that no linearization needs."""
+        """Return `calls` with irrelevant writes removed, so that counterexamples are shorter.
+
+        A write is irrelevant if its outcome is unknown and it is not needed to explain the result of any other call.
+        """
         return calls
 
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
@@ -234,11 +190,17 @@ class Model:
         return False
 
     def unique_values(self, calls: Sequence[ClientCall]) -> UniqueValues | None:
-        """If the calls only read and write one register, and never write a value twice, return them; otherwise None."""
+        """Return the calls as a `UniqueValues` object, which can be checked quickly, or None if they do not qualify.
+
+        The calls qualify if they are all reads and writes of one register, and no value is written twice.
+        """
         return None
 
     def anomalies(self, calls: Sequence[ClientCall], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
-        """Yield violations that can be found without searching for a linearization. The checker reports the first."""
+        """Yield the violations that can be found without searching for a linearization.
+
+        The checker reports only the first violation.
+        """
         return iter(())
 
     def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
@@ -264,11 +226,17 @@ class Model:
         return ""
 
     def gaps(self, history: ClientHistory, consistency: str) -> Iterator[str]:
-        """Yield a short clause for each thing that was not checked. An "accept" verdict lists these clauses."""
+        """Yield short descriptions of what this model could not check in the history.
+
+        If the history is accepted, the report lists these descriptions with the verdict.
+        """
         return iter(())
 
     def key_access(self, call: ClientCall) -> KeyAccess:
-        """Return the keys that a completed operation read and wrote. The checker uses them to find unread writes."""
+        """Return which keys a completed operation read, and which keys it wrote.
+
+        The checker uses this information to find writes that no later operation checked by reading the key.
+        """
         if call.is_stale or self.observes(call):
             keys = self.keys(call.operation)
             return KeyAccess(spans=[ALL_KEYS]) if keys is None else KeyAccess(read=list(keys))
@@ -287,7 +255,10 @@ class Model:
         return function not in self.blind and (call.result is not None or function not in SILENT - {"acquire"})
 
     def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
-        """Map each pair (operation name, `Refusal`) to the result that `step` receives for such a refused operation."""
+        """Return a table that translates the store's refusals, such as "not found", into results for `step`.
+
+        Each key is a tuple (operation name, `Refusal`). Its value is passed to `step` as the operation's result.
+        """
         return {}
 
     def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterable[int]:
@@ -315,7 +286,7 @@ class Model:
         return self if history.initial is UNKNOWN else self.with_initial_value(history.initial)
 
     def assumptions(self) -> tuple[str, ...]:
-        """Return the assumptions of this model."""
+        """Return what this model assumes about the store, such as its initial value, as text for the report."""
         return ()
 
     def show(self, state: State) -> str:
@@ -505,7 +476,9 @@ class SingleValueModel(Model):
 
 
 class Register(SingleValueModel):
-    """A register that supports `read`, `write` v and `cas` [old new]. If operations have keys, each key is a register.
+    """A register that supports the operations `read`, `write` and `cas` (compare-and-set).
+
+    The argument of `cas` is a pair [old new]. If operations have keys, each key is a separate register.
 
     Args:
         first: The initial value, which is nil by default.
@@ -523,7 +496,9 @@ class Register(SingleValueModel):
 
 
 class KeyValue(SingleValueModel):
-    """A key-value store that supports `get`, `put` v, `append` text, `delete` and `cas` [old new].
+    """A key-value store that supports the operations `get`, `put`, `append`, `delete` and `cas` (compare-and-set).
+
+    The argument of `append` is a string, and the argument of `cas` is a pair [old new].
 
     Args:
         absent: The value of a deleted or unwritten key: nil, or the empty string as in Porcupine's logs.
@@ -545,7 +520,10 @@ class KeyValue(SingleValueModel):
         self._compared: list[str] | None = None
 
     def fitted(self, history: ClientHistory) -> Model:
-        """Return a copy of the model that knows which strings the history reads or compares, for faster searches."""
+        """Return a copy of this model that is optimized for one history.
+
+        The copy remembers which strings were returned by a `get` or expected by a `cas`; see `observable`.
+        """
         model: Any = copy(super().fitted(history))
         calls: list[Any] = history.calls
         compared = [call.operation.value[0] if call.operation.function == "cas" else call.result for call in calls]
@@ -553,7 +531,10 @@ class KeyValue(SingleValueModel):
         return model  # type: ignore[no-any-return]
 
     def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """Return `calls` without the writes whose outcome is unknown and whose value no operation observed."""
+        """Return `calls` with irrelevant writes removed.
+
+        A write is irrelevant if its outcome is unknown and its value was never observed by another operation.
+        """
         writes = [call.operation for call in calls if call.operation.function != "get"]
         has_appends = any(write.function == "append" for write in writes)
         has_only_texts = all(write.function in ("put", "append") and isinstance(write.value, str) for write in writes)
@@ -566,10 +547,11 @@ class KeyValue(SingleValueModel):
         return [call for call in calls if call.completed is not None or str(call.operation.value) in seen]
 
     def observable(self, state: Any) -> Hashable:
-        """Return an equivalence key for a state. All strings that the history cannot observe get the same key.
+        """Return the string that is stored in a state, or UNKNOWN if no operation in the history can observe it.
 
-        A string is unobservable if it is not a prefix of any value that is read or compared. Each order of concurrent
-        appends produces a different string, so merging the unobservable strings makes the search much smaller.
+        A string can be observed only if it is a prefix of a value that a `get` returned or a `cas` expected. The search
+        treats all other strings as one state. This saves much work, because every order of concurrent appends produces
+        a different string.
         """
         (text,) = state
         if self._compared is None or not isinstance(text, str):
@@ -578,7 +560,10 @@ class KeyValue(SingleValueModel):
         return text if at < len(self._compared) and self._compared[at].startswith(text) else UNKNOWN
 
     def step(self, state: State, operation: Operation, result: Any) -> State | None:
-        """Apply an operation, and return the key's new value in a 1-tuple, or None if `result` is impossible."""
+        """Apply an operation to `state` and return the next state, or None if `result` is impossible in `state`.
+
+        A state is a 1-tuple that contains the value of one key.
+        """
         assert isinstance(state, tuple)
         if operation.function == "append":
             if isinstance(state[0], str | None):

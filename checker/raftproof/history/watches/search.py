@@ -12,7 +12,8 @@ from typing import Any
 from raftproof.history.details import anomaly_violation, limit_text
 from raftproof.history.events import ClientCall, Operation
 from raftproof.history.linearizability import SearchResult
-from raftproof.history.models.base import LINEARIZABLE, Anomaly, Model
+from raftproof.history.models.anomaly import Anomaly
+from raftproof.history.models.base import LINEARIZABLE, Model
 from raftproof.history.models.etcd.anomalies import first_anomaly
 from raftproof.history.models.etcd.model import Etcd, EtcdGuide
 from raftproof.history.models.etcd.store import EtcdExecution

@@ -187,12 +187,13 @@ def check_quorum_rule(
             servers and takes the newest copy.
         write_rule: The rule for writes in a leaderless store.
         fast_rule: The rule for fast quorums, which accept a value without a leader.
-        byzantine: How many of n servers may be Byzantine.
+        byzantine: The maximum number of Byzantine servers in a cluster of n servers, such as "(n - 1) // 3".
         fixed_members: Assume that no server is ever added or removed, so that quorums need not intersect across a
             membership change. Passing `write_rule`, `fast_rule` or `byzantine` also turns this option on.
 
     Returns:
-        The verdict for every n >= 1, with the smallest counterexample or the fault tolerance.
+        One verdict that covers every cluster size n >= 1. If the rules are unsafe, the result contains the smallest
+        counterexample. If they are proved safe, it says how many servers may fail.
 
     Raises:
         UsageError: A rule is invalid or divides by zero for some n >= 1, or the rules are incompatible.

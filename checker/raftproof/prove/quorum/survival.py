@@ -135,19 +135,20 @@ def check_deployment(
     """Check that the quorums of a deployment overlap, and find out which failures it survives.
 
     Args:
-        deployment: The servers and their rules.
-        survive: The losses that the deployment must survive, such as "zone", "zone+server" or "2 servers".
+        deployment: The servers, their zones, and the quorum rules.
+        survive: The failures that the deployment must survive, such as "zone" (any one zone is lost), "zone+server" (a
+            zone and one more server are lost) or "2 servers".
         server_failure: The probability that a server is down: one value for all servers, or a mapping by name.
         zone_failure: The probability that a whole zone is down: one value for all zones, or a mapping by name. The
             mapping may also name regions and racks. If you pass `zone_failure` or `server_failure`, the result includes
             the deployment's availability.
 
     Returns:
-        The verdict, and which losses the deployment survives. The result covers the loss of a server, of a zone, and of
-        both at once, as well as each loss in `survive`.
+        The verdict, and which failures the deployment survives. Besides the failures in `survive`, the result covers
+        losing a server, losing a zone, and losing both at once.
 
     Raises:
-        UsageError: A loss or a probability is invalid.
+        UsageError: An entry of `survive` or a probability is invalid.
 
     Examples:
         >>> from raftproof.prove import read_zones

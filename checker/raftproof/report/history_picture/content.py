@@ -7,7 +7,7 @@ from string import ascii_lowercase, ascii_uppercase
 from raftproof.history import ClientCall, HistoryJudgement
 from raftproof.history.details import NOT_MINIMAL
 from raftproof.history.explanation import HistoryExplanation
-from raftproof.history.models.base import Anomaly, Precedence
+from raftproof.history.models.anomaly import Anomaly, Precedence
 from raftproof.wording import counted
 
 MAX_DRAWN = 150

@@ -59,7 +59,7 @@ def html_report(
 
     Args:
         system: The model that was checked.
-        properties: The properties that were checked. Each invariant is marked at the step that violates it.
+        properties: The properties that were checked. If a step violates an invariant, the page says so at that step.
         counterexample: The counterexample from a `check` or `simulate` result.
         draw: Renders a process's state as a string or as named values; see `explorer`.
 

@@ -52,8 +52,8 @@ def judge_lab(
         progress: Called with a status line while the suite runs.
 
     Returns:
-        The judgement. If a run was not reproducible or reached a limit, the verdict is inconclusive, unless the tests
-        found a failure.
+        The judgement. Its verdict is "reject" if the tests found a failure. If they found none, but a run was not
+        reproducible or reached a limit, the verdict is "inconclusive".
 
     Raises:
         BuildError: The solution does not compile.

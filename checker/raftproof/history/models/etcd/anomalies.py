@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from itertools import chain
 
 from raftproof.history.events import ClientCall
-from raftproof.history.models.base import Anomaly
+from raftproof.history.models.anomaly import Anomaly
 from raftproof.history.models.etcd.facts import Answered, PartialRecord
 from raftproof.history.models.etcd.messages import NUMBERS, SIGNS, Comparison
 from raftproof.history.models.etcd.timelines import RecordSpan, Timelines

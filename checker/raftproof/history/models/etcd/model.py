@@ -8,7 +8,8 @@ from typing import Any
 from msgspec import UNSET
 
 from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation, with_deadlines, with_unseen_alike
-from raftproof.history.models.base import LINEARIZABLE, Anomaly, KeyAccess, Model, SearchHints, State, StepCounter
+from raftproof.history.models.anomaly import Anomaly
+from raftproof.history.models.base import LINEARIZABLE, KeyAccess, Model, SearchHints, State, StepCounter
 from raftproof.history.models.etcd.anomalies import first_anomaly
 from raftproof.history.models.etcd.facts import Facts
 from raftproof.history.models.etcd.hints import RevisionHints

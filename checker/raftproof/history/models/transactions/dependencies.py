@@ -19,7 +19,8 @@ from typing import NamedTuple
 import msgspec
 
 from raftproof.history.events import ClientCall
-from raftproof.history.models.base import Anomaly, DependencyCycle, Precedence, StepCounter
+from raftproof.history.models.anomaly import Anomaly, DependencyCycle, Precedence
+from raftproof.history.models.base import StepCounter
 from raftproof.history.models.transactions.versions import INITIAL, READ_COMMITTED, READ_UNCOMMITTED, Versions
 from raftproof.history.values import short_text
 

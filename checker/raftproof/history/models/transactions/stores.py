@@ -8,16 +8,8 @@ from typing import Any, NamedTuple
 
 from raftproof.errors import FormatError
 from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
-from raftproof.history.models.base import (
-    SEQUENTIAL,
-    Anomaly,
-    KeyAccess,
-    Model,
-    SingleValueModel,
-    State,
-    StepCounter,
-    require,
-)
+from raftproof.history.models.anomaly import Anomaly
+from raftproof.history.models.base import SEQUENTIAL, KeyAccess, Model, SingleValueModel, State, StepCounter, require
 from raftproof.history.models.transactions.dependencies import DependencyGraph
 from raftproof.history.models.transactions.versions import (
     INITIAL,

@@ -9,7 +9,8 @@ from collections.abc import Hashable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from raftproof.history.events import UNKNOWN, ClientHistory, Operation
-from raftproof.history.models.base import INVARIANTS, Anomaly, Model, State, StepCounter, require
+from raftproof.history.models.anomaly import Anomaly
+from raftproof.history.models.base import INVARIANTS, Model, State, StepCounter, require
 from raftproof.history.models.workloads.common import (
     Workload,
     answered,

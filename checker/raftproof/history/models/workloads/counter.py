@@ -8,7 +8,8 @@ from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
 from raftproof.history.events import UNKNOWN, Operation
-from raftproof.history.models.base import FINAL_READS, Anomaly, StepCounter, require
+from raftproof.history.models.anomaly import Anomaly
+from raftproof.history.models.base import FINAL_READS, StepCounter, require
 from raftproof.history.models.workloads.common import Workload, answered, in_order_of_events
 
 FREE_INTERVALS = 100

@@ -11,7 +11,8 @@ from itertools import chain, groupby
 from typing import Any
 
 from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
-from raftproof.history.models.base import FINAL_READS, INVARIANTS, Anomaly, State, StepCounter, require
+from raftproof.history.models.anomaly import Anomaly
+from raftproof.history.models.base import FINAL_READS, INVARIANTS, State, StepCounter, require
 from raftproof.history.models.workloads.common import (
     Workload,
     answered,

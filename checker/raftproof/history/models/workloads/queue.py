@@ -18,16 +18,8 @@ from copy import copy
 from typing import Any, NamedTuple
 
 from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation, with_deadlines
-from raftproof.history.models.base import (
-    INVARIANTS,
-    LINEARIZABLE,
-    Anomaly,
-    KeyAccess,
-    Model,
-    State,
-    StepCounter,
-    require,
-)
+from raftproof.history.models.anomaly import Anomaly
+from raftproof.history.models.base import INVARIANTS, LINEARIZABLE, KeyAccess, Model, State, StepCounter, require
 from raftproof.history.models.workloads.common import (
     Workload,
     answered,
