@@ -4,12 +4,13 @@ The first line of an "accept" verdict names its *gaps*: the parts of the input t
 little. The answer is inconclusive, with the reason, if a limit was reached or the recording shows nothing at all.
 """
 
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from typing import Any
 
 from raftproof.verdict import Verdict
-from raftproof.wording import counted, printable
+from raftproof.wording import counted, printable, requirement_text
 
 UNSAFE_MEANS = (
     "A deviation is unsafe if the safety proof relies on its guard, so a longer run may violate a property. "
@@ -36,6 +37,30 @@ class Violation:
     reason: str
     before: Mapping[str, Any] = field(default_factory=dict)
     after: Mapping[str, Any] = field(default_factory=dict)
+
+
+def unmet_requirement(violation: Violation) -> str | None:
+    """Return what the violated action requires, or None if the reason is not simply a false guard."""
+    quoted = re.fullmatch(r'the guard "(.*)" is false', violation.reason)
+    return requirement_text(violation.rule, quoted[1]) if quoted else None
+
+
+def deviation_text(violation: Violation, subject: str) -> str:
+    """Return a sentence that says how `subject`, such as "server 2", deviates from the specification."""
+    if requirement := unmet_requirement(violation):
+        return f"{subject} deviates from the specification: {requirement}."
+    return f"{subject} deviates from the specification ({violation.rule}): {violation.reason}."
+
+
+def violation_text(violation: Violation) -> str:
+    """Return a sentence that says which rule an event violates, and why."""
+    if requirement := unmet_requirement(violation):
+        return f"This violates the specification: {requirement}."
+    # Advice gets no parenthesis or full stop, because it may end with an option to copy, such as "--initial 0".
+    reason, _, advice = violation.reason.partition("; ")
+    if ": " in reason:
+        return f"This violates {violation.rule} ({reason})" + (f"; {advice}" if advice else ".")
+    return f"This violates {violation.rule}: {violation.reason}"
 
 
 @dataclass(frozen=True)
@@ -67,7 +92,7 @@ class Deviation:
         times = f"{self.count:,} times, first in" if self.count > 1 else "once, in"
         yield f"{self.guard} ({kind}{allowed}) occurred {times} {first.where}:"
         yield f"  {first.event}"
-        yield f"  This deviates from the specification ({first.rule}): {first.reason}."
+        yield f"  {deviation_text(first, 'The server' if unmet_requirement(first) else 'This')}"
 
 
 @dataclass(frozen=True)
@@ -159,9 +184,12 @@ class Judgement:
         """A short explanation of the verdict. If there is a violation, the text says at which event it occurred."""
         if self.violation:
             return self.violation.where
-        summary = self.inconclusive_reason or with_gaps(self._passed(self._checked_text), self.gaps)
-        names = [f"{one.guard} (allowed)" if one.is_allowed else one.guard for one in self.unsafe]
-        return f"unsafe: {', '.join(names)}; {summary}" if names else summary
+        names = [f"{one.guard}, which is allowed" if one.is_allowed else one.guard for one in self.unsafe]
+        there_are = "there is an unsafe deviation" if len(names) == 1 else "there are unsafe deviations"
+        warnings = [f"{there_are} ({'; '.join(names)})"] if names else []
+        if self.inconclusive_reason:
+            return "; ".join([self.inconclusive_reason, *warnings])
+        return with_gaps(self._passed(self._checked_text), [*warnings, *self.gaps])
 
     @property
     def headline(self) -> str:
@@ -178,7 +206,7 @@ class Judgement:
     def _passed(self, checked: str) -> str:
         """Describe a check that found no violation, without its gaps."""
         if self.deviations:
-            return f"no property violated in {checked}"
+            return f"no property is violated in {checked}"
         if self.gaps:
             return f"no violation in {checked}"
         return f"{checked} is allowed" if self.checked == 1 else f"all {checked} are allowed"
@@ -207,8 +235,7 @@ class Judgement:
         is_one = self.checked == 1
         if self.violation:
             yield self.violation.event
-            # No full stop, because the reason may end with an option to copy, such as "--initial 0".
-            yield f"  This violates {self.violation.rule}: {self.violation.reason}"
+            yield f"  {violation_text(self.violation)}"
             yield from self._state_lines(self.violation)
             if self.checked:
                 yield f"  No violation was found in the preceding {checked}."

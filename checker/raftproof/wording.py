@@ -33,3 +33,10 @@ def sentence(clause: str) -> str:
 def printable(text: str) -> str:
     """Return text with escapes for unprintable characters, some of which XML does not allow."""
     return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)
+
+
+def requirement_text(action: str, guard: str) -> str:
+    """Return a clause that says what an action of the specification requires, given one of its guards that is false."""
+    # The condition of a guard "where A, B" is true whenever the guard is false, so only B needs to be said.
+    requirement = guard.partition(", ")[2] if guard.startswith("where ") else guard
+    return f"{action} requires that {requirement}"

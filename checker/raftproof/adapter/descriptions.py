@@ -5,7 +5,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import get_args
 
 from raftproof.adapter.protocol import ClusterEvent, EventKind
-from raftproof.oracle.steps import EVENTS, Message, TracedEntry, TraceDisk, TraceState, TraceStep, WriteEvent, in_braces
+from raftproof.oracle.steps import (
+    EVENTS,
+    LogChange,
+    Message,
+    TracedEntry,
+    TraceDisk,
+    TraceState,
+    TraceStep,
+    WriteEvent,
+    in_braces,
+)
 from raftproof.wording import counted, listed, span
 
 EVENT_WORDS: Mapping[EventKind, str] = {
@@ -35,19 +45,20 @@ def describe_event(event: ClusterEvent, message: Message | None) -> str:
     return f"{event.server} {describe_input(event, message)}"
 
 
-def describe_input(event: ClusterEvent, message: Message | None) -> str:
-    """Return an event as the rest of a sentence that begins with its server."""
+def describe_input(event: ClusterEvent, message: Message | None, peer_prefix: str = "") -> str:
+    """Return an event as the rest of a sentence that begins with its server. `peer_prefix` precedes other servers."""
+    member = f"{peer_prefix}{event.member}"
     text = EVENT_WORDS.get(event.do, f"receives the request {event.do}")
     if message is not None:
-        text += f" {message.content_text()} from {message.sender}"
+        text += f" {message.content_text()} from {peer_prefix}{message.sender}"
     elif event.do in ("propose", "read"):
         text += f" {event.value}"
     elif event.do == "change":
-        text += f" remove {event.member}" if event.to == "removed" else f" make {event.member} a {event.to}"
+        text += f" remove {member}" if event.to == "removed" else f" make {member} a {event.to}"
     elif event.do == "change_voters":
         text += f" add {in_braces(frozenset(event.add))} and remove {in_braces(frozenset(event.remove))}"
     elif event.do == "transfer":
-        text += f" {event.member}"
+        text += f" {member}"
     if event.hears_leader:
         text += ", while it hears a leader"
     if event.crash_after is not None:
@@ -61,21 +72,32 @@ def describe_result(step: TraceStep, before: TraceState | None = None) -> str:
 
 
 def effects_of(step: TraceStep, before: TraceState | None) -> Iterator[str]:
-    old = before.described() if before else {}
-    for name, value in step.state.described().items():
-        if value != old.get(name) and name != "last":
-            role = f"becomes {value}" if before else str(value)
-            yield role if name == "role" else f"{name} {value}"
+    if before:
+        yield from state_changes(step.server, before, step.state)
+    else:
+        values = step.state.described()
+        yield from (value if name == "role" else f"{name} {value}" for name, value in values.items() if name != "last")
     if step.log and step.log.entries:
-        indexes = span(step.log.keep + 1, step.log.keep + len(step.log.entries))
-        yield f"{'appends' if step.pending else 'stores'} {entries_text(step.log.entries)} at index {indexes}"
+        yield f"{'appends' if step.pending else 'stores'} {new_entries_text(step.log)}"
     elif step.log:
-        yield f"log ends at {step.log.keep}"
+        yield f"ends its log at index {step.log.keep}"
     if step.disk:
         yield f"on disk: {disk_text(step.disk)}"
     members = step.state.configuration
     if before and members is not None and members != before.configuration:
         yield f"uses the members {members}"
+
+
+def state_changes(server: str, before: TraceState, after: TraceState) -> Iterator[str]:
+    if after.term != before.term:
+        yield f"{'enters' if after.term > before.term else 'goes back to'} term {after.term}"
+    if after.vote != before.vote:
+        candidate = "itself" if after.vote == server else f"server {after.vote}"
+        yield f"votes for {candidate}" if after.vote else "clears its vote"
+    if after.role != before.role:
+        yield f"becomes {after.role}"
+    if after.commit != before.commit:
+        yield f"{'raises' if after.commit > before.commit else 'lowers'} its commit index to {after.commit}"
 
 
 def outputs_of(step: TraceStep) -> Iterator[str]:
@@ -92,9 +114,26 @@ def outputs_of(step: TraceStep) -> Iterator[str]:
 def disk_text(disk: TraceDisk) -> str:
     text = f"term {disk.term}" + (f" with a vote for {disk.vote}" if disk.vote else "")
     if disk.log and disk.log.entries:
-        indexes = span(disk.log.keep + 1, disk.log.keep + len(disk.log.entries))
-        return f"{text} and {entries_text(disk.log.entries)} at index {indexes}"
+        return f"{text} and {new_entries_text(disk.log)}"
     return f"{text} and a log that ends at {disk.log.keep}" if disk.log else text
+
+
+def new_entries_text(change: LogChange) -> str:
+    """Return the entries that a change adds to a log, and their indexes."""
+    texts = [entry_in_words(entry) for entry in change.entries]
+    if len(texts) == 1:
+        return f"{texts[0]} at index {change.keep + 1}"
+    summary = f"{len(texts)} entries at indexes {span(change.keep + 1, change.keep + len(texts))}"
+    if len(texts) > MAX_SHOWN_ENTRIES:
+        texts[1 : 2 - MAX_SHOWN_ENTRIES] = ["..."]
+    return f"{summary} ({', '.join(texts)})"
+
+
+def entry_in_words(entry: TracedEntry) -> str:
+    if entry.configuration:
+        return f"the configuration {entry.configuration} of term {entry.term}"
+    content = f"the command {short_data(entry.data)}" if entry.data else "a no-op"
+    return f"{content} of term {entry.term}"
 
 
 def entries_text(entries: Sequence[TracedEntry]) -> str:

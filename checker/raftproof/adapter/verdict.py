@@ -168,7 +168,7 @@ def coverage_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[
     if untested := [feature for name, feature in MAIN_FEATURES.items() if not judgement.statistics.get(name)]:
         yield f"no run had {listed(untested, 'or')}"
     if judgement.unseen_inputs:
-        yield f"{counted(len(judgement.unseen_inputs), 'kind of input was', 'kinds of input were')} not tested"
+        yield f"the library never had to handle {counted(len(judgement.unseen_inputs), 'kind', 'kinds')} of input"
     if unfinished := {str(result.part) for result in suite.results if result.left_out}:
         yield f"the adapter could not run {counted(len(unfinished), 'part')} of the suite"
     complete = {summary.name for summary in judgement.explorations if summary.ending == "complete"}
@@ -290,6 +290,6 @@ def left_out_by_options(suite: AdapterSuite) -> Iterator[SkippedPart]:
     if plan.single is not None:
         yield SkippedPart("scripts, random runs and all other explorations", "only one exploration was selected")
     elif skipped := [method for method in METHODS if method not in plan.methods]:
-        yield SkippedPart(listed(skipped), "not selected by --only")
+        yield SkippedPart(f"the test phases that --only skipped ({listed(skipped)})")
     if plan.servers is not None:
         yield SkippedPart(f"clusters that do not begin with {counted(plan.servers, 'server')}")

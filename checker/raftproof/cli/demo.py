@@ -17,6 +17,7 @@ from raftproof.cli.progress import status_on_stderr
 from raftproof.cli.prove.interrupts import interruptible_z3
 from raftproof.engine import PropertyResult
 from raftproof.engine.checking import run_check
+from raftproof.judgement import deviation_text
 from raftproof.model import PropertyKind
 from raftproof.prove import TheoremResult, prove_quorums, prove_raft, verdict_of
 from raftproof.raft import Bounds, raft_properties, raft_system
@@ -156,6 +157,8 @@ def judge_faulty_raft() -> Section:
     found = judgement.findings[0].main
     lines = wrapped("REJECT, as expected: it loses a committed entry, as in the paper's Figure 8", INDENT)
     for request, deviation in found.causes:
-        lines += wrapped(f"request {request}, {deviation.first.rule}: {deviation.first.reason}", f"{INDENT}cause   ")
-    lines += wrapped(f"request {found.length}, {found.violation.rule}: {found.violation.reason}", f"{INDENT}effect  ")
+        cause = deviation_text(deviation.first, f"In step {request}, server {found.server_of(request)}")
+        lines += wrapped(cause, f"{INDENT}cause   ")
+    effect = f"Step {found.length} violates {found.violation.rule}: {found.violation.reason}."
+    lines += wrapped(effect, f"{INDENT}effect  ")
     return Section(lines, SUCCESS)

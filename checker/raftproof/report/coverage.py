@@ -48,8 +48,9 @@ def unchecked_rules(result: Result, coverage: Coverage | None) -> str | None:
 def coverage_summary(coverage: Coverage, situations: Sequence[SituationCount]) -> list[str]:
     """Return a row that says how much of the core ran."""
     branches = sum(not gap.is_whole_rule for gap in coverage.gaps)
-    text = f"{coverage.rules_run} of {coverage.rules} rules ran"
-    text += f"; {branches:,} of their branches never ran" if branches else ", with all their branches"
+    text = f"{coverage.rules_run} of {coverage.rules} Raft rules ran"
+    untaken = counted(branches, "branch was", "branches were")
+    text += f"; within them, {untaken} never taken" if branches else ", and all their branches were taken"
     if holes := sum(len(count.holes) for count in situations):
         text += f"; {counted(holes, 'expected situation')} never occurred"
     return row("coverage", text)
@@ -57,7 +58,7 @@ def coverage_summary(coverage: Coverage, situations: Sequence[SituationCount]) -
 
 def coverage_lines(coverage: Coverage, other_advice: str) -> Iterator[str]:
     """Yield the rules and branches that never ran, grouped by the options that would reach them."""
-    rules = f"{coverage.rules_run} of {coverage.rules} rules ran"
+    rules = f"{coverage.rules_run} of {coverage.rules} Raft rules ran"
     statements = f"{coverage.statements_run} of {coverage.statements} statements"
     rest = ".\nThese rules and branches (rule:line) never ran:" if coverage.gaps else ", and every branch"
     yield from row("coverage", f"{rules}, {statements}{rest}")

@@ -175,7 +175,8 @@ def _constraint_text(result: Result | Simulation) -> str | None:
         return f"behaviours beyond {constraint} were not explored"
     if result.cut_off == 0:
         return f"nothing: every reachable state satisfies {constraint}"
-    text = f"{counted(result.cut_off, 'state')} beyond {constraint}"
+    states = counted(result.cut_off, "state that violates", "states that violate")
+    text = f"the search did not continue from {states} {constraint}"
     if any(checked.kind is PropertyKind.LIVENESS for checked in result.properties):
         text += "; liveness was checked only for behaviours that always satisfy the constraint"
     return text
@@ -240,7 +241,8 @@ def _abridged_properties(
     for verdict in dict.fromkeys(checked.verdict for checked in properties):
         prefix = f"{row_prefix('')}{MARKS[verdict]} "
         group = [checked for checked in properties if checked.verdict == verdict]
-        names = [checked.name for checked in group]
+        # The name of a situation is a sentence, which needs quotes in a list.
+        names = [f'"{checked.name}"' if checked.kind is PropertyKind.SOMETIMES else checked.name for checked in group]
         if verdict in ("holds", "met", "not violated"):
             lines += abridged(names, prefix)
         elif verdict == "never met":

@@ -66,7 +66,7 @@ def test_ctrl_c_keeps_the_findings(workers: str, stop: signal.Signals, tmp_path:
         os.killpg(process.pid, stop)  # as a terminal does, or a CI job at its limit
         out, err = process.communicate()
     assert (process.returncode, out[:6]) == (1, "REJECT")
-    assert "Not covered: the rest of the suite (interrupted)" in out
+    assert "Not covered:\n  - the rest of the suite (interrupted)" in out
     assert "Traceback" not in err
     assert (tmp_path / "report.html").is_file()
     (file,) = tmp_path.glob("finding-1-*.json")

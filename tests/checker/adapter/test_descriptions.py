@@ -33,6 +33,6 @@ def test_a_long_schedule_is_cut_in_the_report_only() -> None:
     run.execute_at("crash", "1")
     run.execute_at("restart", "1")
     shown = adapter_report(judgement_of_replay(FinishedRun(run), ())).findings[0].main
-    numbers = re.findall(r"^ *(\d+)\. ", "\n".join(schedule_lines(shown)), re.MULTILINE)
+    numbers = re.findall(r"^ *(\d+)\. ", "\n".join(schedule_lines(shown, columns=80)), re.MULTILINE)
     assert list(map(int, numbers)) == [*range(1, SHOWN_FIRST + 1), *range(101 - SHOWN_LAST, 101)]
     assert shown.found.length == 100

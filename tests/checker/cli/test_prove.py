@@ -95,7 +95,7 @@ def test_json_in_a_file_leaves_the_text(tmp_path: Path, capsys: pytest.CaptureFi
         (["--election-rule", "1", "--commit-rule", "n"], 1, ["REFUTED", "✗ Any two election quorums share a server"]),
         (["--commit-rule", "(n+1)//2"], 1, ["REFUTED", "{s0} and {s1} (after s1 has joined) are disjoint"]),
         (["--commit-rule", "n // 2"], 1, ["REFUTED", "✓ Any two election quorums share a server"]),
-        (["--weights", "3,1,1,1"], 1, ["REFUTED: 4 servers tolerate no failures", "no: s0"]),
+        (["--weights", "3,1,1,1"], 1, ["REFUTED: 4 servers tolerate no failures", "no (lose s0)"]),
         (["--weights", "2, 2,1", "--rule", "n // 2"], 1, ["REFUTED", "{s0} and {s1} are disjoint"]),
         (["--weights", "2,1", "--rule", "n + 1"], 4, ["VACUOUS", "none"]),
         (["--weights", "1,1,1", "--election-rule", "n"], 1, ["election quorum  all(s0, s1, s2)"]),
@@ -180,7 +180,8 @@ def test_refuted_code(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Non
     assert f"safety.py:{found['line']}: in ForgetSnapshot.start\n    return super().start(" in out
     assert f"Violates:  {found['condition']}" in out
     assert "may be unreachable" in out
-    assert out.splitlines()[-1] == "REFUTED: a step that runs ForgetSnapshot.start violates the theorem 'Start'."
+    verdict = "REFUTED: a step that runs ForgetSnapshot.start violates the theorem about starting a server."
+    assert out.splitlines()[-1] == verdict
 
 
 @pytest.mark.thorough

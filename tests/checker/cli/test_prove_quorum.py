@@ -25,19 +25,20 @@ QUESTIONS = {
         ("--zones 3,2 --survive zone", 1, ["✗ Without z0, the cluster has no quorum and may lose data"]),
     ],
     "2-2-1 in three zones? (hashicorp/web-unified-docs #1705)": [
-        ("--zones 2,2,1 --survive zone", 0, ["does not survive the loss of a zone and a server", "no: z0, s2"]),
+        ("--zones 2,2,1 --survive zone", 0, ["does not survive the loss of a zone and a server", "no (lose z0, s2)"]),
     ],
     "Add first or remove first? (cockroach #12768)": [
         ("--zones 1,1,1 --replace s0", 0, ["✗ add first", "✗ remove first", "✓ joint consensus"]),
         ("--zones 1,1,1 --replace s0 --no-joint", 1, ["✗ every other order"]),
     ],
     "And if the server is dead? (etcd's FAQ)": [
-        ("--zones 1,1,1 --replace s0 --no-joint --survive server", 0, ["if all servers are running", "--down"]),
+        ("--zones 1,1,1 --replace s0 --no-joint --survive server", 0, ["that all servers are running", "--down"]),
         (
             "--zones 1,1,1 --replace s0 --down s0",
             0,
             [
-                "if s0 is down, the plan 'remove first'",
+                "PROVED: the plan 'remove first'",
+                "This assumes that only s0 is down.",
                 "2. add s3 in z0",
                 "✗ add first",
                 "If s3 fails or does not start",
@@ -78,22 +79,22 @@ QUESTIONS = {
             1,
             ["Without eu, the cluster has no quorum", "a zone yes yes yes"],
         ),
-        ("--zones eu/a/r1=1,eu/a/r2=1,eu/b/r1=1 --survive rack", 0, ["a zone no: eu/a"]),
+        ("--zones eu/a/r1=1,eu/a/r2=1,eu/b/r1=1 --survive rack", 0, ["a zone no (lose eu/a)"]),
         ("--zones eu/a=2,eu/b=1,us/a=2 --rule \"all(majority(eu), any('us/a'))\"", 0, ["majority(s0, s1, s2)"]),
-        ("--zones eu/a=1,us/a=1,ap/a=1 --replace s0 --no-joint --temporary sa/a", 0, ["of a region at every step"]),
+        ("--zones eu/a=1,us/a=1,ap/a=1 --replace s0 --no-joint --temporary sa/a", 0, ["of a region at any point"]),
     ],
     "Does the data survive one of two sites? (etcd #11506)": [
-        ("--zones 2,2", 0, ["a zone no: z0 no: z0 yes"]),
-        ("--zones 3,2", 0, ["a zone no: z0 no: z0 no: z0"]),
+        ("--zones 2,2", 0, ["a zone no (lose z0) no (lose z0) yes"]),
+        ("--zones 3,2", 0, ["a zone no (lose z0) no (lose z0) no (lose z0)"]),
     ],
-    "2-2 and a witness? (dragonboat #106)": [("--zones 2,2,1 --witness s4", 0, ["a zone yes yes no: z0"])],
+    "2-2 and a witness? (dragonboat #106)": [("--zones 2,2,1 --witness s4", 0, ["a zone yes yes no (lose z0)"])],
     "Is 2f+1 a Byzantine quorum? (celo-blockchain #253)": [
         ("--rule 2*((n-1)//3)+1 --byzantine (n-1)//3", 1, ["also fails for n = 3, 5, 6"]),
         ("--rule '2*((n-1)//3)+1 if n>3 else n' --byzantine (n-1)//3", 1, ["with 5 servers", "which may be faulty"]),
         ("--rule (2*n+2)//3 --byzantine (n-1)//3", 0, ["overlap in a correct server in clusters of every size"]),
     ],
     "Is (n+1)/2 a majority? (docker/docs #10290)": [("--rule (n+1)//2", 1, ["with 2 servers, {s0} and {s1}"])],
-    "Aurora": [("--zones 2,2,2 --read-rule 3 --write-rule 4", 0, ["a zone and a server yes no: z0, s2 yes"])],
+    "Aurora": [("--zones 2,2,2 --read-rule 3 --write-rule 4", 0, ["a zone and a server yes no (lose z0, s2) yes"])],
     "ZooKeeper's three groups of three": [
         (f"--zones 3,3,3 --rule 'majority({REGIONS})' --survive zone+server", 0, ["PROVED"]),
         ("--rule 'majority(majority(a,b,c), majority(d,e,f), majority(g,h,i))'", 0, ["failures tolerated 3 3 3"]),
@@ -162,7 +163,10 @@ def test_a_question(options: str, code: int, says: list[str], capsys: pytest.Cap
         ("--zones 2,2,2 --read-rule 3 --write-rule 4", "Assumed: there are no elections"),
         ("--zones 1,1,1,1,1 --server-failure 1%", "correlated failures"),
         ("--zones 2,2,1 --witness s4 --down s0 --survive 0", "Assumed: s0 is down permanently"),
-        ("--zones 2,2,1 --replace s0 --no-joint --survive zone", "'add first' fails at 'add s5 in z0': without z0"),
+        (
+            "--zones 2,2,1 --replace s0 --no-joint --survive zone",
+            "'add first' fails at 'add s5 in z0': if z0 then fails",
+        ),
         ("--servers 5 --replace s0 --down s0,s1", "Warning: another failure"),
         ("--election-rule n --commit-rule 2 --fixed-members", "membership changes"),
         ("--smallest --survive zone+server", "3,3,3"),
@@ -179,7 +183,7 @@ def test_a_proof_and_its_limits_fit_the_screen(options: str, says: str, capsys: 
 def test_the_verdict_follows_a_long_script(capsys: pytest.CaptureFixture[str]) -> None:
     _, out = run_on_screen("prove quorum --servers 3 --to 5 --no-joint --verbose", capsys)
     assert "#!/bin/sh" in out
-    assert last_screen(out).split("\n\n")[-1].startswith("PROVED: if all servers are running")
+    assert last_screen(out).split("\n\n")[-1].startswith("PROVED: the plan ")
 
 
 def test_the_table_does_not_truncate_long_names(capsys: pytest.CaptureFixture[str]) -> None:

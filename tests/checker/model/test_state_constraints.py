@@ -109,7 +109,7 @@ def test_the_report_names_the_constraint_and_what_it_left_out() -> None:
     assert "HOLDS: all properties are true within the state constraint is_small; behaviours beyond it" in text_of(
         result
     )
-    assert "1 state beyond the state constraint is_small; liveness was checked only" in text_of(result)
+    assert "from 1 state that violates the state constraint is_small; liveness was checked only" in text_of(result)
     assert "no action changes the state" not in text_of(result)
 
 

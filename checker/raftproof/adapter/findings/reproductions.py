@@ -7,7 +7,7 @@ from functools import partial
 from typing import NamedTuple
 
 from raftproof.adapter.cluster import AdapterCluster, Executed
-from raftproof.adapter.descriptions import EVENT_WORDS, describe_event, describe_input, describe_result, entries_text
+from raftproof.adapter.descriptions import EVENT_WORDS, describe_input, describe_result, entries_text
 from raftproof.adapter.findings.baseline import deviation_kind
 from raftproof.adapter.findings.causes import causes_of, circumstances_of, deviating_steps
 from raftproof.adapter.findings.saved import FailedRequest, SavedSchedule, saved_schedule
@@ -81,6 +81,10 @@ class Reproduction:
     is_repeated: bool = True
     unmet_goal: str = ""
     idle_ticks: tuple[tuple[int, str], ...] = ()
+
+    def server_of(self, request: int) -> str:
+        """Return the server that handles the request with this number, from 1. Each text begins with its server."""
+        return self.requests[request - 1].partition(" ")[0]
 
     @property
     def length(self) -> int:
@@ -246,7 +250,8 @@ def request_in_words(executed: Executed) -> str:
     befores = [executed.before, *(step.state for step in executed.steps)]
     results = filter(None, map(describe_result, executed.steps, befores))
     timer = f" and {EVENT_WORDS[executed.fired_timer]}" if executed.fired_timer else ""
-    return " -> ".join([describe_event(executed.event, executed.message) + timer, *results])
+    input = describe_input(executed.event, executed.message, peer_prefix="server ")
+    return " -> ".join([f"{executed.event.server} {input}{timer}", *results])
 
 
 def server_in_words(cluster: AdapterCluster, shown: Sequence[Executed], server: str) -> str:

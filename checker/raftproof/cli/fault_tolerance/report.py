@@ -19,7 +19,7 @@ from raftproof.report.steps_text import step_lines
 from raftproof.report.tables import number_column, plain_table, table_text
 from raftproof.verdict import Verdict
 from raftproof.wording import counted, listed, sentence
-from raftproof.wrapping import keep_verdict_on_screen, wrapped, wrapped_list
+from raftproof.wrapping import keep_verdict_on_screen, wrapped
 from raftspec.quorum import fault_tolerance
 
 LABELS = RaftLabels()
@@ -98,21 +98,19 @@ def fault_tolerance_text(table: FailureTable, sizes: Sequence[int], variant: str
 
 def coverage_lines(table: FailureTable) -> Iterator[str]:
     """Yield the bounds, and a summary of what the table does not cover."""
-    bounds = [
-        f"{counted(row.bounds.terms, 'term')} and {counted(row.bounds.writes, 'write')} "
-        f"for {counted(row.bounds.servers, 'server')}"
-        for row in table.rows
-    ]
+    yield "Before the servers fail, each explored run has at most:"
+    for row in table.rows:
+        amounts = f"{counted(row.bounds.terms, 'term')} and {counted(row.bounds.writes, 'write')}"
+        yield f"  {amounts} in a cluster of {counted(row.bounds.servers, 'server')}"
     first = table.rows[0].bounds
-    yield from wrapped_list(bounds, ",", "Bounds before the failures: ")
     excluded = "membership changes"
     if first.changes:
         yield from wrapped(f"Each run also includes up to {counted(first.changes, 'membership change')}.")
         excluded = "failures of a majority"
-    terms = counted(more_terms(first), "term")
+    terms = counted(more_terms(first), "new term")
     yield from wrapped(
-        f"Not covered: restarts, {excluded}, recoveries that need more than {terms}, and how long a recovery takes. "
-        "For details, add --verbose."
+        f"Not covered: restarts, {excluded}, how long a recovery takes, and recoveries in which the survivors need "
+        f"more than {terms}. For details, add --verbose."
     )
 
 

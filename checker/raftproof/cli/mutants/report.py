@@ -49,7 +49,7 @@ def result_lines(row: CheckedMutant) -> Iterator[str]:
     mutant, result = row.mutant, row.result
     facts = [mutant.description]
     if row.violated_action:
-        facts.append(f"Its first incorrect step violates the specification's action {row.violated_action}.")
+        facts.append(f"The first incorrect step violates the specification's action {row.violated_action}.")
     if row.is_as_expected:
         facts += invisibility_note(mutant)
     else:
@@ -76,7 +76,7 @@ def mutants_text(rows: Sequence[CheckedMutant], unchecked: Sequence[str], verbos
         details = "the counterexample" if found else "each mutant's result and bounds"
         is_complete = not found and len(rows) <= MAX_DETAILED_MUTANTS
         hint = "" if is_complete else f" To see {details}, add --verbose."
-        lines += [*wrapped(f"Not covered: runs beyond each mutant's own bounds.{hint}"), ""]
+        lines += [*wrapped(f"Not covered: behaviours outside the bounds of each mutant.{hint}"), ""]
     return "\n".join([*lines, *wrapped(verdict_line(rows, unchecked))])
 
 

@@ -10,6 +10,7 @@ from raftproof.cli.prove.report import INDENT, SYMBOLS, Reporter
 from raftproof.cli.prove.stages import ProofRun, ProofStage, QuorumStage, RulesStage, SpecificationStage, Subject
 from raftproof.errors import UsageError, unknown_name
 from raftproof.prove.code import theorems as code
+from raftproof.prove.code.theorems import theorem_phrase
 from raftproof.prove.export.notation import formula_text
 from raftproof.prove.liveness import theorems as liveness
 from raftproof.prove.liveness.logic import Lemma, RunFact
@@ -195,7 +196,7 @@ class PropertyReporter(Reporter):
         lines: list[str] = []
         shown = 0
         for lemma in lemmas:
-            name = f"{lemma.name} (in {lemma.action})" if lemma.action else lemma.name
+            name = f"{lemma.name} (at each {lemma.action} step)" if lemma.action else lemma.name
             lemma_lines = wrapped(
                 f"{name}: {lemma.meaning or 'An intermediate step.'}", f"{SYMBOLS['proved']} ", INDENT
             )
@@ -234,8 +235,8 @@ class PropertyReporter(Reporter):
         if self.verdict == "refuted":
             return f"REFUTED: {name}."
         if self.refutation:
-            theorem = self.run.outcomes[-1].name
-            reason = "leaves the specification" if self.verdict == "deviates" else f"contradicts the theorem {theorem}"
+            theorem = theorem_phrase(self.run.outcomes[-1].name)
+            reason = "leaves the specification" if self.verdict == "deviates" else f"contradicts {theorem}"
             return f"{self.verdict.upper()}: {name} is not proved for {self.rules}, because the step above {reason}."
         reason = self.open_theorems_text().replace("not proved:", "still open:")
         return f"INCONCLUSIVE: {name} is not proved{f' for {rules}' if rules else ''}; {reason}."

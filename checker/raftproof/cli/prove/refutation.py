@@ -12,7 +12,9 @@ import msgspec
 from raftimpl.core import types as core
 from raftproof.prove.code.assumptions import OPTIONS
 from raftproof.prove.code.replay import Refutation
+from raftproof.wording import requirement_text
 from raftproof.wrapping import wrapped
+from raftspec.proof import RAFT
 
 
 def advice_lines(subject: str, found: Refutation, check_options: list[str]) -> list[str]:
@@ -34,11 +36,18 @@ def advice_lines(subject: str, found: Refutation, check_options: list[str]) -> l
     return lines
 
 
+def condition_text(condition: str) -> str:
+    """If a condition begins with an action and one of its guards, say that the action requires the guard."""
+    name, _, rest = condition.partition(": ")
+    guards = [guard for action in RAFT.actions if action.name == name for guard in action.guard]
+    return requirement_text(name, rest) if rest.startswith(tuple(guards)) else condition
+
+
 def refutation_lines(found: Refutation) -> Iterator[str]:
     replay = found.replay
     yield f"{shown_path(found.place.file)}:{found.place.line}: in {found.place.function}"
     yield f"    {linecache.getline(found.place.file, found.place.line).strip()}"
-    yield from labelled("Violates", found.condition)
+    yield from labelled("Violates", condition_text(found.condition))
     yield ""
     yield from wrapped("This step was replayed on CPython. Its state satisfies the invariant, but may be unreachable.")
     yield from labelled("Options", ", ".join(f"{name}={value}" for name, value in replay.options.items()))

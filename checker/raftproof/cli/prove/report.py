@@ -10,6 +10,7 @@ from raftproof.cli.prove.refutation import advice_lines, refutation_document, re
 from raftproof.cli.prove.stages import ProofRun, ProofStage, RulesStage, Subject
 from raftproof.prove import CodeProof, TheoremResult
 from raftproof.prove.code.replay import Refutation
+from raftproof.prove.code.theorems import theorem_phrase
 from raftproof.prove.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
 from raftproof.raft.rules import variant_options
 from raftproof.verdict import Verdict
@@ -182,7 +183,7 @@ class Reporter:
         names = [outcome.name for outcome in outcomes if outcome.verdict == self.verdict]
         failure = listed(names)
         if self.refutation:
-            theorems = listed([f"the theorem '{name}'" for name in names])
+            theorems = listed([theorem_phrase(name) for name in names])
             failure = f"a step that runs {self.refutation.place.function} violates {theorems}"
         if self.verdict == "deviates":
             return f"DEVIATES: {failure}. The proof does not cover these rules."

@@ -6,7 +6,7 @@ A verdict that starts with PROVED contains only guarantees. The report lists the
 from collections.abc import Sequence
 
 from raftproof.prove import Deployment, DeploymentResult
-from raftproof.prove.quorum.domains import Loss
+from raftproof.prove.quorum.domains import LEVELS, Loss
 from raftproof.prove.quorum.etcdctl import is_like_etcd
 from raftproof.prove.quorum.survival import down_text
 from raftproof.wording import counted, listed, sentence
@@ -89,7 +89,11 @@ def describe_limit(result: DeploymentResult) -> str:
     """Return a sentence about the first loss that was not required and is not survived, if the verdict is PROVED."""
     for loss in result.failures:
         if result.verdict == "proved" and not result.survives(loss):
-            return f"The cluster does not survive the loss of {loss}. If it has to, name that loss in --survive."
+            terms = [
+                level if loss.of(level) == 1 else f"{loss.of(level)}{level}s" for level in LEVELS if loss.of(level)
+            ]
+            advice = f"To require that it does, pass --survive {'+'.join(terms)}."
+            return f"The cluster does not survive the loss of {loss}. {advice}"
     return ""
 
 

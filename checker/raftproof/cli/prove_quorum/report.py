@@ -39,7 +39,7 @@ from raftproof.wording import counted, listed, sentence
 from raftproof.wrapping import wrapped, wrapped_list
 from raftspec.properties import ELECTION_SAFETY
 
-MAX_REPEATED_CELL = 16
+MAX_REPEATED_CELL = 10
 
 MAX_LISTED_SERVERS = 1_000
 """Larger quorums are null in JSON documents."""
@@ -293,7 +293,7 @@ def answers(failures: Sequence[Failure | None]) -> Iterator[str]:
             yield "yes"
         else:
             is_repeated = len(str(failure)) > MAX_REPEATED_CELL and failure in failures[:position]
-            yield f"no: {failure}" if failure.lost and not is_repeated else "no"
+            yield f"no (lose {failure})" if failure.lost and not is_repeated else "no"
 
 
 def percentage(probability: Fraction) -> str:
@@ -436,14 +436,17 @@ def script_advice(result: PlanResult, verbose: bool) -> Iterator[str]:
         yield "etcdctl cannot run this plan: etcd changes one server at a time, and uses only majority quorums."
 
 
-def plan_goal(result: PlanResult) -> str:
+def required_losses(result: PlanResult) -> str:
     further = "further " if result.start.down else ""
-    return f"survives the {further}loss {of_losses(result.survive)}" if result.survive else "keeps its quorum"
+    return f"the {further}loss {of_losses(result.survive)}"
 
 
 def plan_claim(result: PlanResult) -> str:
     assert result.plan is not None
-    return f"the plan '{result.plan.name}' is safe, and the cluster {plan_goal(result)} at every step"
+    claim = f"the plan '{result.plan.name}' is safe"
+    if not result.survive:
+        return f"{claim} and always keeps a quorum"
+    return f"{claim}, and the cluster can survive {required_losses(result)} at any point in it"
 
 
 def risk_warning(result: PlanResult) -> Iterator[str]:
@@ -452,17 +455,19 @@ def risk_warning(result: PlanResult) -> Iterator[str]:
 
 
 def plan_headline(result: PlanResult) -> str:
+    state = down_text(result.start)
+    assumption = f"This assumes that only {state}." if result.start.down else f"This assumes that {state} at the start."
     if result.plan and result.verdict == "refuted":
-        return f"REFUTED: if {down_text(result.start)}, etcd refuses every safe plan for this change."
+        return f"REFUTED: etcd refuses every safe plan for this change. {assumption}"
     if result.plan:
         scope = ""
         if refusal := result.etcd_refusal(result.plan):
             scope = f" for etcd {NEWER_ETCD}" if refusal.only_older_versions else " for systems other than etcd"
-        return f"PROVED{scope}: if {down_text(result.start)}, {plan_claim(result)}."
+        return f"PROVED{scope}: {plan_claim(result)}. {assumption}"
     if result.verdict == "inconclusive":
         return f"INCONCLUSIVE: no plan was found, but one may exist: {result.inconclusive_reason}."
-    goal = f"the cluster {plan_goal(result)} at every step"
-    return f"REFUTED: if {down_text(result.start)}, there is no safe plan in which {goal}."
+    goal = f"can always survive {required_losses(result)}" if result.survive else "always keeps its quorum"
+    return f"REFUTED: there is no safe plan during which the cluster {goal}. {assumption}"
 
 
 def losses_text(losses: Sequence[Loss]) -> str:

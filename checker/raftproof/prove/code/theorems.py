@@ -75,6 +75,13 @@ COSTS: dict[type, int] = {
 INPUTS = [cls for cls in get_args(core.Message | core.Input) if cls is not core.Receive]
 
 
+def theorem_phrase(name: str) -> str:
+    """Return the words by which a sentence refers to a theorem."""
+    if any(cls.__name__ == name for cls in INPUTS):
+        return f"the theorem about handling {name}"
+    return "the theorem about starting a server" if name == "Start" else f"the theorem '{name}'"
+
+
 def in_order_of_cost(inputs: Iterable[type]) -> list[type]:
     return sorted(inputs, key=lambda cls: COSTS.get(cls, 0))
 
@@ -341,7 +348,7 @@ class Attempt:
             self.extensions[f"flexible quorums: {quorums.text}"] = None
         for cls in chain.from_iterable(classes.values()):
             for name, hint in own_types(cls).items():
-                self.extensions[f"the field {cls.__name__}.{name}: any {type_name(hint)}"] = None
+                self.extensions[f"every {type_name(hint)} value of the field {cls.__name__}.{name}"] = None
 
     def _has_example(self, theorem: CodeTheorem) -> bool:
         """Whether some path runs on CPython. Assumptions that contradict each other would prove anything.
@@ -361,7 +368,8 @@ class Attempt:
     def _judge_path(self) -> None:
         self.paths += self.seen.before is not None
         for name, option in self.seen.own_options.items():
-            self.extensions[f"the option {name}: any {type_name(option.hint)} that the constructor accepts"] = None
+            values = f"every {type_name(option.hint)} value of the option {name}"
+            self.extensions[f"{values} that the constructor accepts"] = None
         if path.goals:
             goals = list(path.goals)
             self.refutation = refutation(self.seen, goals) or self.refutation

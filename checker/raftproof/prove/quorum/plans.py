@@ -25,6 +25,7 @@ from raftproof.prove.quorum.search import QuorumSearch, SearchLimitError
 from raftproof.prove.quorum.survival import (
     SplitQuorums,
     assumptions_of,
+    describe_effects,
     failures_of,
     inability,
     overlaps_of,
@@ -446,8 +447,14 @@ class Planner:
 
     def _all_flaws(self, deployment: Deployment) -> Iterator[Flaw]:
         for loss in self.losses or [Loss()]:
-            if lacking := inability(failures_of(self._search, deployment, loss)):
-                yield Flaw(*lacking)
+            failures = failures_of(self._search, deployment, loss)
+            if lacking := inability(failures):
+                text, failure = lacking
+                if failure.lost:
+                    names = (*failure.zones, *failure.servers)
+                    verb = "fails" if len(names) == 1 else "fail"
+                    text = f"if {listed(names)} then {verb}, {describe_effects(failures, failure)}"
+                yield Flaw(text, failure)
         for overlap in overlaps_of(deployment):
             if split := split_quorums(self._search, overlap, deployment, deployment):
                 yield Flaw(str(split), split)

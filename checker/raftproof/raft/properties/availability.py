@@ -293,8 +293,10 @@ class ExampleRun:
 
 def explain_unavailability(stuck: Situation, failure: str, bounds: Bounds, rules: Raft) -> str:
     """Return the survivors and their `failure`, followed by the explanation of one of their runs."""
-    names = listed([f"s{node.server.id}" for node in stuck if node is not FAILED])
-    summary = f"suppose that the messages in flight are lost, and only {names} can run. This quorum {failure}"
+    survivors = [f"s{node.server.id}" for node in stuck if node is not FAILED]
+    names = listed(survivors)
+    verb = "keeps" if len(survivors) == 1 else "keep"
+    summary = f"all messages in flight are lost, and only {names} {verb} running. This quorum {failure}"
     run = ExampleRun(stuck, bounds, rules)
     if run.commits_write():
         term = run.steps[-1].result.state.current_term

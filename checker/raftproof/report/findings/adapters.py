@@ -12,6 +12,7 @@ from raftproof.adapter.findings.reproductions import Reproduction
 from raftproof.adapter.verdict import AdapterJudgement
 from raftproof.findings.merging import Finding
 from raftproof.findings.symptoms import REPLAY, VIOLATIONS
+from raftproof.judgement import deviation_text
 from raftproof.junit import JunitCase
 from raftproof.oracle.errors import MalformedStepError
 from raftproof.oracle.trace.details import beyond_queue_model_text, queue_model_rows
@@ -140,9 +141,8 @@ def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iter
     else:
         label = "cause" if found.symptom.kind == "safety" else "after"
         for request, deviation in found.causes:
-            first = deviation.first
-            place = f"Request {request} deviates from the specification ({first.rule})"
-            yield ReportRow(label, f"{deviation.guard}. {place}: {first.reason}")
+            subject = f"In step {request}, server {found.server_of(request)}" if request else "At the start, a server"
+            yield ReportRow(label, f"{deviation.guard}. {deviation_text(deviation.first, subject)}")
         if found.needs:
             yield ReportRow("with", listed(found.needs))
     setup = found.saved.schedule.setup
@@ -250,14 +250,16 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
         runs = counted(sum(part.runs for part in parts), "run")
         recoveries = counted(sum(part.recoveries for part in parts), "recovery test")
         scope = f"with {describe_cluster_sizes(judgement)}" if judgement.cluster_sizes else "from the explorations"
-        yield f"Sampled: {runs} {scope}, {recoveries}, {sum(part.requests for part in parts):,} requests."
+        requests = counted(sum(part.requests for part in parts), "request")
+        yield f"Sampled: {runs} {scope} and {recoveries}, which took {requests} to the adapter."
     if steps := judgement.queue_steps[False]:
         yield f"Pending writes: {beyond_queue_model_text(steps)}."
     if accepted := [deviation.guard for deviation in judgement.deviations if deviation.is_allowed]:
         yield f"Accepted deviations: {listed_briefly(accepted, most=3)}."
     if judgement.code_coverage is not None:
         yield unseen_code_summary(judgement.code_coverage)
-    inputs = [counted(len(judgement.unseen_inputs), "kind of input", "kinds of input")]
+    kinds = counted(len(judgement.unseen_inputs), "kind of input", "kinds of input")
+    inputs = [f"{kinds} that the library never had to handle"]
     yield from not_covered_summary(judgement, *(inputs if judgement.unseen_inputs else ()))
 
 

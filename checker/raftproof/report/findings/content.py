@@ -175,12 +175,14 @@ def brief_name(part: SkippedPart) -> str:
 
 
 def not_covered_summary(judgement: SuiteJudgement[Any], *others: str) -> list[str]:
-    """Return a sentence that names the first few skipped parts and the `others`; none if nothing was skipped."""
+    """Return the lines that list the first few skipped parts and the `others`; none if nothing was skipped."""
     names = list(dict.fromkeys(map(brief_name, judgement.skipped)))
     if len(names) > MAX_NAMED_PARTS:
-        names[MAX_NAMED_PARTS - 1 :] = [f"{len(names) - MAX_NAMED_PARTS + 1} other parts"]
+        names[MAX_NAMED_PARTS - 1 :] = [f"{len(names) - MAX_NAMED_PARTS + 1} other items, which --verbose lists"]
     names += others
-    return [f"Not covered: {'; '.join(names)}."] if names else []
+    if len(names) > 1:
+        return ["Not covered:", *(f"  - {name}" for name in names)]
+    return [f"Not covered: {name}." for name in names]
 
 
 def left_out_sections(judgement: SuiteJudgement[Any]) -> list[CoverageSection]:

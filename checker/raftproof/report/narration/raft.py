@@ -41,6 +41,7 @@ from raftproof.report.narration.records import (
     ShownState,
 )
 from raftproof.report.narration.sentences import add_sentence, message_text
+from raftproof.wording import requirement_text
 from raftspec.proof import RAFT
 
 LABELS = RaftLabels()
@@ -152,11 +153,7 @@ class RaftNarrator(Narrator):
         told.actions = [f"{name} ({RAFT.action(name).source})" for name in self._refinement.actions(node, input, step)]
         forbidden = next((note for note in told.notes if note.property == NAME), None)
         if forbidden and isinstance(violation := self._refinement.violation(node, input, step), GuardViolation):
-            # The condition of a guard "where A, B" is true whenever the guard is false, so only B needs to be said.
-            requirement = (
-                violation.guard.partition(", ")[2] if violation.guard.startswith("where ") else violation.guard
-            )
-            forbidden.text = f"{violation.action} requires that {requirement}."
+            forbidden.text = f"{requirement_text(violation.action, violation.guard)}."
         if isinstance(input, Crash):
             told.kind = "crash"
         elif node.crash_after is not None:

@@ -184,7 +184,7 @@ def test_a_story_folds_idle_ticks() -> None:
     text = report_text(adapter_report(replayed(adapter_of(NotResetByHeartbeats), IDLE)))
     assert "1. time passes: " in text
     assert "  2. " not in text
-    assert "ticks and has an election timeout -> term 1" in text
+    assert "ticks and has an election timeout -> enters term 1" in text
 
 
 def test_shrinking_removes_the_clocks_from_a_fault_that_does_not_need_them() -> None:

@@ -1,6 +1,7 @@
 """`--allow` waives one guard and nothing else; the first line says whether the proof needs it."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -234,14 +235,16 @@ def test_actions_stand_for_their_harmless_guards(what: str, tmp_path: Path) -> N
     judgement = judged(tmp_path, records, allow=[*ACTIONS, "Network"])
     assert judgement.verdict == ("deviates" if unsafe else "accept"), str(judgement)
     summary = str(judgement).splitlines()[0].split(".jsonl: ")[1]
-    assert summary.startswith(f"unsafe: {', '.join(unsafe)}; no property" if unsafe else "no property")
+    assert summary.startswith("no property is violated")
+    assert re.findall(r"unsafe deviations? \((.*?)\)", summary) == (["; ".join(unsafe)] if unsafe else [])
 
 
 def test_an_allowed_deviation_is_still_called_unsafe(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     command = ["judge", "trace", str(written(tmp_path, BEHIND)), "--allow", "no-up-to-date-check"]
     assert main(command) == 0
     headline = " ".join(capsys.readouterr().out.partition("\nAllowed deviations")[0].split())
-    assert headline.partition(".jsonl: ")[2].startswith("unsafe: no-up-to-date-check (allowed); no property violated")
+    assert headline.partition(".jsonl: ")[2].startswith("no property is violated")
+    assert "but there is an unsafe deviation (no-up-to-date-check, which is allowed)" in headline
     assert main([*command, "--json", "-"]) == 0
     (deviation,) = json.loads(capsys.readouterr().out)["deviations"]
     assert deviation.items() >= {"guard": "no-up-to-date-check", "is_unsafe": True, "is_allowed": True}.items()
@@ -263,6 +266,6 @@ def test_names_are_checked_in_python_too(tmp_path: Path) -> None:
 
 def test_the_fixture_fails_unless_the_guard_is_named(judge: Judge, tmp_path: Path) -> None:
     file = written(tmp_path, BEHIND)
-    with pytest.raises(pytest.fail.Exception, match=r"DEVIATES: .*: unsafe: no-up-to-date-check"):
+    with pytest.raises(pytest.fail.Exception, match=r"DEVIATES: .* an unsafe deviation \(no-up-to-date-check\)"):
         judge.trace(file, allow=["HandleRequestVote"], allow_inconclusive=True)
     assert judge.trace(file, allow=["no-up-to-date-check"]).unsafe
