@@ -168,7 +168,7 @@ def coverage_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[
     if untested := [feature for name, feature in MAIN_FEATURES.items() if not judgement.statistics.get(name)]:
         yield f"no run had {listed(untested, 'or')}"
     if judgement.unseen_inputs:
-        yield f"the library never had to handle {counted(len(judgement.unseen_inputs), 'kind', 'kinds')} of input"
+        yield f"the run did not exercise {counted(len(judgement.unseen_inputs), 'kind', 'kinds')} of input"
     if unfinished := {str(result.part) for result in suite.results if result.left_out}:
         yield f"the adapter could not run {counted(len(unfinished), 'part')} of the suite"
     complete = {summary.name for summary in judgement.explorations if summary.ending == "complete"}

@@ -61,9 +61,9 @@ def state_graph(
     raises an exception. If no step raises an exception, the numbers of nodes and edges equal `states` and
     `transitions` in the result of `check(system, [], mode="bfs")`.
 
-    If `symmetry` is true and the system defines `permute`, the result is the quotient graph. Each node is then an orbit
-    (a state and all its permutations), represented by the state that was found first. The first edge to a node leads to
-    exactly that state, but other edges may lead to a permutation of it.
+    If `symmetry` is true and the system defines `permute`, the result is the quotient graph. Each node then stands for
+    a state and all its permutations, and stores whichever of them the search found first. So executing the event of an
+    edge may produce a permutation of the state that its target node stores.
 
     The graph itself has the attributes `symmetry` (whether it is a quotient), `all_states` (the number of states
     including permutations) and `network` (the kind of network, as a string).

@@ -41,11 +41,10 @@ class Voting:
     """
 
     is_evidence: Callable[[Any], bool] = _everything
-    """A function that returns whether a message is needed to keep the protocol safe.
+    """A function that returns whether a message is evidence that an elected process relies on.
 
-    Return True for messages that an elected process relies on, such as acknowledgements. Return False for the others,
-    such as refusals. To save time, the search does not track whether those other messages were sent, and assumes that
-    they can arrive anyway.
+    Return True for messages such as acknowledgements, and False for messages such as refusals. To save time, the search
+    assumes that a message of the second kind can arrive at any time, without checking that it was sent.
     """
 
     def __post_init__(self) -> None:

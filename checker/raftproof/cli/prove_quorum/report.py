@@ -272,7 +272,9 @@ def survival_lines(result: DeploymentResult) -> Iterator[str]:
     for loss, failures in result.failures.items():
         table.add_row(str(loss), *map(Text, answers(list(failures.values()))))  # [fd00::2] is a name, not markup
     if result.resilience.keys() == abilities.keys():
-        table.add_row("failures tolerated", *(str(most) if most > 0 else "none" for most in result.resilience.values()))
+        table.add_row(
+            "server failures tolerated", *(str(most) if most > 0 else "none" for most in result.resilience.values())
+        )
     if result.availability:
         table.add_row("probability of yes", *(percentage(result.availability[ability]) for ability in abilities))
     yield table_text(table)

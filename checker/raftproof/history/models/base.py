@@ -278,10 +278,10 @@ class Model:
         raise ValueError(f"the {self.name} model does not support an initial value")
 
     def fitted(self, history: ClientHistory) -> "Model":
-        """Return a version of this model that is optimized for one history, and starts from its initial value.
+        """Return a version of this model that is optimized for the given history.
 
-        The returned model need not handle results that the history does not contain. Raises ValueError for an invalid
-        initial value.
+        The returned model starts from the history's initial value, and need not handle results that the history does
+        not contain. Raises ValueError for an invalid initial value.
         """
         return self if history.initial is UNKNOWN else self.with_initial_value(history.initial)
 

@@ -259,7 +259,7 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
     if judgement.code_coverage is not None:
         yield unseen_code_summary(judgement.code_coverage)
     kinds = counted(len(judgement.unseen_inputs), "kind of input", "kinds of input")
-    inputs = [f"{kinds} that the library never had to handle"]
+    inputs = [f"{kinds} that this run did not exercise (--verbose lists them)"]
     yield from not_covered_summary(judgement, *(inputs if judgement.unseen_inputs else ()))
 
 
