@@ -24,7 +24,8 @@ class TlsFiles(NamedTuple):
     def context(self, protocol: Any = ssl.PROTOCOL_TLS_SERVER) -> ssl.SSLContext:
         """Return an SSL context for use with asyncio. The context reloads the TLS files whenever they change.
 
-        By default, the context is for the server side of a connection. Raises OSError if a file is invalid.
+        By default, the context is for the server side of a connection. For the client side, pass
+        `ssl.PROTOCOL_TLS_CLIENT` as `protocol`. Raises OSError if one of the TLS files is invalid.
         """
         return RenewingContext(protocol, self)
 

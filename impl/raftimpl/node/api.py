@@ -74,7 +74,7 @@ class Node(Generic[Machine]):
     Create a node with `start`, and use it in an `async with` block to stop it on exit.
 
     You can send requests to any node, not just the leader. If a request fails without any effect, the call raises
-    RequestRefusedError. If the request times out (see `Timing.request_timeout`) or the node stops before it finishes,
+    RequestRefusedError. If a request is still in progress when `Timing.request_timeout` expires or the node stops,
     the call raises OutcomeUnknownError, because the request may have taken effect.
 
     Wherever a method asks for a member, you can pass either the member's name or its id.
@@ -126,15 +126,15 @@ class Node(Generic[Machine]):
                 the class or function takes one argument: a directory inside `data_dir`.
             name: The name of this node.
             peers: Maps the name of each initial member, including this node, to its URL: "http://host:port", or
-                "https://host:port" with `tls`. Once the data directory exists, the membership is read from disk, and
-                `peers` only supplies addresses. If this node's URL has changed, the node announces it to the cluster.
+                "https://host:port" if you pass `tls`. On later starts, the node reads the list of members from disk,
+                and uses `peers` only for their URLs. If this node's URL has changed, the node tells the other members.
             data_dir: The directory for the log and the snapshots. It is created on the first start, and must be
                 preserved across restarts.
             join: Whether to join a running cluster on the first start. Call `add_member` on that cluster first, and
                 list this node and at least one other member in `peers`.
             listen: The URL to listen on, such as "http://0.0.0.0:2380". Defaults to this node's URL in `peers`.
-            tls: This node's certificate and key. If `trusted_ca` is set, other nodes must also present a certificate.
-                Otherwise peers are not authenticated, so make sure that only trusted hosts can reach the port.
+            tls: This node's certificate and key. If `tls.trusted_ca` is set, peers must also present a certificate.
+                Without a CA, peers are not authenticated, so make sure that only trusted hosts can reach the port.
             token: A name for the cluster, which must be the same on all initial members. Until a new cluster has chosen
                 its `cluster_id`, its nodes use the token to reject connections from other clusters.
             timing: The heartbeat interval and the timeouts.
@@ -257,8 +257,9 @@ class Node(Generic[Machine]):
     async def wait_joined(self) -> None:
         """Wait until this newly added node has caught up and become a voter.
 
-        If the node was added with `learner=True`, wait only until the node is ready to be promoted. There is no
-        timeout. Raises RequestRefusedError if the node stops, or if its state diverges from the majority's.
+        If you added the node with `add_member(learner=True)`, the call returns as soon as the node is ready for you to
+        promote it. The call never times out. It raises RequestRefusedError if the node stops, or if the node's state
+        machine diverges from the state that the majority agrees on.
         """
         self.driver.require_own_loop()
         me = self.configuration.me
@@ -344,8 +345,8 @@ class Node(Generic[Machine]):
                 runs. The function must not modify the machine. Any exception that it raises propagates to the caller.
 
         Returns:
-            A deep copy of the function's result, or the state machine itself if you pass no function. In that case,
-            finish using the machine before your next `await`, because the node may then modify or replace it.
+            A deep copy of the function's result. If you pass no function, the call returns the state machine itself.
+            Use the machine only until your next `await`, because the node may modify or replace it while you wait.
 
         Raises:
             RequestFailedError: No quorum responded in time, or the node has stopped.
@@ -380,7 +381,7 @@ class Node(Generic[Machine]):
         """Write a backup file that reflects every command committed before the call.
 
         The node keeps applying commands during the backup. Use `restore_backup` to create a new cluster from the file.
-        If you cancel the call, the node may write the file anyway.
+        Cancelling the call does not always prevent the file from being written.
 
         Raises:
             RequestFailedError: No quorum responded in time, or the node has stopped.
@@ -449,8 +450,8 @@ class Node(Generic[Machine]):
     async def transfer_leadership(self, to: int | str) -> None:
         """Transfer leadership to another voter (Raft thesis, section 3.10).
 
-        Call this method on the leader, and pass the voter's name or id as `to`. The call returns once another node has
-        become the leader.
+        Call this method on the leader. `to` is the name or id of the voter that should take over. The call returns as
+        soon as there is a new leader, even if a different voter won the election.
         """
         number = self.driver.membership_view.find(to).number
         if number not in self.driver.membership_view.configuration.voters:
@@ -472,8 +473,9 @@ class Node(Generic[Machine]):
     async def ask_leader(self, question: int) -> float:
         """Ask the leader for a value that only the leader knows, such as the time left on a lease.
 
-        Your application decides what the number `question` means; it could be the id of a lease. The leader passes the
-        number to the `answer` callback that you installed with `set_hooks`. This method returns that callback's result.
+        `question` is a number whose meaning is up to your application, for example the id of a lease. The leader calls
+        `answer(question)`, where `answer` is the callback that you installed with `set_hooks`. This method returns the
+        callback's result.
         """
         self.driver.require_own_loop()
         try:
@@ -491,10 +493,11 @@ class Node(Generic[Machine]):
             raise OutcomeUnknownError(Reason.TIMED_OUT) from None
 
     def set_hooks(self, answer: Callable[[int], float | None], on_sync: Callable[[float], None]) -> None:
-        """Install two callbacks: one that answers `ask_leader`, and one that is told how long each fsync took.
+        """Install the callbacks that answer `ask_leader` calls and report the duration of each fsync.
 
         Args:
-            answer: Answers a question from `ask_leader`. If the callback returns None, the question is asked again.
+            answer: Called with the `question` that a node passed to `ask_leader`, and returns the answer. Return None
+                if you cannot answer yet; `ask_leader` then retries.
             on_sync: Called with the duration of each fsync, in seconds.
         """
         self.driver.answer = answer

@@ -49,9 +49,9 @@ class DiskMachine(Protocol):
     def snapshot(self) -> Iterator[bytes]:
         """Yield a snapshot of the state, including its applied index, in pieces of about a megabyte.
 
-        The snapshot must capture the state at the moment when the first piece is produced. It must include every
-        command passed to `apply` so far, and `applied_index` must return the index of the last of them. The node keeps
-        applying commands between pieces, and those later commands must not affect the snapshot.
+        The snapshot must capture the state as it is when you yield the first piece, including the effects of all
+        earlier `apply` calls. At that moment, `applied_index` must return the index that was passed to the latest
+        `apply` call. The node keeps applying commands between pieces, but these commands must not affect the snapshot.
 
         Until the iterator has finished, the node calls neither `snapshot` nor `restore`. If this method raises an
         exception, the node logs a warning and tries again later.

@@ -34,16 +34,18 @@ class Limits(NamedTuple):
       in flight to each follower.
     - `waiting_requests`: how many writes may be queued. The same limit applies separately to reads.
     - `waiting_bytes`: the maximum total size of the queued writes.
-    - `inputs`: the maximum number of inputs, such as messages and timeouts, that the node handles before an fsync.
+    - `inputs`: the maximum number of events, such as messages and timeouts, that the node handles as a group. The node
+      writes the changes from the whole group to disk with one fsync.
     - `input_bytes`: the maximum total size of queued messages from other servers.
-    - `unapplied_rounds`, `unapplied_bytes`: how much committed data may be waiting to be applied. At this limit, the
-      node stops accepting new entries. Entries that were committed together count as one round.
-    - `snapshot_entries`, `snapshot_bytes`: how much the log grows between snapshots.
+    - `unapplied_rounds`, `unapplied_bytes`: how much committed data may be waiting to be applied, measured in rounds
+      and in bytes. A round is a group of entries that were committed together. When either limit is reached, the node
+      stops accepting new entries.
+    - `snapshot_entries`, `snapshot_bytes`: how much the log may grow before the node takes the next snapshot.
     - `catch_up_entries`, `catch_up_bytes`: how much of the log to keep after taking a snapshot, so that slow followers
       can catch up without a snapshot transfer.
     - `retained_entries`, `retained_bytes`: how much more of the log a leader keeps while a connected follower is
-      catching up, for example after the follower has received a snapshot. If the state machine's data is larger than
-      `retained_bytes`, the limit is raised to the size of that data.
+      catching up, for example after the follower has received a snapshot. If the state machine's size in bytes exceeds
+      `retained_bytes`, the leader uses that size as the limit instead.
     - `request_ids`: how many recent request ids the cluster remembers. Use the same value on all nodes.
     """
 

@@ -29,19 +29,23 @@ MAX_PLAINLY_FLAT_BYTES = 64
 
 
 class StateMachine(Protocol):
-    """The interface for your replicated state. Each node has its own instance, which starts in the initial state.
+    """The interface that your replicated state machine must implement.
+
+    Each node creates its own instance of your class. A new instance must be in the initial state, with no commands
+    applied.
 
     The node calls every method from its event loop. If the state does not fit in memory, use a `DiskMachine`.
 
-    To detect replicas that have diverged, the nodes check that each command returns the same result on every node. You
-    can customize this check with three optional members, which also work on a `DiskMachine` or a `SteppedMachine`:
+    To detect replicas that have diverged, the nodes check that each command returns the same result on every node. To
+    customize this check, define any of the following in your class (or in a `DiskMachine` or a `SteppedMachine`):
 
-    - `state_hash()` returns a hash of the state, as bytes, a string or an int. Equal states must have equal hashes,
-      even in different processes. If the state is large, the method can be a generator that yields the data in pieces.
-      The node applies commands between pieces, and those commands must not affect the remaining pieces.
+    - `state_hash()` lets the nodes compare their states as well as their results. Return a hash of the state, as bytes,
+      a string or an int. Equal states must have equal hashes, even in different processes. If the state is large, you
+      can instead yield its contents in pieces, and the node hashes them. The node keeps applying commands between
+      pieces, so all pieces must come from the state as it was when you yielded the first piece.
     - `compared_result(result)` returns the part of a result that must be equal on all nodes.
     - `comparison_version` is a string or a number. Nodes with different versions are not compared with each other, so
-      change the version whenever an upgrade changes results or the state hash.
+      change the version whenever new code returns different results or computes a different state hash.
 
     Examples:
         >>> class Counter:
@@ -94,16 +98,19 @@ class SteppedMachine(Protocol):
     command_type: Any
 
     skips_invalid_commands: bool
-    """What the node does when a committed log entry contains a command of the wrong type.
+    """Whether the node skips a committed log entry that contains a command of the wrong type.
 
-    If true, the node skips the whole entry. If false, the node stops.
+    If true, the node skips the whole entry, including any valid commands in it. If false, the node stops.
 
-    Skipping is safe only if all versions of the state machine accept the same commands.
+    Skipping is safe only if all versions of your state machine accept the same commands.
     """
 
     @property
     def size(self) -> int:
-        """The approximate size of a snapshot, in bytes. The node takes snapshots less often as the state grows."""
+        """The approximate size in bytes that a snapshot of the current state would have.
+
+        Large snapshots are expensive, so the larger this value is, the less often the node takes a snapshot.
+        """
 
     def apply_in_steps(self, command: Any, is_awaited: bool) -> Steps[Any]:
         """Apply a command in small steps. This is a generator version of `StateMachine.apply`.
@@ -129,8 +136,8 @@ class SteppedMachine(Protocol):
     def restore_from_pieces(self, pieces: Iterable[bytes]) -> None:
         """Load the state from a snapshot, which arrives in pieces of any size.
 
-        The node creates a new instance of the state machine, and then calls this method on it. Both calls run in a
-        background thread. Raises MalformedInputError if the snapshot is invalid.
+        The node calls this method on a new instance of the state machine. Both the constructor and this method run in
+        a background thread. If the snapshot is invalid, your implementation should raise MalformedInputError.
         """
 
 

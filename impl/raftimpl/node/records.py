@@ -18,13 +18,13 @@ class Member(NodeRecord, frozen=True):
     """A member of the cluster.
 
     Attributes:
-        number: The member's server id inside the Raft core.
-        id: The id by which clients refer to the member, an unsigned 64-bit number.
+        number: The small integer that identifies the member internally, in Raft's messages and state.
+        id: The unsigned 64-bit integer that identifies the member to clients.
         name: The member's name, or an empty string if the member has never started.
         peer_urls: The URLs at which other members reach this member.
-        is_learner: Whether the member is a learner (a non-voting member). `Node.members` sets this field from the
-            member's current role. The copy that is stored on disk has a different meaning: it is true only for a
-            learner that you must promote yourself, and false for a learner that will be promoted automatically.
+        is_learner: Whether the member is currently a learner (a non-voting member), as reported by `Node.members`.
+            In a `Member` that is stored on disk, this field instead says whether the learner must be promoted by hand.
+            It is false there for a learner that will be promoted automatically.
     """
 
     number: Annotated[int, msgspec.Meta(ge=0)]

@@ -28,8 +28,8 @@ class PeerStatus(NamedTuple):
             responded within the last election timeout. Followers do not check for responses, so they report a hung peer
             as reachable.
         lag: The number of log entries that the peer has not acknowledged, or None if this node is not the leader.
-        differs: Whether the peer's state is known to differ from this node's state, or from the state that a majority
-            of the nodes agree on.
+        differs: Whether the peer's state machine is known to have diverged, either from this node's copy or from the
+            state that the majority agrees on.
     """
 
     id: int
@@ -54,8 +54,8 @@ class NodeStatus(NamedTuple):
         term: The latest term that the node has seen.
         is_ready: Whether the node can serve requests: it knows a live leader, and has recently completed a request.
         peers: The other members, ordered by id.
-        error: A message that describes the error that stopped the node, or that says that the node's state has (or may
-            have) diverged from the other nodes' state. None if there is no such problem.
+        error: A message about a serious problem, or None. The message is set if an error has stopped the node, or if
+            the node's state machine has diverged, or may have diverged, from the copies on the other nodes.
         is_diverged: Whether this node's state differs from the majority's. A diverged node refuses requests.
         warning: A message about a non-fatal problem, or None. The node warns if it fails to take a snapshot, if it
             fails to hash its state, or if it is too far behind to accept new entries.
@@ -81,7 +81,7 @@ class NodeStatus(NamedTuple):
 
     @property
     def has_leader(self) -> bool:
-        """The same as `is_ready`: true only if the node knows a leader and has recently completed a request."""
+        """An alias for `is_ready`. Knowing a leader is not enough: the node must also have served a recent request."""
         return self.is_ready
 
 
