@@ -118,7 +118,7 @@ class Judge:
         """Test a solution of the MIT 6.824 / 6.5840 Raft lab under reproducible random faults.
 
         Args:
-            folder: The folder that contains raft.go, or the root of the course.
+            folder: The folder that contains raft.go, or the root of the course's repository.
             allow_inconclusive: Whether the test continues after an inconclusive verdict.
             **options: Keyword arguments for `raftproof.judge_lab`.
 
@@ -134,7 +134,7 @@ class Judge:
         """Run the 6.824 / 6.5840 course's own tests with many seeds.
 
         Args:
-            folder: The folder that contains raft.go, or the root of the course.
+            folder: The folder that contains raft.go, or the root of the course's repository.
             allow_inconclusive: Whether the test continues after an inconclusive verdict.
             **options: Keyword arguments for `raftproof.run_course_tests`.
 

@@ -76,16 +76,17 @@ def judge_adapter(
         only: The test methods to run, chosen from "self-check", "scripts", "random", "ticks" and "explorations". By
             default, all of them run.
         explore: The name or the `Bounds` of a single exploration to run instead of the usual tests. The test budget
-            does not limit this exploration. If you also pass `network`, it replaces the exploration's own network.
-            `Bounds` numbers the servers from 0, so its server 0 is the adapter's server "1".
+            does not limit this exploration. The `network` argument, if given, overrides the exploration's network.
+            Server 0 in `Bounds` is the server that the adapter calls "1".
         max_states: The maximum number of states for the exploration selected by `explore`.
         network: The kind of network, which determines the possible message faults. Defaults to the network that the
             adapter declares.
         baseline: A file that lists known deviations from the specification. The judge accepts these deviations.
-        allow: Names of specification guards that the library may violate; see docs/reference/guards.md. If you name
-            an action instead, the library may violate any guard of that action that the safety proof does not need.
+        allow: The names of guards (preconditions of the specification's actions) that the library may violate; see
+            docs/reference/guards.md. If you name an action instead, the library may violate any guard of that action,
+            except the guards that the safety proof needs.
         coverage: The library packages whose code coverage should be reported. For a Python adapter, coverage is
-            measured only if you pass this argument. For a Go adapter, it is measured if you built with `-cover`.
+            measured only if you pass this argument. A Go adapter must be built with `-cover` to measure coverage.
         fail_fast: Stop at the first violation.
         max_seconds: The time limit. If it is reached before a violation is found, the verdict is inconclusive.
         timeout: How long to wait for each response from the adapter, in seconds.

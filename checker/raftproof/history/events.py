@@ -238,7 +238,11 @@ class ClientHistory:
         return not (self.has_split_reads and call.is_stale)
 
     def add(self, invocation: Invocation, completion: ClientEvent | None) -> None:
-        """Add an operation to the history. If `completion` is given, it must be the next event of the history."""
+        """Add an operation to the history, given its invocation and its completion (None if it never completed).
+
+        Call this method as soon as you read the completion event, because the current value of `self.events` is
+        recorded as that event's position.
+        """
         request = invocation.event
         call = ClientCall(
             number=0,

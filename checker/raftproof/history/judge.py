@@ -83,8 +83,8 @@ def judge_history(
         source: The history to check: a file (optionally gzipped, or "-" for stdin), a Jepsen test directory, a report
             directory from etcd's robustness tests, or an iterable of events.
         format: The name of one of the `FORMATS`. By default, the format is detected from the first line.
-        model: The name of one of the `MODELS`, or a user-defined `Model`. By default, the format's usual model is used.
-            If that model does not support the history's operations, the checker looks for a model that does.
+        model: The name of one of the `MODELS`, or a user-defined `Model`. Each format has a default model. If the
+            default model does not support the history's operations, the checker looks for a model that does.
         consistency: The consistency level to check, which must be listed in the model's `consistencies`. The default
             is the first level in that list.
         initial: The initial value of the store, or of each key.
@@ -105,7 +105,8 @@ def judge_history(
     Raises:
         FormatError: The history cannot be read, is invalid, or contains operations that the model does not support.
         UsageError: The format, model or consistency is unknown, or a limit is invalid.
-        ModelError: A user-defined model has an unhashable state, or one of its reads changes the state.
+        ModelError: A user-defined model has an unhashable state, or changes its state in an operation for which
+            `is_read` returns True.
 
     Examples:
         >>> events = [

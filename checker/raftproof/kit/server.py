@@ -26,7 +26,8 @@ class Host:
         seed: The seed for the library's random number generator.
         pre_vote: Whether the library should use PreVote.
         batch: The maximum number of entries in one AppendEntries, or None.
-        options: This run's value for each of the server's `declared_options`. `Server.__init__` adds the defaults.
+        options: The value of each option in `Server.declared_options`. If this run does not set an option,
+            `Server.__init__` fills in the option's default value.
         lagging_apply: Whether the server must wait for a call to `Server.apply` before it applies a committed entry.
         ticks: Whether this run uses the library's own timers, which the kit drives by calling `Server.advance_clock`.
         hears_leader: Whether the server should handle the current message as if it had recently heard from a leader.
@@ -63,7 +64,11 @@ class Host:
         return self._effects_left >= 0
 
     def write(self, write: Any) -> None:
-        """Begin an asynchronous disk write. The kit later passes it to `Server.store`, and then to `Server.written`."""
+        """Begin an asynchronous disk write.
+
+        The kit later calls `Server.store(write)` to put the data on disk, and then `Server.written(write)` to notify
+        the library.
+        """
         self.writes.append(write)
 
     def send(self, to: str, message: Any) -> None:
@@ -82,10 +87,11 @@ class Host:
 
 
 class Server(ABC):
-    """One server of the library under test, with its disk and state machine. The object survives simulated crashes.
+    """One server of the library under test, with its disk and state machine.
 
-    After each input, such as a message or a timeout, the kit calls `tick` until it returns False. By then, the library
-    must have finished all its work. If a method raises an exception, that counts as a failure of the library.
+    The kit keeps using the same `Server` object after a simulated crash. After each input, such as a message or a
+    timeout, the kit calls `tick` repeatedly. `tick` must return False only when the library has no work left. If any
+    method of this class raises an exception, raftproof reports a failure of the library.
     States, entries and messages use the formats in docs/reference/traces.md.
 
     The following methods are optional. If you define one, the kit tells raftproof that your library has that feature.
@@ -98,7 +104,7 @@ class Server(ABC):
     - `transfer(member)`: transfer the leadership.
     - `check_quorum()`: act as if no quorum had responded within an election timeout.
 
-    Two more optional methods must also be enabled in the class attribute `can`:
+    Two other optional methods are used only if you enable them in the class attribute `can`:
 
     - `apply()`: apply the next committed entry. Add "apply" to `can`. The kit calls this method only in runs where
       `host.lagging_apply` is true.
@@ -137,7 +143,8 @@ class Server(ABC):
     "max_election_ticks" and "max_drift". See docs/reference/adapter-protocol.md for their meaning."""
 
     unsupported: ClassVar[Mapping[str, str]] = {}
-    """Maps each request that the library cannot support, such as "crash", to the reason."""
+    """The requests of the adapter protocol that the library cannot support, such as "crash". Each key is the name of a
+    request, and each value explains why that request is unsupported."""
 
     left_out: ClassVar[Sequence[str]] = ()
     """The fields to ignore when raftproof decides whether it has already explored a server's state.
@@ -177,9 +184,10 @@ class Server(ABC):
         """Deliver a message."""
 
     def tick(self) -> bool:
-        """Run one more iteration of the library's loop, without advancing its clock; return whether it did any work.
+        """Run one iteration of the library's event loop, and return whether the library did any work.
 
-        After each input, the kit calls this method until it returns False. Each iteration is a separate step.
+        Do not advance the library's clock here. After each input, such as a message, the kit calls this method until
+        the result is False. Each iteration that did work is recorded as a separate step in the trace.
         """
         return False
 

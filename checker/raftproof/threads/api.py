@@ -67,7 +67,7 @@ def judge_threads(
         "inconclusive".
 
     Raises:
-        BuildError: The folder does not compile.
+        BuildError: The Go package in `folder` does not compile.
         ToolchainError: Go is missing, or not a supported release.
         UsageError: An argument is invalid.
 
@@ -164,7 +164,7 @@ def replay_threads(
 
     Raises:
         FormatError: The schedule is invalid.
-        BuildError: The folder does not compile.
+        BuildError: The Go package in `folder` does not compile.
         ToolchainError: Go is missing, or not a supported release.
 
     Examples:

@@ -123,8 +123,8 @@ class Model:
     """The reason why this model cannot check each key separately, or "" if it can."""
 
     search_cost: int = 1
-    """The cost of one search step with this model, where a step with the `Register` model costs 1. When the checker
-    shrinks a counterexample, it divides its budget of steps by this number."""
+    """How expensive a search step is with this model, compared with the `Register` model, whose cost is 1. The higher
+    the cost, the fewer steps the checker spends on shrinking a counterexample."""
 
     def initial(self) -> State:
         """Return the initial state. States must be hashable and immutable."""
@@ -146,13 +146,14 @@ class Model:
         return (operation.key,)
 
     def is_read(self, operation: Operation, result: Any) -> bool:
-        """Return whether an operation with this result never changes the state. This makes the search faster."""
+        """Return whether an operation with this result never changes the state. The search uses this to save work."""
         return False
 
     def observable(self, state: State) -> Hashable:
         """Return a value that identifies a state, leaving out any details that clients cannot observe.
 
-        The search merges states for which this value is equal, so they must allow the same sequences of operations.
+        The search treats two states as the same if this method returns equal values for them. Return equal values only
+        for states that allow the same sequences of operations.
         """
         return distinct(state)
 
@@ -186,7 +187,10 @@ class Model:
         return self.without_unseen_writes(calls)
 
     def is_plainly_stale(self, call: ClientCall, calls: Sequence[ClientCall]) -> bool:
-        """Return whether `call` saw a value that was never written, or was overwritten before the call began."""
+        """Return whether `call` observed a value that it clearly could not have seen.
+
+        Either no operation wrote the value, or the value had already been overwritten when the call began.
+        """
         return False
 
     def unique_values(self, calls: Sequence[ClientCall]) -> UniqueValues | None:
@@ -204,9 +208,10 @@ class Model:
         return iter(())
 
     def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
-        """Explain why a history is inconclusive although it has no violation, or return "" if it can be accepted.
+        """Return the reason why a history shows too little to be accepted, or "" if the history shows enough.
 
-        A history is inconclusive if even a store that loses all its data could have produced the same history.
+        For example, if every operation timed out, the history contains no violation, but even a store that loses all
+        its data could have produced that history. The verdict is then "inconclusive".
         """
         answered: list[Any] = [call for call in history.calls if call.completed is not None]
         ends = [call.completed for call in answered if self.observes(call)]
@@ -235,7 +240,7 @@ class Model:
     def key_access(self, call: ClientCall) -> KeyAccess:
         """Return which keys a completed operation read, and which keys it wrote.
 
-        The checker uses this information to find writes that no later operation checked by reading the key.
+        The checker uses this information to find keys that were written but never read afterwards.
         """
         if call.is_stale or self.observes(call):
             keys = self.keys(call.operation)
@@ -243,7 +248,7 @@ class Model:
         return KeyAccess(written=[] if isinstance(call.result, Refusal) else list(self.keys(call.operation) or ()))
 
     def shows_no_write(self, call: ClientCall) -> bool:
-        """Return whether a completed operation is a read whose result is also possible in the initial state."""
+        """Return whether a completed operation is a read that could have returned the same result before any write."""
         is_read = self.is_read(call.operation, call.result)
         return is_read and self.step(self.initial(), call.operation, call.result) is not None
 
@@ -257,12 +262,15 @@ class Model:
     def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
         """Return a table that translates the store's refusals, such as "not found", into results for `step`.
 
-        Each key is a tuple (operation name, `Refusal`). Its value is passed to `step` as the operation's result.
+        The table maps each pair (operation name, `Refusal`) to the value that `step` receives as its `result` argument.
         """
         return {}
 
     def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterable[int]:
-        """Return, for each stale read, the earliest position in the history at which the read could take effect."""
+        """Return, for each read in `stale`, the earliest position in the history at which the read could take effect.
+
+        These reads are allowed to return stale data, so the checker lets them take effect before they were invoked.
+        """
         # Negative positions precede all events, and differ from each other like those of real events.
         return range(-len(stale), 0)
 
@@ -520,9 +528,10 @@ class KeyValue(SingleValueModel):
         self._compared: list[str] | None = None
 
     def fitted(self, history: ClientHistory) -> Model:
-        """Return a copy of this model that is optimized for one history.
+        """Return a copy of this model that is optimized for checking the given history.
 
-        The copy remembers which strings were returned by a `get` or expected by a `cas`; see `observable`.
+        The copy remembers every string that a `get` returned or a `cas` expected in that history. The method
+        `observable` uses these strings to speed up the search.
         """
         model: Any = copy(super().fitted(history))
         calls: list[Any] = history.calls
@@ -550,8 +559,8 @@ class KeyValue(SingleValueModel):
         """Return the string that is stored in a state, or UNKNOWN if no operation in the history can observe it.
 
         A string can be observed only if it is a prefix of a value that a `get` returned or a `cas` expected. The search
-        treats all other strings as one state. This saves much work, because every order of concurrent appends produces
-        a different string.
+        treats all unobservable strings as a single state. Otherwise, it would have to visit a separate state for every
+        order of concurrent appends.
         """
         (text,) = state
         if self._compared is None or not isinstance(text, str):

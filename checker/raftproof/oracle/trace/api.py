@@ -52,7 +52,8 @@ def judge_trace(
 
     Returns:
         The judgement. Its verdict is "accept" if the specification allows every step, "reject" if a safety property is
-        violated, "deviates" if there are only deviations from the specification, or "inconclusive".
+        violated, and "deviates" if a step violates a guard of the specification but no safety property is violated.
+        The verdict is "inconclusive" if the check could not be completed.
 
     Raises:
         FormatError: The file cannot be read, or a line is invalid.

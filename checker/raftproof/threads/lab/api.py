@@ -37,8 +37,8 @@ def judge_lab(
     """Test an unmodified solution of the MIT 6.824 / 6.5840 Raft lab under reproducible random faults.
 
     Args:
-        folder: The folder that contains raft.go, or the root of the course.
-        part: The last part of the lab to test: "A" elections, "B" log, "C" persistence, or "D" snapshots.
+        folder: The folder that contains raft.go, or the root of the course's repository.
+        part: The last part of the lab to test: "A" (elections), "B" (log), "C" (persistence) or "D" (snapshots).
         fields: Maps "term", "vote", "commit" or "log" to the name of that variable in the solution. This is needed only
             if the solution uses unusual names.
         effort: A multiplier for the test budget, which is measured in simulated work rather than seconds.
@@ -91,7 +91,7 @@ def replay_lab(
     If the code has changed since the schedule was saved, the run may differ. Changes to debug output do not affect it.
 
     Args:
-        folder: The folder that contains raft.go, or the root of the course.
+        folder: The folder that contains raft.go, or the root of the course's repository.
         schedule: A file written by `raftproof judge lab --save`.
         fields: Maps "term", "vote", "commit" or "log" to the name of that variable in the solution. This is needed only
             if the solution uses unusual names.

@@ -129,7 +129,7 @@ def run_course_tests(
     """Run the 6.824 / 6.5840 course's own tests in virtual time, so that each failure can be reproduced from its seed.
 
     Args:
-        folder: The folder that contains raft.go, or the root of the course.
+        folder: The folder that contains raft.go, or the root of the course's repository.
         tests: A regular expression that selects tests by name. By default, all tests run.
         effort: How much testing to do, relative to the default: 2 does twice as much. The amount is measured in
             simulated work rather than seconds.

@@ -132,7 +132,7 @@ def build_lab(folder: Path, directory: Path, fields: Mapping[str, str] | None = 
     """Build a solution of the lab, for `judge_threads`. Nothing is written to its folder.
 
     Args:
-        folder: The folder that defines `func Make`, or the root of the course.
+        folder: The folder that defines `func Make`, or the root of the course's repository.
         directory: The directory in which to put the compiled program.
         fields: Maps "term", "vote", "commit" or "log" to the solution's name for that variable.
 
