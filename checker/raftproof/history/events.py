@@ -72,7 +72,8 @@ class ClientEvent:
         key: The key, if the store has keys. A completion event may omit the key.
         value: The operation's argument, such as the value to write. A completion event may omit the argument.
         result: The response, for an "ok" event.
-        time: The event's timestamp, in any unit. Timestamps matter only if they contradict the order of the events.
+        time: The event's timestamp, in any unit. If the events are not listed in timestamp order, the history is judged
+            both as listed and sorted by timestamp. The result is inconclusive if the two verdicts differ.
         line: The event's line number, or 0 if the history was not read from a file.
         is_stale: Whether the event invokes a read that may return stale data, such as a serializable read in etcd.
         error: The reason for a "fail". The checker uses the reason only if it reveals something about the store's
@@ -105,8 +106,8 @@ class ClientCall:
         process: The client.
         operation: The request.
         result: The response, or UNKNOWN.
-        invoked: The position of the invocation. If the call is a read that may return stale data, the checker treats
-            it as if it had been invoked earlier. The position can then be negative.
+        invoked: The position of the invocation. To allow a read to return stale data (see `is_stale`), the checker
+            moves the read's invocation to an earlier position, which can be negative.
         completed: The position of the completion; None if the result is unknown.
         line: The invocation's line number, or 0 if the history was not read from a file.
         completion_line: The completion's line number, or 0 if there is none.
@@ -142,7 +143,7 @@ class ClientCall:
 
     @property
     def is_silent(self) -> bool:
-        """Whether the operation was only acknowledged, without a result."""
+        """Whether the store acknowledged the operation without returning a value, as is usual for a write."""
         return self.result is None and self.operation.function in SILENT
 
     @property
@@ -183,23 +184,23 @@ class ClientHistory:
         succeeded: For each function, the number of successful operations. An operation that was refused, failed or
             timed out does not count.
         unanswered_final_reads: How many reads are marked as final, but have no result.
-        refused: How many of the `calls` the store refused, for example because a key was not found. The result of such
-            a call represents the reason for the refusal.
+        refused: How many of the `calls` the store refused, for example because a key was not found. A refused call
+            stores the reason for the refusal in its `result`.
         unfinished: How many operations have no completion.
         events: The number of events.
         other_lines: The number of log lines that are not client events.
         other_processes: For each process that is not a client, such as :nemesis, the number of its events.
         initial: The initial value of the store, in the representation that the model expects, or UNKNOWN.
-        independent: Whether each value is a [key value] pair, as in tests that use `jepsen.independent`. None means
-            that the parser should detect this.
+        independent: Whether each value is a [key value] pair, as in tests that use `jepsen.independent`. If None, the
+            parser decides by looking at the values.
         assumptions: What the parser had to guess about the file.
-        gaps: What the parser skipped, as clauses such as "2 files were not read". If the history is accepted, these
-            clauses appear in the report's first line.
-        times: The time of each event, or None.
+        gaps: Short notes on what the parser skipped, such as "2 files were not read". If the history is accepted, these
+            notes appear in the report's first line.
+        times: The timestamp of each event, with None for an event that has no timestamp.
         ordered_by: Whether the events are ordered by line number or by timestamp.
         watches: The etcd watches that clients opened, with the responses that they received.
-        has_split_reads: Whether the parser represents each read of an earlier etcd revision as two calls. The second
-            call is marked as a stale read.
+        has_split_reads: Whether a read of an earlier etcd revision appears twice in `calls`, as it does in histories
+            from etcd's robustness tests. The second of the two calls has `is_stale` set.
     """
 
     name: str

@@ -18,10 +18,10 @@ def _nothing(state: Any) -> None:
 
 @dataclass(frozen=True)
 class Voting:
-    """Describes how the processes elect the winner of a round, such as the proposer of a ballot in Paxos.
+    """Describes how the processes elect one process in each round (term or ballot), as Paxos elects a proposer.
 
-    Pass a `Voting` to the system's `Clock`. The search then accounts for the votes itself, so your
-    `System.abstraction_key` function can leave them out.
+    Pass a `Voting` to the system's `Clock`. The search then keeps track of the votes, so your `System.abstraction_key`
+    function does not need to include votes in its keys.
 
     Raises:
         ModelError: The quorum is not a positive integer.
@@ -37,14 +37,14 @@ class Voting:
     quorum: int | None = None
     """The number of votes that a process needs to win a round, including its own vote, or None if the number varies.
 
-    The number is only a hint for the search, which also covers wins with more or fewer votes.
+    The number is only a hint. The search still explores behaviours in which a process wins with more or fewer votes.
     """
 
     is_evidence: Callable[[Any], bool] = _everything
-    """A function that returns whether a message is evidence that an elected process relies on.
+    """A function that returns whether an elected process relies on a given message for safety.
 
-    Return True for messages such as acknowledgements, and False for messages such as refusals. To save time, the search
-    assumes that a message of the second kind can arrive at any time, without checking that it was sent.
+    For example, return True for an acknowledgement, and False for a refusal. If the function returns False, the search
+    saves time by assuming that the message can reach the elected process even in behaviours where nobody sent it.
     """
 
     def __post_init__(self) -> None:

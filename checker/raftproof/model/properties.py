@@ -193,9 +193,9 @@ def always(
     Args:
         name: The name shown in results. It must be unique within a check.
         predicate: Returns True if the invariant holds for its arguments, and False otherwise.
-        over: What the predicate receives. "process" calls the predicate on the state of each process. "pair" calls it
-            on the states of every two processes, in both orders. "cluster" calls it with two arguments: the tuple of
-            all states (indexed by pid), and the history variables.
+        over: What the predicate receives. With "process", the predicate is called on the state of each process. With
+            "pair", it is called on the states of each pair of processes, as both (a, b) and (b, a). With "cluster", it
+            receives two arguments: the tuple of all process states (indexed by pid), and the history variables.
         source: Where the property comes from, such as a section of a paper.
         view: Reduces a process state to the part that the predicate receives. The fewer distinct views there are, the
             faster the check runs.
@@ -234,7 +234,8 @@ def always_step(
         name: The name shown in results. It must be unique within a check.
         predicate: Receives a process's state, an input, and the Step that the process returned for that input.
         source: Where the property comes from, such as a section of a paper.
-        symmetric: Whether the predicate is independent of process names, which saves work under symmetry reduction.
+        symmetric: Pass True if renaming the processes never changes the predicate's result. Symmetry reduction can then
+            save more work.
         explain: Takes the same arguments as the predicate, and returns a description of the violation.
 
     Returns:
@@ -350,14 +351,15 @@ def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over
 def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None) -> Property:
     """Return the property that every fair behaviour reaches the goal (TLA+: <>goal).
 
-    A `shared_variables` system declares its own fairness. For other systems, the checker assumes weak fairness. If a
-    process always has some input enabled, such as a timeout, it eventually handles an input. A message that stays
-    deliverable is eventually delivered. On a DUPLICATING network, messages stay deliverable forever, so every message
-    is delivered at least once. Other lossy networks may lose every message.
+    A `shared_variables` system declares its own fairness. For other systems, the checker assumes weak fairness:
 
-    On a DUPLICATING network, an input that only resends messages has a fairness condition of its own: if the input
-    stays enabled, it eventually happens. Resending does not count as handling an input, so a process cannot resend
-    forever while it ignores its other enabled inputs. To allow such a behaviour, declare the other inputs `unfair`.
+    - A process that always has an enabled input, such as a timeout, eventually handles one of its inputs.
+    - A message that stays deliverable is eventually delivered. On a DUPLICATING network, messages stay deliverable
+      forever, so every message is delivered at least once. A lossy UNORDERED or FIFO network may lose every message.
+
+    On a DUPLICATING network, fairness treats retransmissions (inputs that only resend messages) separately from other
+    inputs. A retransmission that stays enabled eventually happens, but a process cannot retransmit forever while
+    ignoring its other enabled inputs. To let the process ignore those inputs, mark them as `unfair`.
 
     Args:
         name: The name shown in results. It must be unique within a check.

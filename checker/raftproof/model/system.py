@@ -185,10 +185,10 @@ class System:
     network: Network = Network.DUPLICATING
 
     lossy: bool = True
-    """Whether an UNORDERED or FIFO network may drop messages. A DUPLICATING network may drop messages regardless.
+    """Whether an UNORDERED or FIFO network may drop messages. A DUPLICATING network may always drop messages.
 
-    A FIFO network drops only the message at the head of a queue. No behaviour is missed, because dropping any other
-    message is equivalent to dropping it later, when it reaches the head.
+    A FIFO network drops a message only when the message is at the head of its queue. This restriction hides no
+    behaviour, because the receiver cannot tell at which point in the queue a message was lost.
     """
 
     constraint: ActionConstraint | None = None
@@ -196,16 +196,16 @@ class System:
     permute: Callable[[Any, tuple[int, ...]], Any] | None = None
     """`permute(value, permutation)` replaces each pid i in a value with `permutation[i]`.
 
-    The value may be a state, an input, a message, or the history variables. Providing this function enables symmetry
-    reduction: it declares that pids with the same process object are interchangeable.
+    The value may be a state, an input, a message, or the history variables. By providing this function, you declare
+    that pids with the same process object are interchangeable, which enables symmetry reduction.
     """
 
     abstraction_key: Callable[[Any, Any], Value] | None = None
-    """A function that tells the "abstraction" search mode which states of a process to merge: those with equal keys.
+    """A function that gives each process state a key. The "abstraction" search mode merges states with equal keys.
 
     Whenever a process enters a state, the search calls `abstraction_key(previous_key, state)` to get the key of that
     state. For the initial state, `previous_key` is None. A poor choice of key slows the search down, but cannot cause a
-    wrong verdict. If you define `System.permute`, it must be able to rename the pids in a key too.
+    wrong verdict. If the system has a `permute` function, that function must also be able to rename the pids in a key.
     """
 
     audit: bool = True
@@ -229,9 +229,9 @@ class System:
     permute_outputs: Callable[[Any, tuple[int, ...]], Any] | None = None
     """A function that renames the pids in a step's `outputs`, just as `permute` renames the pids in a state.
 
-    The function is optional, and speeds up the "abstraction" search mode. When several steps differ only in their pids,
-    it lets the search check symmetric properties on just one of those steps. The function may drop any part of the
-    outputs that no property reads.
+    The function is optional, and speeds up the "abstraction" search mode. If you provide the function, the search
+    checks a symmetric property only once for all steps that differ only in their pids. The function may drop any part
+    of the outputs that no property reads.
     """
 
     clock: Clock | None = None

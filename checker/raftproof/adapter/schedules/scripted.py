@@ -119,9 +119,9 @@ class ScriptedCluster(AdapterCluster):
     # Groups
 
     def settle(self, group: Sequence[str], lose: Callable[[Message], bool] = lambda _: False) -> None:
-        """Deliver messages within a group, in the order they were sent, until the group is quiet.
+        """Deliver messages between the servers in `group`, oldest first, until the servers have nothing new to send.
 
-        Messages for which `lose` returns True are dropped, as are messages from or to servers outside the group.
+        A message is dropped instead if `lose` returns True for it, or if its sender or receiver is outside the group.
         """
         macro_steps.complete(macro_steps.deliver_until_quiet(self, group, lambda one: lose(one) or self.deliver(one)))
         self.waiting.clear()
@@ -153,11 +153,14 @@ class ScriptedCluster(AdapterCluster):
         self.elect(server, group)
 
     def step_down(self, server: str) -> None:
-        """Make a leader step down by firing its election timeout. If that does not work, reboot the server."""
+        """Make `server` step down as leader: fire its election timeout, and reboot the server if it is still leader."""
         macro_steps.step_down(self, server)
 
     def replicate(self, leader: str, group: Sequence[str], *values: str) -> None:
-        """Propose values to `leader`, and replicate its log to `group`. All other messages in flight are dropped."""
+        """Propose `values` to `leader`, and replicate the leader's log to the servers in `group`.
+
+        Any messages that are still in flight afterwards are dropped.
+        """
         for value in values:
             self.ask("propose", leader, value=value)
         macro_steps.complete(macro_steps.replicate(self, leader, group))
@@ -178,7 +181,7 @@ class ScriptedCluster(AdapterCluster):
         return self.values(server)[: self.states[server].commit]
 
     def note(self, text: str) -> None:
-        """Add a message to `notes`, to record how far the script has come."""
+        """Append `text` to the `notes` list, to record the script's progress."""
         self.notes.append(text)
 
 

@@ -82,8 +82,8 @@ class Simulation:
     """The number of walks started."""
 
     ended_early: int
-    """The number of random walks that ended early, either because nothing new could happen or because the walk violated
-    the model's state constraint."""
+    """The number of random walks that ended early. A walk ends early if its state stops changing, or if it violates the
+    model's state constraint."""
 
     steps: int
     """The total number of events in all walks."""
@@ -113,7 +113,7 @@ class Simulation:
     """The seed of the walk that found the violation. If you pass this seed to `simulate`, that walk runs first."""
 
     found_after: int | None = None
-    """The number of events in the violating walk before it was shrunk."""
+    """How many events the random walk took to reach the violation. The shortened `counterexample` may have fewer."""
 
     bounds: dict[str, Any] = field(default_factory=dict)
 

@@ -176,8 +176,8 @@ def check_quorum_rule(
 ) -> RuleResult:
     """Prove that quorums intersect as Raft requires, or find the smallest counterexample.
 
-    A rule gives the quorum size for n servers. It is either a string such as "n // 2 + 1", or a Python function that
-    uses only + - * // and %. Rules default to a majority.
+    Each rule is a formula for the quorum size in a cluster of n servers. Write the formula as a string such as
+    "n // 2 + 1", or as a Python function that uses only + - * // and %. The default quorum is a majority.
 
     Args:
         rule: The rule for both elections and commits.
@@ -193,7 +193,7 @@ def check_quorum_rule(
 
     Returns:
         One verdict that covers every cluster size n >= 1. If the rules are unsafe, the result contains the smallest
-        counterexample. If they are proved safe, it says how many servers may fail.
+        counterexample. If the rules are proved safe, the result says how many servers may fail.
 
     Raises:
         UsageError: A rule is invalid or divides by zero for some n >= 1, or the rules are incompatible.
