@@ -161,7 +161,11 @@ class Judgement:
 
     @property
     def verdict(self) -> Verdict:
-        """The overall verdict. In order of precedence: "reject", "inconclusive", "deviates" or "accept"."""
+        """The overall verdict, in one word.
+
+        The verdict is "reject" if a property was violated. Otherwise, it is "inconclusive" if the check could not
+        decide, "deviates" if there is a deviation from the specification that you did not allow, or else "accept".
+        """
         if self.violation:
             return "reject"
         if self.inconclusive_reason:

@@ -66,15 +66,15 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         sampled: Summaries of the scripted runs and the random runs.
         sent_inputs: How often the judge sent each kind of input in the scripted and random runs. The counts include the
             inputs that the judge sent afterwards, to check that the cluster recovers.
-        unseen_inputs: The kinds of input that went untested, each with the reason. Either the judge never sent such an
-            input, or the input was refused every time.
-        code_coverage: The library's functions and branches that never ran. None for a replay, or if only the self-check
-            ran.
+        unseen_inputs: The kinds of input that were not tested, and why. A kind of input is untested if the judge never
+            sent it, or if it was refused every time.
+        code_coverage: A coverage report, which lists the library's functions and branches that never ran. None if the
+            judge only replayed a saved schedule or only ran the self-check.
         queue_steps: Step counts for a library that writes to disk asynchronously. Our safety proof covers only some
             uses of asynchronous writes. `queue_steps[True]` counts the steps that are covered, and `queue_steps[False]`
             counts the steps that are not.
         deviation_counts: The number of steps with each kind of deviation, including accepted deviations.
-        baseline: The known deviations from the specification, which are accepted.
+        baseline: The entries of your baseline file, which lists the deviations that you accept.
         adapter_errors: The ways in which the adapter itself broke the adapter protocol.
         is_vacuous: True if you used `explore` to run a single exploration, and that exploration never reached the
             situation that it was designed to test.

@@ -72,14 +72,14 @@ class Counterexample:
     """The exception raised by the last step, if any, in the form "ValueError: message"."""
 
     explanation: str | None = None
-    """The property's own explanation of the violation, if it has one."""
+    """A description of the violation, if the violated property has an `explain` function to provide one."""
 
     loop_start: int | None = None
     """For a liveness violation, the index at which the cycle starts: `events[loop_start:]` repeat forever. If that
     slice is empty, the system stays in the last state."""
 
     error_location: str | None = field(default=None, compare=False)
-    """Where the exception was raised, as "file:line"."""
+    """If the last step raised an exception, the place in the source code where it was raised, as "file:line"."""
 
     @property
     def length(self) -> int:
@@ -119,10 +119,10 @@ class Result:
 
     verdict: Verdict
     mode: str
-    """The search algorithm that reached the verdict: either a `Mode` such as "bfs", or "tour".
+    """The name of the search algorithm that produced this result, such as "bfs" (see `Mode`).
 
-    A tour is not an exhaustive search. It follows one long fixed run, and at each state of that run it also checks
-    every other possible step, without exploring further.
+    The name can also be "tour". A tour is not an exhaustive search: it follows one long, predefined run, and checks
+    only the states on that run and the states that are one step away from it.
     """
 
     complete: bool
@@ -159,11 +159,10 @@ class Result:
     """The number of distinct (process state, input) pairs that were executed."""
 
     local_vectors: int | None
-    """The number of distinct global states if the messages in flight are ignored, so that only the process states and
-    the history variables are compared.
+    """The number of distinct global states, where states that differ only in their messages in flight count as one.
 
-    The number is the same with or without symmetry reduction, and in every search mode that computes it. It is None in
-    "abstraction" mode.
+    Symmetry reduction does not change this number. All search modes give the same number, except for "abstraction"
+    mode, which gives None.
     """
 
     seconds: float
@@ -180,7 +179,7 @@ class Result:
     properties: tuple[PropertyResult, ...]
     counterexample: Counterexample | None
     bounds: dict[str, Any] = field(default_factory=dict)
-    """A description of the model's bounds, as the caller passed it to `check`."""
+    """The model's bounds, such as the number of processes. This is the `bounds` argument that was given to `check`."""
 
     deviation: Counterexample | None = None
     """A behaviour in which the model takes a step that its specification forbids.
@@ -206,7 +205,10 @@ class Result:
     """A description of the fairness assumptions under which the liveness properties were checked."""
 
     state_constraint: str | None = None
-    """The name of the model's state constraint (for a lambda, "at file:line"), or None if the model has none."""
+    """The name of the function that serves as the model's state constraint, or None if there is no state constraint.
+
+    A lambda has no name, so its location is given instead, as "at file:line".
+    """
 
     cut_off: int | None = None
     """The number of states that violate the state constraint, and whose successors were therefore not explored.
@@ -228,13 +230,15 @@ class Result:
     When a search is split into sub-searches, the hashes let `local_vectors` count a state only once, even if several
     sub-searches visited it. The field is empty unless the hashes were requested.
 
-    Each record is two 8-byte numbers: the hash of a state without its messages in flight, and the number of symmetric
-    states that the record stands for.
+    The field contains two 8-byte numbers per state. The first is the hash of the state, ignoring messages in flight.
+    The second says how many states this one represents under symmetry reduction.
     """
 
     covered: Covered = field(default=frozenset(), repr=False)
-    """Coverage data: the code branches that the model executed, and the names of the notable situations that it
-    reached. Empty unless coverage was requested and the exploration is complete."""
+    """What the search covered: the branches of the model's code that ran, and the named situations that occurred.
+
+    The set is empty unless coverage was requested and the search is complete.
+    """
 
     unused: tuple[Unused, ...] | None = None
     """The inputs and messages that never had an effect. None if the search is incomplete or `System.audit` is off."""
@@ -242,27 +246,28 @@ class Result:
     has_tour: bool = False
     """Whether part of the search was a *tour*, which is not exhaustive.
 
-    A tour follows one long fixed run, and at each state of that run it also checks every other possible step, without
-    exploring further.
+    A tour follows one long, predefined run, and checks only the states on that run and the states that are one step
+    away from it.
     """
 
     by_rounds: bool = False
     """Whether the search explored one round (term or ballot) at a time, using `System.clock`."""
 
     clock_failure: str | None = None
-    """If the checker tried to use `System.clock` but had to search without it, this field says why."""
+    """The reason why the checker could not use `System.clock` to search round by round, if it tried and failed."""
 
     counts: dict[str, int] = field(default_factory=dict)
-    """Extra statistics, by name, from properties that are checked by a separate search, such as Recovery.
+    """Extra statistics, as a mapping from names to numbers.
 
-    If the main search was split into sub-searches (see `cases`), each number is the total for all sub-searches.
+    Some properties are checked by a search of their own, separate from the main search, and report their statistics
+    here. If the main search was split into sub-searches (see `cases`), each number is the total for all sub-searches.
     """
 
     @property
     def arcs(self) -> frozenset[Arc]:
         """Branch coverage data: each jump that the model's code made from one source line to another.
 
-        Only a complete exploration records them.
+        The set is empty unless coverage was requested and the search is complete.
         """
         return frozenset(each for each in self.covered if not isinstance(each, str))
 

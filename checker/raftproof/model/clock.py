@@ -73,24 +73,27 @@ class Clock:
     """
 
     round_of: Callable[[Any], int]
-    """Returns the round (term, ballot or view) of a process's state. All processes must start in the same round."""
+    """A function that takes a process's state and returns the round (term, ballot or view) that the process is in.
+
+    All processes must start in the same round.
+    """
 
     voting: Voting | None = None
 
     remembered: Callable[[Any], Hashable] = _nothing
-    """A function that extracts from a process's state the facts that still matter in later rounds (terms or ballots).
+    """A function that takes a process's state and returns the facts that matter in later rounds (terms or ballots).
 
-    To save time, the search merges similar process states once their round is over. It never merges two states for
-    which this function returns different values. If you omit a fact that matters, the search may report a violation
-    that cannot really happen.
+    To save time, the search merges similar process states from rounds that have ended. Two states are never merged if
+    this function returns different values for them. If the function leaves out a fact that matters, the search may
+    report a violation that cannot really happen.
     """
 
     audits_a_sample: bool = False
     """Whether to save time by auditing only a sample of the model's steps.
 
-    An audit runs a step again, to test that the model is deterministic and symmetric. Sampling applies only to steps in
-    which a process receives a message from a round (term or ballot) other than its own. The steps that are left out
-    also do not count towards code coverage.
+    An audit runs a step again, to test that the model is deterministic and symmetric. With this option, the checker
+    skips most audits of one kind of step: the delivery of a message whose sender and receiver are in different rounds
+    (terms or ballots). A step that is skipped in this way does not count towards code coverage.
 
     Sampling can hide a mistake in the model, so turn it on only after the model has passed a check without sampling.
     """

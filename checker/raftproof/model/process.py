@@ -18,7 +18,7 @@ class Send(NamedTuple):
 
 
 class Deliver(Struct, frozen=True, cache_hash=True):
-    """The input that delivers a message from the process with pid `sender`."""
+    """The input that a process receives when a message arrives. `sender` is the pid of the sending process."""
 
     sender: int
     message: Value
@@ -93,10 +93,10 @@ class Process(Protocol):
     def step(self, state: Any, input: Any) -> Step | Deferral | None:
         """Return the process's next state and the messages that it sends.
 
-        - Return None for a `Deliver` to ignore the message. The message still counts as delivered, just as if you had
-          returned `Step(state)`.
-        - Return None for any other input to say that the input is not enabled in this state.
-        - Return DEFER to leave the message in the network, so that it can be delivered in a later state.
+        - If the input is a message (a `Deliver`), you can return None to ignore the message. It still counts as
+          delivered, just as if you had returned `Step(state)`.
+        - To postpone a message, return DEFER. The message stays in the network and can be delivered later.
+        - If the input is not a message, returning None means that the input is not enabled in this state.
 
-        An exception raised here is reported as a violation, with the path that led to it.
+        If this method raises an exception, the checker reports a violation and shows the steps that led to it.
         """

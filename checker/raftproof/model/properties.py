@@ -62,25 +62,31 @@ class Property:
     """Where the property comes from, such as a section of a paper."""
 
     view: View | None = None
-    """A function that reduces a process's state to the part that the predicate receives. The checker evaluates the
-    predicate only once for each distinct result."""
+    """A function that takes a process's state and returns only the part that the property's predicate needs.
+
+    The predicate receives that part instead of the whole state. This saves time, because the checker does not evaluate
+    the predicate again for states in which that part is the same.
+    """
 
     ghost_view: View | None = None
-    """A function that reduces the history variables (the ghost) to the part that the predicate receives."""
+    """A function that takes the history variables (the ghost) and returns only the part that the property's predicate
+    needs. The predicate receives that part instead of the whole ghost."""
 
     symmetric: bool = False
-    """Whether the predicate gives the same answer however the processes are numbered. If so, the search does not need
-    to evaluate it for every permutation of the pids."""
+    """Whether the predicate's answer is independent of how the processes are numbered. If so, the search does not need
+    to evaluate the predicate for every permutation of the pids."""
 
     explain: Explanation | None = None
-    """Takes the same arguments as the predicate, and returns a description of the violation."""
+    """A function that describes a violation of this property. It takes the same arguments as the predicate."""
 
     trigger: Predicate | None = None
-    """For `leads_to`: the condition after which the goal must eventually hold."""
+    """The condition P in a property of the form "P leads to Q" (see `leads_to`): whenever P holds, Q must follow."""
 
     unfair: Predicate | None = None
-    """A function that returns True for the inputs and message deliveries that are exempt from fairness, and so may
-    never happen. A crash is a typical example."""
+    """A function that exempts some events, such as crashes, from the fairness assumptions.
+
+    The function receives an input or a message delivery, and returns True if that event may be postponed forever.
+    """
 
     stays: bool = False
     """Whether the goal must eventually become true and then stay true, as in `eventually_always`."""
@@ -89,10 +95,10 @@ class Property:
     """Whether the goal must be true infinitely often: see `always_eventually`."""
 
     reachability: "Property | None" = None
-    """An extra `sometimes` property that detects when this property holds only vacuously.
+    """A companion property, which tests that the main property is not vacuously true.
 
-    The `check` function checks the extra property automatically. For example, a `leads_to` property comes with an extra
-    property that requires its trigger to be true in at least one reachable state.
+    For example, "P leads to Q" is vacuously true if P never holds. Its companion is therefore a `sometimes` property,
+    which requires P to hold in at least one reachable state. The `check` function checks companions automatically.
     """
 
     def __post_init__(self) -> None:
@@ -110,32 +116,39 @@ class Property:
 
     @property
     def goal_scope(self) -> str | None:
-        """A note for reports, saying that the property's goal does not have to be reached by every process.
+        """Who must reach the goal of a liveness or recoverability property, in the words that reports use.
 
-        The note is "some process" if it is enough for one process to reach the goal, and "some pair" if it is enough
-        for one pair of processes. For all other properties, the value is None.
+        The value is "some process" if any one process may reach the goal, and "some pair" if any one pair of processes
+        may reach it. The value is None for a goal of the whole cluster, for `leads_to`, and for other kinds of
+        property.
         """
         is_goal = self.kind is PropertyKind.RECOVERABLE or (self.kind is PropertyKind.LIVENESS and self.trigger is None)
         return f"some {self.over}" if is_goal and self.over != "cluster" else None
 
     def predicate(self, *arguments: Any) -> bool:
-        """Apply `view` and `ghost_view` to the arguments, and evaluate the predicate on the results."""
+        """Return whether the property's predicate is true for the given arguments, such as process states.
+
+        If the property has a `view` or `ghost_view` function, that function is applied to the arguments first.
+        """
         if self.view is None and self.ghost_view is None:
             return self.says(*arguments)
         return self.says(*self.viewed(*arguments))
 
     def viewed(self, *arguments: Any) -> tuple[Any, ...]:
-        """Apply `view` and `ghost_view` to the arguments, and return the values that the predicate receives."""
+        """Return the arguments in the form in which the property's predicate receives them.
+
+        Each process state is passed through the `view` function, and the history variables through `ghost_view`.
+        """
         if self.over != "cluster":
             return tuple(map(self._seen, arguments))
         states, ghost = arguments
         return tuple(map(self._seen, states)), self.ghost_view(ghost) if self.ghost_view else ghost
 
     def says(self, *seen: Any) -> bool:
-        """Evaluate the predicate on the given arguments, without first reducing them with `view` or `ghost_view`.
+        """Evaluate the property's predicate on arguments to which `view` and `ghost_view` have already been applied.
 
-        Use this method if the arguments are already reduced. It raises ModelError if the predicate raises an exception
-        or does not return a truth value.
+        If you have whole process states, call `Property.predicate` instead. Raises ModelError if the predicate raises
+        an exception or does not return a truth value.
         """
         if self.over == "step":
             seen = (seen[0], as_named(seen[1]), seen[2])
@@ -153,9 +166,9 @@ class Property:
         return truth_value(answer, f"the predicate of {self.name!r}")
 
     def explanation(self, *arguments: Any) -> str | None:
-        """Return the description of a violation from the `explain` function, or None if there is no such function.
+        """Describe a violation by calling the property's `explain` function. Return None if `explain` is not set.
 
-        If `explain` raises an exception, the result describes that exception, so that the violation is still reported.
+        If `explain` raises an exception, this method returns the error as text, so the violation is still reported.
         """
         if self.over == "step":
             arguments = (arguments[0], as_named(arguments[1]), arguments[2])

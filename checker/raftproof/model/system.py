@@ -84,8 +84,9 @@ class ActionConstraint(Protocol):
     process ignore a message, return None from `Process.step`.
 
     If a process raises an exception during a step, the checker still calls `observe`, to learn whether the step was
-    allowed at all. The step has no result, so the `step` argument cannot be read. If `observe` returns FORBID without
-    reading `step`, the checker ignores the exception. Otherwise, the checker reports the exception as a violation.
+    allowed at all. In that call, the `step` argument is only a placeholder, because the process returned nothing. If
+    `observe` returns FORBID without reading `step`, the checker ignores the exception. Otherwise, the checker reports
+    the exception as a violation.
     """
 
     @property
@@ -108,7 +109,7 @@ class LabelledConstraint(ABC):
 
     @abstractmethod
     def label(self, pid: int, before: Any, input: Any, step: Step) -> Value | None:
-        """Return the facts about a step that `update` needs.
+        """Summarize a step as a *label*: a value that tells the `update` method what it needs to know about the step.
 
         Return None if the step is always allowed and never changes the history variables.
         """
@@ -129,8 +130,8 @@ class LabelledConstraint(ABC):
         forbidden, the exception does not count as a violation.
 
         By default, this method calls `label` with a placeholder as its `step` argument, and passes the result to
-        `update`. If `label` tries to read the placeholder, the input counts as allowed. Override this method if that
-        answer is wrong for your constraint.
+        `update`. If `label` tries to read the placeholder, this method returns False (not forbidden). Override this
+        method if your `label` reads `step` even for inputs that are always forbidden.
         """
         try:
             return self.observe(ghost, pid, before, input, UnknownStep(before)) is FORBID

@@ -32,7 +32,7 @@ class TlsFiles(NamedTuple):
     def load(self, protocol: Any) -> ssl.SSLContext:
         """Read the TLS files once, and return an SSL context.
 
-        This context does not notice when a certificate is renewed. If you need that, call `context` instead.
+        To get an SSL context that picks up renewed certificates automatically, call `TlsFiles.context` instead.
         """
         context = ssl.SSLContext(protocol)
         context.minimum_version = ssl.TLSVersion.TLSv1_2

@@ -132,7 +132,10 @@ class Deployment:
 
     @cached_property
     def rules(self) -> dict[QuorumKind, Rule | None]:
-        """Maps each kind of quorum in use, such as "election" or "commit", to its rule. None means a majority."""
+        """The rule for each kind of quorum that the deployment uses, such as "election" or "commit".
+
+        If a rule is None, a quorum of that kind is a majority of the voters.
+        """
         return rules_by_kind(self.rule, self.election_rule, self.commit_rule, self.read_rule, self.write_rule)
 
     @cached_property
@@ -150,7 +153,7 @@ class Deployment:
 
     @cached_property
     def domains_by_name(self) -> dict[str, Domain]:
-        """Maps the name of each region, zone, rack and server to its failure domain."""
+        """All failure domains, by name. Every region, zone and rack is a failure domain, and so is every server."""
         return {domain.name: domain for domain in with_parts(self.domains)}
 
     def servers_of(self, name: str) -> Servers:
@@ -163,7 +166,7 @@ class Deployment:
         return self.domains_by_name[name].servers
 
     def zone_of(self, server: str) -> str:
-        """Return a server's innermost failure domain, or "" if the deployment has no zones."""
+        """Return the name of the zone (or rack) that directly contains `server`, or "" if there are no zones."""
         return next((zone for zone, servers in self.zones.items() if server in servers), "")
 
     @cached_property
@@ -186,8 +189,10 @@ class Deployment:
 
     @cached_property
     def quorums(self) -> dict[QuorumKind, QuorumSystem]:
-        """Maps each kind of quorum in use, such as "election" or "commit", to a `QuorumSystem`, which defines the sets
-        of servers that form such a quorum."""
+        """The `QuorumSystem` for each kind of quorum that the deployment uses, such as "election" or "commit".
+
+        A `QuorumSystem` defines which sets of servers are quorums.
+        """
         return {kind: self._system(rule) for kind, rule in self.rules.items()}
 
     @cached_property

@@ -103,10 +103,10 @@ class CourseFailure:
 
 @dataclass(frozen=True)
 class CourseJudgement(SuiteJudgement[CourseFailure]):
-    """The result of `run_course_tests`. Its `checked` attribute is the number of runs.
+    """The result of running a Raft lab's own tests with `run_course_tests`. `checked` is the number of test runs.
 
     Attributes:
-        runs: For each test name, the results of that test's runs. The output that the runs printed is not kept here.
+        runs: Maps the name of each test to its results, one per run. The results do not include the printed output.
         log: The output that the test printed, if only one run was made in total. Otherwise empty.
     """
 
