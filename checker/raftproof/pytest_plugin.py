@@ -39,8 +39,8 @@ unreported_gaps: list[str] = []
 class Judge:
     """The `judge` fixture, which checks a history, a trace or a Raft library from within a pytest test.
 
-    A rejection, a deviation from the specification or an invalid file fails the test with a report. An inconclusive
-    verdict also fails the test, unless you pass `allow_inconclusive=True`.
+    The test fails with a report if the judge rejects the input, finds a deviation from the specification, or is given
+    an invalid file. An inconclusive verdict also fails the test, unless you pass `allow_inconclusive=True`.
     """
 
     def history(
@@ -54,7 +54,7 @@ class Judge:
             **options: Keyword arguments for `raftproof.judge_history`.
 
         Returns:
-            The judgement, unless the test fails.
+            The judgement. If the test fails, this method does not return.
         """
         __tracebackhide__ = True
         from raftproof.history import judge_history
@@ -70,7 +70,7 @@ class Judge:
             **options: Keyword arguments for `raftproof.judge_trace`.
 
         Returns:
-            The judgement, unless the test fails.
+            The judgement. If the test fails, this method does not return.
         """
         __tracebackhide__ = True
         from raftproof.oracle.trace.api import judge_trace
@@ -80,7 +80,9 @@ class Judge:
     def adapter(
         self, command: AdapterOrCommand, *, allow_inconclusive: bool = False, **options: Any
     ) -> AdapterJudgement:
-        """Test a Raft library through its adapter. The test also fails if the adapter breaks the adapter protocol.
+        """Test a Raft library through its adapter.
+
+        The test fails if the judge finds a bug in the library, or if the adapter violates the adapter protocol.
 
         Args:
             command: The command that starts the adapter, or an in-process adapter.
@@ -88,7 +90,7 @@ class Judge:
             **options: Keyword arguments for `raftproof.judge_adapter`.
 
         Returns:
-            The judgement, unless the test fails.
+            The judgement. If the test fails, this method does not return.
         """
         __tracebackhide__ = True
         from raftproof import judge_adapter
@@ -107,7 +109,7 @@ class Judge:
             **options: Keyword arguments for `raftproof.judge_threads`.
 
         Returns:
-            The judgement, unless the test fails.
+            The judgement. If the test fails, this method does not return.
         """
         __tracebackhide__ = True
         from raftproof import judge_threads
@@ -123,7 +125,7 @@ class Judge:
             **options: Keyword arguments for `raftproof.judge_lab`.
 
         Returns:
-            The judgement, unless the test fails.
+            The judgement. If the test fails, this method does not return.
         """
         __tracebackhide__ = True
         from raftproof import judge_lab
@@ -131,7 +133,7 @@ class Judge:
         return judged(lambda: judge_lab(folder, **options), allow_inconclusive)
 
     def course(self, folder: str | Path, *, allow_inconclusive: bool = False, **options: Any) -> CourseJudgement:
-        """Run the 6.824 / 6.5840 course's own tests with many seeds.
+        """Run the official tests of the MIT 6.824 / 6.5840 Raft lab on a solution, with many random seeds.
 
         Args:
             folder: The folder that contains raft.go, or the root of the course's repository.
@@ -139,7 +141,7 @@ class Judge:
             **options: Keyword arguments for `raftproof.run_course_tests`.
 
         Returns:
-            The judgement, unless the test fails.
+            The judgement. If the test fails, this method does not return.
         """
         __tracebackhide__ = True
         from raftproof import run_course_tests

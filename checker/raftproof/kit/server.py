@@ -199,7 +199,8 @@ class Server(ABC):
     def log(self) -> Sequence[Json]:
         """Return all log entries, starting at index 1.
 
-        The result must include compacted entries. To keep them available, store a list of them in each snapshot.
+        The result must also include the entries that were compacted into a snapshot. To be able to return those
+        entries, store them in the snapshot itself.
         """
 
     @abstractmethod

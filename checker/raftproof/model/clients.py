@@ -39,7 +39,8 @@ __all__ = [
 class Invoke(Struct, frozen=True):
     """Marks the start of a client operation. Add it to the `outputs` of the step that starts the operation.
 
-    If the client's previous operation has not been answered, that operation stays pending.
+    If a client starts a new operation before its previous operation was answered, the previous operation stays pending
+    forever.
     """
 
     function: str
@@ -63,7 +64,7 @@ class Request(Struct, frozen=True, order=True, repr_omit_defaults=True):
     key: Hashable = None
 
     def answer(self, result: Hashable = None) -> Send:
-        """Return the response to this request. Any server may send it."""
+        """Return the response to this request. The server that responds need not be the one that got the request."""
         return Send(self.client, Response(self.number, result))
 
 
@@ -85,11 +86,12 @@ class ClientState(Struct, frozen=True):
 class Client:
     """A process that performs operations one after another: `Client((0, "write", "A"), (1, "read"))`.
 
-    Each operation is a tuple of a server's pid, a function name, and optionally a value and a key.
+    Each operation is a tuple `(server, function, value, key)`, where `server` is the pid of the server that receives
+    the request. The value and the key are optional.
 
     By default, the client may pause before each operation. If you set `eager`, the client starts each operation
-    immediately, as Stateright's clients do. This reduces the number of states, but the check then misses stale reads
-    that occur only if a client waits before reading.
+    immediately, as Stateright's clients do. An eager client makes the state space smaller, but the check then misses
+    stale reads that occur only if a client waits before reading.
     """
 
     def __init__(self, *operations: tuple[Any, ...], eager: bool = False) -> None:

@@ -344,8 +344,9 @@ def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        unless: A predicate that recognises normal termination, which is not a deadlock. It must be true of every
-            process. Depending on `over`, it is instead applied to every pair of processes, or to the whole cluster.
+        unless: A predicate that recognises normal termination. If `over` is "process", a state is not reported as a
+            deadlock when `unless` is true for every process. If `over` is "pair", `unless` must be true for every pair
+            of processes, and if `over` is "cluster", it must be true for the cluster as a whole.
         over: What `unless` receives; see `always`.
 
     Returns:
@@ -468,12 +469,14 @@ def leads_to(
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        trigger: Returns whether the triggering condition holds. If it never does, the verdict is "vacuous".
+        trigger: Returns whether the triggering condition holds. If the condition never holds, the verdict is "vacuous".
         goal: Returns whether the goal holds. If `over` is "process", the goal must be reached by the same process that
-            satisfied the trigger. If `over` is "pair", it must be reached by the same two processes.
+            satisfied the trigger. If `over` is "pair", the goal must be reached by the same two processes that
+            satisfied the trigger.
         over: What `trigger` and `goal` receive; see `always`.
-        unfair: Exempts events from fairness. It receives an input or a message delivery (`Deliver`), and returns True
-            if that event may be postponed forever. See `eventually` for the fairness assumptions.
+        unfair: A function that exempts events from fairness. It is called with an event, which is an input or a message
+            delivery (`Deliver`), and returns True if the event may be postponed forever. See `eventually` for the
+            fairness assumptions.
 
     Returns:
         The property, for `check`.

@@ -33,7 +33,7 @@ class TheoremResult:
     queries: int | None = None
 
     def to_dict(self) -> dict[str, Any]:
-        """Return the outcome as plain JSON values."""
+        """Return this result as a dictionary that can be serialized as JSON."""
         plain = {**asdict(self), "seconds": round(self.seconds, 6)}
         plain["status"] = plain.pop("verdict")  # its key in the schema raftproof/1
         return plain

@@ -81,7 +81,8 @@ def collect_queries() -> Iterator[CollectedQueries]:
     """Collect the solver queries of all proofs within a `with` block, including proofs that run on workers.
 
     Returns:
-        A context manager that yields the queries. Call their `write` method to get SMT-LIB files.
+        A context manager that yields a `CollectedQueries` object. Call that object's `write` method to save the queries
+        as SMT-LIB files.
 
     Examples:
         >>> from raftproof.prove import check_quorum_rule

@@ -28,7 +28,7 @@ from raftproof.wording import counted
 
 @dataclass(frozen=True)
 class Bounds:
-    """The bounds of a cluster model. Every behaviour within them is explored.
+    """The bounds of a cluster model. The model checker explores every behaviour within these bounds.
 
     Args:
         servers: Cluster size.
@@ -37,39 +37,42 @@ class Bounds:
             of new leaders do not count.
         crashes: The maximum number of server crashes, each followed by a restart from disk.
         reads: The maximum number of linearizable reads that leaders start.
-        compactions: The maximum number of log compactions, each after a snapshot of the state machine.
+        compactions: The maximum number of log compactions, in which a server replaces log entries with a snapshot.
         transfers: The maximum number of leadership transfers that leaders start.
         quorum_timeouts: The maximum number of times that a leader steps down because it has not heard from a quorum.
         changes: The maximum number of membership changes, in which a server joins or is removed.
         spares: The number of additional servers that start outside the cluster and can join it.
         heartbeats: The maximum number of heartbeat timeouts. Leaders send entries and commit indexes immediately, so
             heartbeats are needed only for retransmission. Each additional heartbeat adds many states.
-        forwarding: Clients may ask any server, not just the leader.
+        forwarding: Clients may also send requests to followers, which forward the requests to the leader.
         learners: Membership changes may also turn servers into learners.
         promotions_only: Limit membership changes to an ordinary join: a spare becomes a learner, then a voter.
         joint: Membership changes may also use joint consensus, which can replace any number of voters at once. Entering
-            and leaving the joint configuration together count as one change.
+            the joint configuration and leaving it again counts as a single change.
         replacements_only: Allow only one kind of membership change, in which joint consensus replaces one of the
             initial voters with a spare.
         redundant_changes: A leader may also be asked for a membership change that is already in effect, such as adding
-            an existing member. If `forwarding` is set too, followers forward membership changes to the leader. Each
-            time a forwarded change reaches a leader, it counts towards the `writes` limit.
-        pre_vote: A server starts an election only if it would win (PreVote). This also enables leader stickiness: a
-            server ignores candidates if it has recently heard from a leader. The model has no clock, so it explores
-            both cases for every server: the server has recently heard from a leader, or it has not.
+            an existing member. If `forwarding` is set too, followers forward membership changes to the leader. A
+            forwarded change counts towards the `writes` limit each time it reaches a leader.
+        pre_vote: Enable PreVote and leader stickiness. With PreVote, a server starts an election only if a quorum would
+            vote for it. With leader stickiness, a server that has recently heard from a leader ignores candidates.
+            Because the model has no clock, the checker tries both possibilities: that a server has recently heard from
+            a leader, and that it has not.
         crash_points: A server may also crash in the middle of a step, such as between a disk write and a send.
-        saved_commits: A server may also restart with any commit index that it had before.
+        saved_commits: A server may also remember its commit index across a crash. It may then restart with any commit
+            index that it had before the crash.
         lost_entries: A leader may also crash before it has written its latest entries to disk. This applies only to
             Raft variants in which a leader may send entries before writing them.
         batch: The maximum number of entries in one AppendEntries.
         batch_bytes: The maximum total size of the commands in one AppendEntries, in bytes.
         election_rule: A rule that replaces majorities in elections. It is either a formula for the quorum size, such as
             "n // 2 + 2" (n is the number of voters), or an expression that says which servers form a quorum.
-        commit_rule: The quorums for commits, in the same form as `election_rule`. If either rule is set, the check
-            skips the properties that assume majority quorums.
+        commit_rule: The quorums for commits, in the same form as `election_rule`. If `election_rule` or `commit_rule`
+            is set, the check skips the properties that assume majority quorums.
         network: The kind of network, which determines the possible message faults.
         lossy: Whether an unordered or fifo network may lose messages.
-        candidates: Maps a term to the only server that may start an election in it. Other terms are unrestricted.
+        candidates: Maps a term to the only server that may be a candidate in that term. In terms that are not listed,
+            any server may be a candidate.
         cut: Pairs of servers between which no message arrives.
 
     Raises:

@@ -132,8 +132,9 @@ class CodeOptions:
 
     Attributes:
         seed: The solver's random seed.
-        compare: Whether to test the symbolic interpreter that the proof uses. For each path through the code, the test
-            runs a concrete example on CPython and compares the results.
+        compare: Whether to test the proof's symbolic interpreter against CPython. For each path through the code, the
+            test runs a concrete example on CPython and checks that the result is what the symbolic interpreter
+            predicted.
     """
 
     seed: int = 0
@@ -163,9 +164,10 @@ class CodeOutcome:
 
 @dataclass(frozen=True)
 class CodeProof:
-    """The result of a proof about the source code: one result per theorem, up to the first counterexample.
+    """The result of `prove_code` or `prove_liveness`.
 
-    `total` is the number of theorems, including those that were not attempted.
+    The proof stops at the first theorem that has a counterexample. `results` has one item for each theorem that was
+    attempted, whereas `total` counts all theorems, attempted or not.
     """
 
     results: tuple[CodeOutcome, ...]
@@ -191,10 +193,11 @@ class CodeProof:
 
     @property
     def refutation(self) -> Refutation | None:
-        """The counterexample, if any.
+        """The counterexample that the proof found, or None if it found none.
 
-        The counterexample has its own `verdict`, which is normally "refuted" or "deviates". However, that verdict is
-        "inconclusive" if the counterexample depends on a field that your `Raft` subclass adds.
+        The counterexample's `verdict` is normally "refuted" (the code raises an exception or violates a property) or
+        "deviates" (the code departs from the specification). If the counterexample depends on a field that your `Raft`
+        subclass adds, the verdict is "inconclusive" instead.
         """
         return next(filter(None, (result.refutation for result in self.results)), None)
 
@@ -207,19 +210,21 @@ def prove_code(
 ) -> CodeProof:
     """Prove that the source code of a Raft class refines the specification, for every state, input and cluster size.
 
-    `prove_raft` proves that the specification itself is safe. This function is not thread-safe.
+    This function is not thread-safe. To prove that the specification itself is safe, use `prove_raft`.
 
     Args:
-        rules: `Raft` or a subclass. If the worker processes cannot unpickle your class, pass a function that returns
-            the class instead.
+        rules: The class whose code is verified: `Raft` or a subclass. If the worker processes cannot unpickle your
+            class, pass a function that returns the class instead.
         options: The solver's seed, and any additional checks to run.
-        progress: Called with the number of finished theorems, the total, and the name of the last one finished.
+        progress: Called after each theorem with the number of finished theorems, the total number of theorems, and the
+            name of the theorem that has just finished.
         tasks: Workers that prove the theorems in parallel.
 
     Returns:
-        One result per theorem, up to the first counterexample. A counterexample is a single step of the code. If that
-        step raises an exception or violates a property, the verdict is "refuted". If the step only departs from the
-        specification, the verdict is "deviates", and the rules may still be safe.
+        One result per theorem. The proof stops at the first theorem that has a counterexample. A counterexample is a
+        single step of the code. If that step raises an exception or violates a property, the verdict is "refuted". If
+        the step merely departs from the specification, the verdict is "deviates", which does not necessarily mean that
+        the code is unsafe.
 
     Examples:
         >>> from raftproof.raft.mutants import mutant_named

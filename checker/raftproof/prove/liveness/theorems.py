@@ -169,23 +169,24 @@ def prove_liveness(
     progress: Callable[[int, int, str], None] | None = None,
     tasks: Tasks | None = None,
 ) -> CodeProof:
-    """Prove that if a quorum is live, a cluster that runs the given rules elects a leader and answers all requests.
+    """Prove that a Raft cluster elects a leader and answers all requests, provided that a quorum is live.
 
-    The proof covers every reachable state and every cluster size. It assumes that the rules refine the specification;
-    use `prove_code` to prove that. It also assumes that the network and timers behave as stated in
-    `raftproof.prove.liveness.assumptions`. This function is not thread-safe.
+    The proof covers every reachable state and every cluster size. It assumes that the class `rules` refines the
+    specification, which you can prove with `prove_code`. The liveness proof also assumes that the network and timers
+    behave as stated in `raftproof.prove.liveness.assumptions`. This function is not thread-safe.
 
     Args:
-        rules: `Raft` or a subclass. If the worker processes cannot unpickle your class, pass a function that returns
-            the class instead.
+        rules: The class whose code is verified: `Raft` or a subclass. If the worker processes cannot unpickle your
+            class, pass a function that returns the class instead.
         options: The solver's seed, and any additional checks to run.
-        progress: Called with the number of finished theorems, the total, and the name of the last one finished.
+        progress: Called after each theorem with the number of finished theorems, the total number of theorems, and the
+            name of the theorem that has just finished.
         tasks: Workers that prove the theorems in parallel.
 
     Returns:
-        One result per theorem, up to the first counterexample. The proof rests on lemmas about single steps of the
-        code, and a counterexample is a step that violates one of these lemmas. The lemmas are sufficient for liveness
-        but not necessary, so the rules may be live even if there is a counterexample.
+        One result per theorem. The proof stops at the first theorem that has a counterexample. A counterexample is a
+        single step of the code that violates one of the proof's lemmas. These lemmas are sufficient for liveness but
+        not necessary, so the code may satisfy liveness even if there is a counterexample.
 
     Examples:
         >>> from raftproof.raft.mutants import mutant_named

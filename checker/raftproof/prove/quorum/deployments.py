@@ -282,8 +282,8 @@ def read_zones(text: str, earlier: Zones | None = None) -> dict[str, Servers]:
         text: A comma-separated list of zones. Each zone is either a number of servers, or server names joined by "+".
             To name a zone, prefix it with "name=". Examples are "2,2,1", "east=2,west=1", "east=a+b,west=c" and
             "eu/a=2,eu/b=1,us/a=2". The default names are z0, z1, ... for zones and s0, s1, ... for servers.
-        earlier: The servers that each zone had before a membership change, so that they keep their names. For example,
-            if `text` says "east=2", the first two servers that were in east stay there.
+        earlier: The servers that each zone had before a membership change. Pass this argument so that existing servers
+            keep their names. For example, if zone east had the servers a, b and c, then "east=2" means a and b.
 
     Returns:
         The servers in each zone. Empty zones are omitted.

@@ -57,7 +57,7 @@ def with_parts(domains: Iterable[Domain]) -> Iterator[Domain]:
 
 
 class Loss(NamedTuple):
-    """A failure scenario: how many whole regions, zones and racks may fail, and how many additional servers."""
+    """A failure scenario: the numbers of regions, zones, racks and individual servers that fail at the same time."""
 
     zones: int = 0
     servers: int = 0
@@ -65,19 +65,19 @@ class Loss(NamedTuple):
     racks: int = 0
 
     def of(self, level: Level) -> int:
-        """Return how many failure domains of the given level, such as "zone", may fail."""
+        """Return how many regions, zones, racks or servers fail in this loss. For example, `of("zone")` is `zones`."""
         most: int = getattr(self, f"{level}s")
         return most
 
     @property
     def includes_domains(self) -> bool:
-        """Whether a whole rack, zone or region fails."""
+        """Whether this loss includes a whole rack, zone or region, rather than only individual servers."""
         return self != Loss(servers=self.servers)
 
     def after(self, level: Level) -> "Loss":
-        """Return a copy of this loss with one fewer rack, zone or region, depending on `level`.
+        """Return what remains of this loss after one rack, zone or region has failed.
 
-        For example, `Loss(zones=2).after("zone")` is `Loss(zones=1)`.
+        `level` says which of the three has failed. For example, `Loss(zones=2).after("zone")` is `Loss(zones=1)`.
         """
         return self._replace(**{f"{level}s": self.of(level) - 1})
 

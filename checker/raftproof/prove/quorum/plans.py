@@ -82,15 +82,16 @@ class PlanResult:
     """The result of `plan_change`.
 
     Attributes:
-        verdict: "proved" if a safe plan exists, "refuted" if there is no safe plan, or "inconclusive". If the initial
-            deployment was read from etcd's member list, the verdict is also "refuted" when safe plans exist but etcd
-            would refuse all of them.
+        verdict: "proved" if a safe plan exists, "refuted" if none exists, and "inconclusive" if the search could not
+            decide. If the initial deployment was read from etcd's member list, then etcd must also accept the plan, so
+            the verdict is "refuted" if etcd would refuse every safe plan.
         survive: The losses that the cluster must survive at every stage of the change.
         plans: The plans that were tried, simplest first. If the initial or the final deployment is itself unsafe, no
             changes are tried, and `plans` contains a single item that describes the unsafe deployment.
         has_no_order: True if every order of single-server changes was tried, and none was safe.
         inconclusive_reason: If the verdict is "inconclusive", the reason why no further plans were tried.
-        temporary: The zones in which a plan may add a temporary server. A zone is listed twice if two are allowed.
+        temporary: The zones in which a plan may add a temporary server. A zone that may get two temporary servers is
+            listed twice.
         etcd_refuses_all: True if safe plans exist, but each of them would be refused by at least one version of etcd.
     """
 
@@ -116,7 +117,7 @@ class PlanResult:
         return member_requests(self.start, [stage.deployment for stage in plan.stages], self.end)
 
     def etcd_refusal(self, plan: ChangePlan | None) -> EtcdRefusal | None:
-        """Return why etcd would refuse one of a safe plan's requests, or None if it would accept them all."""
+        """Return the reason why etcd would refuse to carry out a safe plan, or None if etcd would not refuse."""
         return find_refusal(self.etcd_requests(plan), self.start)
 
     @property
@@ -140,23 +141,26 @@ def plan_change(
     joint: bool = True,
     temporary: Sequence[str] | None = None,
 ) -> PlanResult:
-    """Find a safe order of changes from one deployment to another, or prove that there is none.
+    """Find a safe sequence of membership changes from one deployment to another, or prove that none exists.
 
     Args:
         start: The current deployment, including which servers are down. Servers in the two deployments are matched by
             name.
         end: The target deployment.
         survive: The failures that the cluster must survive at every stage of the change, such as "zone" or "2 servers".
-            By default, the cluster must survive the loss of one server, of one rack, zone or region, and of a zone plus
-            a server. A failure is dropped from this default list if `start` or `end` does not survive it.
-        joint: Whether the system supports joint consensus. etcd's API supports only single-server changes.
-        temporary: The zones in which a plan may add a temporary server, which joins the cluster and later leaves it.
-            List a zone twice to allow two such servers there. By default, one is allowed in each zone of `start` or
-            `end`, but you may also name other zones. Temporary servers are used only if no other plan works.
+            The default failures are one server, one rack, one zone, one region, and one zone plus one server. A default
+            failure applies only if both `start` and `end` survive it.
+        joint: Whether a plan may use joint consensus. Pass False for etcd, whose API supports only single-server
+            changes.
+        temporary: The zones in which a plan may add a temporary server, that is, a server that the plan later removes
+            again. You may list new zones too, and you may list a zone twice to allow two temporary servers there. The
+            default allows one temporary server in each zone that occurs in `start` or `end`. Temporary servers are used
+            only if there is no safe plan without them.
 
     Returns:
-        The verdict and the plans that were tried. A plan may add the new servers first, remove the old servers first,
-        make these changes in another order, use joint consensus, or use temporary servers.
+        The verdict and the plans that were tried. The simplest plans add the new servers and then remove the old ones,
+        or the other way round. Other plans interleave additions and removals, use joint consensus, or use temporary
+        servers.
 
     Raises:
         UsageError: An item of `survive` is invalid, `start` and `end` are the same, or a server is in a different zone

@@ -55,11 +55,12 @@ class DisjointQuorums:
     """A counterexample to quorum intersection: two quorums that share no server, or too few servers.
 
     `first` and `second` are the two quorums, with servers numbered from 0. If `added` is 0, both are quorums of the
-    same cluster. If `added` is 1, a server joins the cluster: `first` is a quorum before it joins, and `second` is a
-    quorum afterwards.
+    same cluster. If `added` is 1, the counterexample involves adding a server: `first` is a quorum of the old cluster,
+    and `second` is a quorum of the enlarged cluster.
 
-    Two quorums that do share servers can still be a counterexample. If `has_third` is true, the reason is that a third
-    quorum contains none of the shared servers. Otherwise, the reason is that all the shared servers may be Byzantine.
+    Sharing a server is not always enough. With fast quorums, three quorums must intersect, and `has_third` is true if a
+    third quorum contains none of the servers that `first` and `second` share. With Byzantine faults, the overlap is too
+    small if all the shared servers could be Byzantine.
     """
 
     servers: int
@@ -69,7 +70,7 @@ class DisjointQuorums:
     has_third: bool = False
 
     def in_words(self) -> str:
-        """Return the servers of the two quorums as text."""
+        """Return the two quorums as text, such as "{s0} and {s1}"."""
         change = f" (after s{self.servers} has joined)" if self.added else ""
         return f"{in_words(self.first)} and {in_words(self.second)}{change}"
 
@@ -88,16 +89,16 @@ class RuleResult:
 
     Attributes:
         verdict: "proved" if the rule is safe for every cluster size, and "refuted" if it is not. The verdict is
-            "vacuous" if the rule is safe only because no cluster can form a quorum. It is "inconclusive" if Z3 gave up
-            and no cluster of up to `checked_up_to` servers is unsafe.
+            "vacuous" if the rule is safe only because no cluster can form a quorum. The verdict is "inconclusive" if Z3
+            gave up, and trying each cluster size up to `checked_up_to` found no counterexample either.
         rules: Maps each kind of quorum to its rule, as a string.
         counterexample: Two quorums that do not overlap enough, from the smallest unsafe cluster that was found. If that
-            cluster has more than `checked_up_to` servers, a smaller unsafe cluster may exist. Counterexamples without a
-            membership change are preferred.
-        without_empty: If one of the quorums in `counterexample` is empty, the smallest counterexample with two
-            non-empty quorums. Only clusters of up to `checked_up_to` servers are searched.
-        progress: The cluster sizes at which the cluster can make progress, because it can form both an election quorum
-            and a commit quorum. A leaderless store needs a read quorum and a write quorum instead.
+            cluster has more than `checked_up_to` servers, a smaller unsafe cluster may exist. A counterexample that
+            involves a membership change is reported only if no other counterexample was found.
+        without_empty: The smallest counterexample in which neither quorum is empty. This attribute is set only if
+            `counterexample` contains an empty quorum. Only clusters of up to `checked_up_to` servers are searched.
+        progress: The cluster sizes at which progress is possible. To make progress, a cluster must be able to form both
+            an election quorum and a commit quorum (in a leaderless store, a read quorum and a write quorum).
         tolerance: How many servers may fail while the cluster can still make progress. None if the verdict is "refuted"
             or "vacuous".
         byzantine: The formula for the maximum number of Byzantine servers, or None if no server is Byzantine.

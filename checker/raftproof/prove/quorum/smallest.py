@@ -43,8 +43,8 @@ class Placement(NamedTuple):
 class SmallestResult:
     """The result of `smallest_deployment`.
 
-    `placements` has one item for each limit on the number of zones: one zone, at most two zones, and so on. Each item
-    gives the minimum number of servers that is needed within that limit.
+    `placements` shows how the number of servers that you need depends on the number of zones. The first item is the
+    smallest deployment in one zone, the second item is the smallest deployment in at most two zones, and so on.
     """
 
     survive: tuple[Loss, ...]
@@ -59,7 +59,11 @@ class SmallestResult:
 
     @property
     def verdict(self) -> Verdict:
-        """The verdict: "proved" if `smallest` is minimal, "refuted" if no placement exists, or "inconclusive"."""
+        """The verdict of the search for the smallest deployment.
+
+        The verdict is "proved" if no deployment with fewer servers than `smallest` meets the requirements, "refuted" if
+        no deployment meets them at all, and "inconclusive" if the solver could not decide.
+        """
         if any(placement.verdict == "inconclusive" for placement in self.placements):
             return "inconclusive"
         return "proved" if self.smallest else "refuted"
@@ -80,7 +84,8 @@ def smallest_deployment(
     Args:
         survive: The failures to survive. For example, "zone+server" is the loss of a zone and of one more server.
         max_zones: The maximum number of zones to use.
-        rule: The quorum size for elections and commits, in terms of the server count n. Defaults to a majority.
+        rule: The quorum size for elections and commits, as a formula in n, the number of servers. Defaults to a
+            majority.
         election_rule: The rule for elections, instead of `rule`.
         commit_rule: The rule for commits, instead of `rule`.
         read_rule: The rule for quorum reads, in which a client asks a quorum of servers and takes the newest value.

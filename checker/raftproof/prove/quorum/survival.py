@@ -66,10 +66,11 @@ class DeploymentResult:
         outcomes: The result of each overlap check and each survival requirement.
         counterexample: Two quorums that do not overlap.
         failures: Shows which losses (such as "zone") break which abilities. An ability is something that the cluster
-            can do, such as "elect" or "commit". `failures[loss][ability]` is the smallest failure within that loss that
-            breaks the ability, or None if the ability survives.
-        resilience: For each ability, how many servers may fail without breaking it, no matter which servers they are.
-            The value is -1 if the cluster lacks the ability to begin with.
+            can do, such as "elect" or "commit". `failures[loss][ability]` is None if the cluster keeps the ability
+            after such a loss. Otherwise, the value is the smallest example of the loss that breaks the ability: it
+            names the zones or servers that fail.
+        resilience: For each ability, the largest number n such that the cluster keeps the ability when any n servers
+            fail. The value is -1 if the cluster lacks the ability to begin with.
         availability: For each ability, the exact probability that the cluster has that ability. The extra key "serve"
             gives the probability that every kind of quorum can be formed at the same time.
         required: The losses that the deployment must survive.
@@ -86,9 +87,10 @@ class DeploymentResult:
 
     @property
     def tolerated_failures(self) -> int | None:
-        """How many servers may fail, besides those already down, while every kind of quorum can still be formed.
+        """The number of server failures that the deployment tolerates, in addition to servers that are already down.
 
-        The value is -1 if some kind of quorum is already unavailable, and None if the search did not finish.
+        Failures are tolerated if the remaining servers can still form every kind of quorum. The value is -1 if some
+        kind of quorum is already unavailable, and None if `check_deployment` reached its search limit.
         """
         is_complete = self.resilience.keys() == fatal_sets(self.deployment).keys()
         return min(self.resilience.values()) if is_complete else None
@@ -96,13 +98,14 @@ class DeploymentResult:
     def survives(self, loss: Loss | str) -> bool:
         """Return whether every kind of quorum can still be formed after a loss, such as "zone".
 
-        Raises KeyError unless `check_deployment` examined this loss, either by default or because it was required.
+        Raises KeyError if `check_deployment` did not examine this loss. To make sure that a loss is examined, pass it
+        to `check_deployment` in the `survive` argument.
         """
         return not any(self.failures[read_loss(loss)].values())
 
     @property
     def assumptions(self) -> list[str]:
-        """The assumptions of the verdict."""
+        """The assumptions under which the verdict holds."""
         independence = INDEPENDENT_FAILURES if self.availability else None
         return list(filter(None, [FIXED_MEMBERS, *assumptions_of(self.deployment), independence]))
 

@@ -26,10 +26,10 @@ MAX_SUMMED_PARTS = 14
 class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
     """A rule that decides by weighted voting which sets of servers are quorums.
 
-    A quorum system consists of parts, each of which is a server or a nested quorum system and has a number of votes
-    (its weight). A set of servers is a quorum if it collects at least `threshold` votes. It gets a server's votes if it
-    contains that server, and a nested system's votes if it is a quorum of that system. Every superset of a quorum is
-    therefore a quorum too. Build a system with `at_least`, `majority_of`, `all_of` or `any_of`.
+    A quorum system consists of servers and nested quorum systems. Each of these parts has a number of votes, called its
+    weight. A set of servers is a quorum if it collects at least `threshold` votes. Each server in the set contributes
+    its own votes. A nested system contributes its votes if the set includes a quorum of that nested system. Every
+    superset of a quorum is also a quorum. Build a system with `at_least`, `majority_of`, `all_of` or `any_of`.
 
     Examples:
         >>> joint = all_of(majority_of("a", "b", "c"), majority_of("b", "c", "d"))
@@ -49,7 +49,7 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
 
     @property
     def servers(self) -> tuple[str, ...]:
-        """The distinct servers, in order of first appearance."""
+        """The names of all servers in this quorum system, without duplicates, in the order in which they were given."""
         return tuple(dict.fromkeys(self.leaves()))
 
     @property
@@ -72,11 +72,11 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
         return self.given(servers, True) is ALWAYS
 
     def given(self, servers: Collection[str], are_in: bool) -> "QuorumSystem":
-        """Return the quorum system that remains for the other servers, once the votes of `servers` are known.
+        """Return a quorum system that describes which votes are still needed after `servers` have voted.
 
-        If `are_in` is true, all of `servers` count towards the quorum; otherwise none of them does. For example, once
-        "a" has voted, a majority of "a", "b" and "c" needs only one of "b" and "c". The result is ALWAYS if a quorum
-        has already been reached, and NEVER if a quorum has become impossible.
+        `are_in` is True if all of `servers` voted yes, and False if they all voted no. For example, suppose that this
+        system requires a majority of "a", "b" and "c". After "a" has voted yes, the returned system requires either "b"
+        or "c". The result is ALWAYS if a quorum has already been reached, and NEVER if a quorum has become impossible.
         """
         threshold = self.threshold
         total = 0
@@ -102,16 +102,16 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
         return QuorumSystem(threshold, tuple(parts))
 
     def dual(self) -> "QuorumSystem":
-        """Return the dual of this quorum system.
+        """Return the dual quorum system, whose quorums are the sets of servers that can block this system.
 
-        A set of servers is a quorum of the dual if it intersects every quorum of this system. If all servers in such a
-        set fail, this system has no quorum left.
+        A blocking set shares a server with every quorum of this system. So if all servers in a blocking set fail, the
+        remaining servers cannot form a quorum.
         """
         parts = tuple((weight, part if isinstance(part, str) else part.dual()) for weight, part in self.parts)
         return QuorumSystem(self.total - self.threshold + 1, parts)
 
     def renamed(self, names: Mapping[str, str]) -> "QuorumSystem":
-        """Return the same system with new names for some servers."""
+        """Return a copy of this quorum system with some servers renamed. `names` maps old names to new names."""
         parts = tuple(
             (weight, names.get(part, part) if isinstance(part, str) else part.renamed(names))
             for weight, part in self.parts

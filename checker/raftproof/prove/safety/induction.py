@@ -87,7 +87,7 @@ class SafetyProof:
     found: Certificate
 
     def certificate(self) -> Certificate:
-        """Return the proofs that were found, as a certificate that a later `prove_raft` can replay without a search."""
+        """Return a certificate that records the proofs. Pass it to a later `prove_raft` to skip the proof search."""
         portfolio = Portfolio(self.specification)
         known = (obligation for obligation in obligations(self.specification) if obligation.key in self.found)
         return {obligation.key: portfolio.settled(obligation, self.found[obligation.key]) for obligation in known}
@@ -105,17 +105,19 @@ def prove_raft(
     The proof assumes that any two quorums share a server. `prove_quorums` proves this assumption.
 
     Args:
-        certificate: A record of how an earlier run proved each proof obligation. It only saves the time to search for
-            the proofs, because Z3 still proves every obligation again. The default is the certificate shipped with the
-            package. Pass `{}` to search for all proofs from scratch.
+        certificate: A record of how an earlier run proved each proof obligation. A certificate makes the run faster,
+            but it need not be trusted, because Z3 still proves every obligation again. The default is the certificate
+            shipped with the package. Pass `{}` to search for all proofs from scratch.
         specification: The specification to prove. Defaults to the Raft specification.
-        progress: Called with the number of finished obligations, the total, and the name of the next obligation.
+        progress: Called with the number of finished obligations, the total number of obligations, and the name of the
+            next obligation.
         tasks: Workers that prove the theorems in parallel. They are only used for the built-in specification.
-        on_result: Called with the outcome of each theorem as soon as that outcome is known. Use this callback to keep
-            the finished theorems if the proof is interrupted.
+        on_result: Called with the outcome of each theorem as soon as that outcome is known. Use this callback to save
+            the outcomes, so that they are not lost if the proof is interrupted.
 
     Returns:
-        One outcome for each theorem, and the proofs for a new certificate.
+        The outcome of each theorem, and the proofs that were found. To reuse these proofs in a later run, call the
+        result's `certificate` method.
 
     Raises:
         ModelError: The specification is not well formed.
