@@ -199,10 +199,10 @@ def replay_schedule(
     allow: Collection[str] = (),
     timeout: float = RESPONSE_TIMEOUT_S,
 ) -> AdapterJudgement:
-    """Replay a saved schedule on a Raft library, which need not be the library that it was recorded with.
+    """Replay a saved schedule of events on a Raft library.
 
-    If the schedule was saved because the cluster stopped making progress, the replay ends by checking again whether the
-    cluster recovers.
+    You can record a schedule with one library and replay it on another. If the schedule was saved because the cluster
+    stopped making progress, the replay runs the schedule and then checks whether the cluster recovers this time.
 
     Args:
         command: The command that starts the adapter, or an in-process adapter.

@@ -47,26 +47,28 @@ def state_graph(
 ) -> "nx.MultiDiGraph[int]":
     """Return all reachable states of a system and all transitions between them.
 
-    A node is a state, numbered from 0 in breadth-first order, so the initial states come first. Its attributes:
+    Each node of the graph stands for a state. Nodes are numbered from 0 in breadth-first order, so the initial states
+    come first. Each node has these attributes:
 
     - `state`: a GlobalState.
-    - `depth`: steps from the nearest initial state.
-    - `initial`: whether it is an initial state.
-    - `cut_off`: whether it violates the state constraint of `shared_variables`, so that its successors are missing.
+    - `depth`: the number of steps from the nearest initial state.
+    - `initial`: whether the state is an initial state.
+    - `cut_off`: whether the state violates the `constraint` passed to `shared_variables`. The search does not
+      continue from such a state.
     - `violates`: the names of the violated `properties`, plus "No Exception" if an enabled step raises an exception.
       Only state invariants (`always`) are checked, and a violation does not stop the exploration.
 
-    An edge is a transition, labelled by its `event` attribute. Each edge has a unique number as its key,
-    starting from 0 and ordered by source node. There is no edge for an event that changes nothing, or for a step that
-    raises an exception. If no step raises an exception, the numbers of nodes and edges equal `states` and
-    `transitions` in the result of `check(system, [], mode="bfs")`.
+    Each edge stands for a transition, and stores the event in its `event` attribute. Edges are numbered from 0 in the
+    order of their source nodes, and this number is the edge's networkx key. There is no edge for an event that changes
+    nothing, or for a step that raises an exception. If no step raises an exception, the graph has as many nodes and
+    edges as `check(system, [], mode="bfs")` reports states and transitions.
 
-    If `symmetry` is true and the system defines `permute`, the result is the quotient graph. Each node then stands for
-    a state and all its permutations, and stores whichever of them the search found first. So executing the event of an
-    edge may produce a permutation of the state that its target node stores.
+    If `symmetry` is true and the system defines `permute`, the result is the quotient graph: states that differ only
+    by a permutation of the processes share one node. The node stores the first such state that the search found. So if
+    you execute an edge's event, you may get a permutation of the target node's state rather than that exact state.
 
-    The graph itself has the attributes `symmetry` (whether it is a quotient), `all_states` (the number of states
-    including permutations) and `network` (the kind of network, as a string).
+    The graph itself has the attributes `symmetry` (whether this is the quotient graph), `all_states` (the number of
+    states before symmetry reduction) and `network` (the kind of network, as a string).
 
     Args:
         system: The model.
@@ -76,7 +78,7 @@ def state_graph(
         progress: Called with a `SearchProgress` a few times per second.
 
     Returns:
-        A networkx graph. It is never truncated.
+        The complete state graph, as a networkx `MultiDiGraph`.
 
     Raises:
         TooManyStatesError: There are more than `max_states` states.

@@ -156,17 +156,18 @@ def shared_variables(
             For several initial states, pass a list, set, range or generator. A tuple or frozenset counts as one state.
         actions: Maps each action's name to a function that takes a state and returns the next state, or None if the
             action is not enabled. A nondeterministic action yields each possible next state.
-        fairness: The fairness that liveness properties assume. With "weak" (WF), an action eventually happens if it
-            stays enabled. With "strong" (SF), it eventually happens if it is enabled infinitely often. With "none", it
-            need never happen. Pass one of these strings for all actions, or a dict from action names to these strings.
-            Actions that are missing from the dict get "none". A key may also be a tuple of names, which stands for
-            the disjunction of those actions, so `{tuple(actions): "weak"}` is `WF(Next)`. Fairness never constrains
-            which successor an action chooses.
-        constraint: A state constraint, like TLC's CONSTRAINT, which makes an infinite model finite. It takes a state,
-            and returns whether to explore that state's successors. A state that violates the constraint is still
-            checked against the invariants, but is not reported as a deadlock. Liveness is checked only for behaviours
-            that always satisfy the constraint. If none of those behaviours is fair, the verdict is "vacuous".
-            `recoverable` properties cannot be checked under a state constraint.
+        fairness: The fairness to assume when checking liveness. With "weak" (WF), an action eventually happens if it
+            stays enabled. With "strong" (SF), an action eventually happens if it is enabled infinitely often. With
+            "none", an action need never happen. Pass a single string to give every action the same fairness, or a
+            dict that maps action names to these strings. Actions that are missing from the dict get "none". A key of
+            the dict may also be a tuple of action names, which stands for the disjunction of those actions. For
+            example, `{tuple(actions): "weak"}` means `WF(Next)`. Fairness does not apply to the choices within a
+            nondeterministic action: the action may choose the same alternative every time.
+        constraint: A function that takes a state and returns whether to explore that state's successors. Like TLC's
+            CONSTRAINT, it can make an infinite model finite. A state that violates the constraint is still checked
+            against the invariants, but is not reported as a deadlock. Liveness is checked only for behaviours that
+            always satisfy the constraint. If none of those behaviours is fair, the verdict is "vacuous". You cannot
+            combine a constraint with a `recoverable` property.
 
     Returns:
         The system, for `check`, `simulate` or `explorer`.

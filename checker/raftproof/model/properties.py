@@ -278,8 +278,8 @@ def sometimes(
 ) -> Property:
     """Return a reachability property: the predicate is true in at least one reachable state or step.
 
-    Use it to show that a model reaches the situations that its invariants are about. If the predicate is never true,
-    the verdict is "vacuous".
+    Use such a property to confirm that the model reaches an interesting situation, such as a crash. Otherwise, your
+    invariants might hold trivially. If the predicate is never true, the verdict is "vacuous".
 
     Args:
         name: The name shown in results. It must be unique within a check.
@@ -287,8 +287,9 @@ def sometimes(
         over: What the predicate receives. "process", "pair" and "cluster" pass the states of one, two or all processes,
             as in `always`. "step" passes a single step of a process, as in `always_step`.
         source: Where the property comes from, such as a section of a paper.
-        view: Reduces a process state to the part that the predicate receives.
-        ghost_view: Like `view`, but for the history variables, which the system's `ActionConstraint` maintains.
+        view: A function that extracts part of a process state. The predicate then receives only that part.
+        ghost_view: A function that extracts part of the history variables, which the system's `ActionConstraint`
+            maintains. The predicate then receives only that part.
         symmetric: Whether the predicate is independent of process names; see `always_step`.
 
     Returns:
@@ -308,18 +309,19 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
     """Return the property that a goal state remains reachable from every reachable state (AG EF goal).
 
     If the network may lose messages, the goal must remain reachable even if every message in flight is lost. On
-    UNORDERED and FIFO networks, losing a message is an ordinary event, so AG EF already covers this case.
+    UNORDERED and FIFO networks, losing a message is an ordinary event, so the normal search already explores losses.
 
     A DUPLICATING network never removes messages, so the checker simulates the loss: it takes each reachable state,
-    empties the network, and requires that the goal is reachable from there. The process states and the history
-    variables stay as they were, and messages that are sent afterwards may still arrive.
+    empties the network, and requires that the goal is reachable from there. Emptying the network does not change the
+    process states or the history variables, and the processes can still send and receive new messages.
 
     Args:
         name: The name shown in results. It must be unique within a check.
         goal: A predicate that returns True when the goal is reached.
-        over: What `goal` receives. With "process", it receives the state of one process, and the goal is reached if it
-            returns True for any process. With "pair", it receives the states of two processes, and any two may satisfy
-            it. With "cluster", it receives a tuple of all process states, and the history variables.
+        over: What `goal` receives. With "process", `goal` receives the state of one process, and must return True for
+            at least one process. With "pair", `goal` receives the states of two processes, and must return True for
+            at least one pair. With "cluster", `goal` receives two arguments: a tuple of all process states, and the
+            history variables.
         source: Where the property comes from, such as a section of a paper.
 
     Returns:

@@ -132,8 +132,9 @@ class Bounds:
     def is_symmetric(self) -> bool:
         """Whether the bounds treat all servers alike, so that symmetry reduction applies.
 
-        The bounds are not symmetric if they name particular servers, or if `crash_points` is set. A server sends its
-        messages in a fixed order, so if it crashes partway through, only the first servers in that order get a message.
+        The bounds are not symmetric if `candidates`, `cut` or a quorum rule names particular servers. Setting
+        `crash_points` also breaks the symmetry: a server always sends to its peers in the same order, so a crash
+        between two sends affects only the peers that come later in that order.
         """
         has_names = names_servers(self.election_rule) or names_servers(self.commit_rule)
         return not (self.candidates or self.cut or self.crash_points or has_names)
@@ -157,9 +158,11 @@ class Bounds:
     ) -> str:
         """Describe the bounds in words, for the report of a check.
 
-        Set `by_terms` if the search explores one term at a time. Such a search puts no limit on crashes and similar
-        events, so the text says, for example, "any number of crashes". `name` converts a server's index to its name.
-        If `with_batch` is true, the text includes the limit on entries per message.
+        Args:
+            by_terms: Whether the check explores one Raft term at a time. Such a check does not count crashes and
+                similar events, so the text says "any number of crashes" if crashes are allowed at all.
+            name: A function that returns the name of the server with a given index.
+            with_batch: Whether to mention the maximum number of entries per message.
         """
 
         def number(count: int, one: str, many: str) -> str:
@@ -205,7 +208,10 @@ class Bounds:
         return ", ".join(part for part in parts if part)
 
     def in_brief(self, by_terms: bool = False) -> str:
-        """Return a short summary of the non-zero bounds. It ends with " *" if `candidates` or `cut` is set."""
+        """Return a short summary of the main bounds, such as "3 servers, 2 terms, 1 write".
+
+        Bounds that are zero are omitted. The summary ends with " *" if `candidates` or `cut` restricts the check.
+        """
         unlimited = ("crashes", "snapshots", "transfers") if by_terms else ()
         numbers = [
             (self.all_servers, "server", "servers"),

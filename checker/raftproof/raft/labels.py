@@ -66,7 +66,7 @@ class RaftLabels:
         return f"s{pid}"
 
     def value(self, value: Any) -> str:  # noqa: C901 - one case for each type
-        """Return a value as short text; message fields with default values are left out."""
+        """Format a value as short text. If the value is a message, omit the fields that equal their defaults."""
         match value:
             case core.Entry():
                 return f"{value.term}:{self.entry_content(value)}"
@@ -96,7 +96,7 @@ class RaftLabels:
                 return str(value)
 
     def entry_content(self, entry: core.Entry) -> str:
-        """Return an entry's command and configuration as short text."""
+        """Format the content of a log entry as short text: the command, and the cluster configuration if it has one."""
         if entry.configuration is None:
             return command_text(entry.command)
         command = f"{command_text(entry.command)} " if entry.command else ""
@@ -152,7 +152,7 @@ class RaftLabels:
         return INPUT_TEXTS[type(input)].format(input)
 
     def sends(self, sends: Any) -> list[str]:
-        """Return an empty list, because a Raft message is displayed when it arrives, not when it is sent."""
+        """Return an empty list, because reports show the messages that a server receives, not those that it sends."""
         return []
 
     def state(self, state: ModelNode) -> str:
@@ -169,7 +169,8 @@ class RaftLabels:
     def changes(self, before: ModelNode, after: ModelNode) -> list[str]:
         """Describe the differences between two states of a server, with one string for each difference.
 
-        The disk and the state machine are shown only if they do not match the server's state in memory.
+        If the server's disk or state machine is inconsistent with its in-memory state in `after`, the list also shows
+        the contents of that disk or state machine.
         """
         texts = [
             f"{name}: {self.field(name, old)} → {self.field(name, new)}"

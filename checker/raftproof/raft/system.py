@@ -38,7 +38,8 @@ def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftPr
     Args:
         bounds: The cluster size, the kind of network, and the limits on terms, writes, crashes and other events.
         variant: The class that implements Raft's rules: `Raft` itself, a mutant's `variant`, or your own subclass.
-        process: The class that gives inputs to a server and executes its outputs.
+        process: The class that wraps each server in the model. It passes inputs to the server, and carries out the
+            server's outputs, such as disk writes and messages.
 
     Returns:
         The system. Each of its states consists of one `ModelNode` per server, the network and the `HistoryVariables`.

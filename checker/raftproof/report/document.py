@@ -25,8 +25,8 @@ def result_document(
 
     Args:
         result: The result of `check` or `simulate`.
-        labels: How to show the values of the model.
-        counterexample: The counterexample as JSON values, to include instead of the default representation. Pass this
+        labels: Formats the model's states, inputs and messages as text.
+        counterexample: Your own JSON representation of the counterexample, which replaces the default one. Pass this
             argument if your model saves and replays counterexamples in its own format.
     """
     found = result.counterexample
@@ -130,8 +130,9 @@ def counterexample_document(found: Counterexample, narration: Narration) -> dict
 def itf_document(found: Counterexample, narration: Narration) -> dict[str, Any]:
     """Return the states of a counterexample in ITF, the JSON trace format of Apalache and Quint.
 
-    The variables are `processes` (a map from pid to state), `network`, `ghost` (the history variables) and `event` (a
-    description of the event that led to the state). A step that raised an exception adds no state.
+    Each state in the trace has four variables: `processes` (a map from each pid to that process's state), `network`,
+    `ghost` (the history variables) and `event` (a description of the event that led to the state). If the last step of
+    the counterexample raised an exception, the trace ends with the state before that step.
     """
     reached = ["initial state", *(narration.sentence(step, step.input) for step in narration.steps)]
     return {

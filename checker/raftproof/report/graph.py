@@ -19,7 +19,8 @@ CUT_OFF = 'fontcolor="gray35", color="gray35"'
 def labelled_graph(graph: "nx.MultiDiGraph[int]", labels: Labels) -> "nx.MultiDiGraph[int]":
     """Return a copy of a graph from `raftproof.engine.state_graph`, with its attributes converted to plain values.
 
-    Each edge has the attributes `event`, `pid` and `lost`. Each node has these attributes:
+    Each edge has the attributes `event` (a description of the event), `pid` (the process that the event affects) and
+    `lost` (whether the event is the loss of a message). Each node has these attributes:
 
     - `process_0`, `process_1` and so on: the state of each process.
     - `network`: the messages in flight.
@@ -27,7 +28,7 @@ def labelled_graph(graph: "nx.MultiDiGraph[int]", labels: Labels) -> "nx.MultiDi
     - `violating`: whether the state violates a property.
     - `violates`: the violated properties. Present only if `violating` is true.
     - `ghost`: the history variables. Present only if the system has an action constraint.
-    - `cut_off`: present only if the state violates a state constraint.
+    - `cut_off`: marks a state that violates the state constraint. Other nodes do not have this attribute.
     """
     import networkx as nx  # slow to import
 
@@ -70,7 +71,7 @@ def messages_in_flight(graph: "nx.MultiDiGraph[int]", state: GlobalState, labels
 
 
 def graphml(graph: "nx.MultiDiGraph[int]", labels: Labels) -> str:
-    """Return a state graph as GraphML, with the attributes of `labelled_graph`."""
+    """Return a state graph as GraphML text. Nodes and edges have the attributes that `labelled_graph` gives them."""
     import networkx as nx  # slow to import
 
     lines = nx.generate_graphml(labelled_graph(graph, labels))
@@ -80,9 +81,11 @@ def graphml(graph: "nx.MultiDiGraph[int]", labels: Labels) -> str:
 def dot(graph: "nx.MultiDiGraph[int]", labels: Labels) -> str:
     """Return a state graph as DOT source for Graphviz.
 
-    Each state is a box that shows its number, the state of each process, the messages in flight and the history
-    variables. For a `shared_variables` model, the box shows the variables instead. Initial states have a double border.
-    States that violate a property are red and name that property. States that violate the state constraint are grey.
+    Each state is drawn as a numbered box, which shows the state of each process, the messages in flight and the history
+    variables. For a `shared_variables` model, the box shows the values of the shared variables instead.
+
+    Initial states have a double border. A state that violates a property is red, and is labelled with the property's
+    name. A state that violates the state constraint is grey.
     """
     return "\n".join(["digraph states {", *(f"  {line};" for line in _statements(graph, labels)), "}"]) + "\n"
 

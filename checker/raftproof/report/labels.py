@@ -16,7 +16,10 @@ from raftproof.model.process import as_named
 
 
 class Labels(Protocol):
-    """Formats a model's states, inputs and messages as text for reports. Every method has a readable default."""
+    """Formats a model's states, inputs and messages as text for reports.
+
+    Every method has a default implementation, so a subclass needs to override only the methods that it wants to change.
+    """
 
     def process(self, pid: int) -> str:
         """Return the name of a process."""

@@ -57,9 +57,9 @@ def result_text(result: Result | Simulation, bounds: str, rows: Sequence[str] = 
     Args:
         result: The result of `check` or `simulate`.
         bounds: A description of the model's bounds.
-        rows: Extra lines to show after the bounds. They are ignored for a simulation.
-        condition: A clause to append to a "holds" verdict, such as "provided that the cut links heal". It is ignored
-            for a simulation.
+        rows: Extra lines to show after the bounds. This argument is ignored if `result` comes from `simulate`.
+        condition: A clause to append to a "holds" verdict, such as "provided that the network recovers". This
+            argument is ignored if `result` comes from `simulate`.
     """
     return "\n".join([verdict_text(result, condition), *result_rows(result, bounds, rows, verbose=True)])
 

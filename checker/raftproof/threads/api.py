@@ -151,7 +151,8 @@ def replay_threads(
 ) -> ThreadsJudgement:
     """Replay a saved schedule on a goroutine-based Go implementation of Raft.
 
-    If the code has changed since the schedule was saved, the run may differ. Changes to debug output do not affect it.
+    If you have changed the Go code since the schedule was saved, the replay may differ from the original run. Adding or
+    removing debug output does not affect the replay.
 
     Args:
         folder: The folder of a Go main package that calls simulation.Main.

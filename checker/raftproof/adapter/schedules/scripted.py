@@ -199,16 +199,17 @@ def scripted(
 
     Args:
         command: The command that starts the adapter.
-        servers: The initial members.
-        spares: Servers that can join later.
+        servers: The IDs of the cluster's initial members.
+        spares: The IDs of additional servers, which can join the cluster later.
         judged: Whether to check each step against the Raft specification. A safety violation is stored in
-            `cluster.violation`, and deviations from the specification in `cluster.validator.deviations`.
+            `cluster.violation`. Deviations from the specification are stored in `cluster.validator.deviations`.
         pending_writes: Whether disk writes complete asynchronously. If so, a write stays pending until you call a
-            method such as `cluster.settle`. To keep a server's writes pending, add the server to `cluster.stalled`.
+            method such as `cluster.settle`. To keep a server's writes pending even after such a call, add the server
+            to `cluster.stalled`.
         timeout: How long to wait for each response from the adapter, in seconds.
 
     Yields:
-        A `ScriptedCluster` with empty disks.
+        A `ScriptedCluster` whose servers start with empty disks.
 
     Raises:
         UsageError: The command cannot be started.

@@ -150,19 +150,21 @@ def simulate(
         steps: The maximum number of events in one walk.
         walks: The number of walks. Each starts in an initial state.
         faults: The maximum rates of network faults. Each walk picks its own rates, up to these limits.
-        rates: How often to choose each kind of input, as relative weights. The default weight is 1. A key is normally
-            the type of an input. For an input that is a string, use the string itself as the key. For an input that is
-            a tuple, use the key of its first item.
-        measure: A function that takes the last state of a walk and returns named counts, to add to the statistics.
+        rates: Maps each kind of input to a relative weight, which says how often the walks choose that kind. The
+            default weight is 1. An input's kind is normally its Python type, but a string is its own kind, and a
+            tuple has the kind of its first item. For example, the key "write" matches the input `("write", 3)`.
+        measure: A function that takes the last state of a walk and returns a dict from names to counts. These counts
+            are added to the statistics in the result.
         max_seconds: The time limit for the walks. Shrinking a counterexample does not count towards this limit.
-        progress: Called with a `SearchProgress` a few times per second. Its `states` field counts the steps so far,
-            `depth` counts the steps in the current walk, and `frontier` counts the remaining walks.
+        progress: Called with a `SearchProgress` a few times per second. In that object, `states` is the total number
+            of steps so far, `depth` is the number of steps in the current walk, and `frontier` is the number of
+            remaining walks.
         bounds: A description of the model's own bounds. It only appears in reports, and does not limit the walks.
         record: Called as `record(pid, state_before, input, step)` for each step of the first walk.
 
     Returns:
-        The verdict and the statistics. Ctrl-C during the walks gives the verdict "inconclusive". Ctrl-C during
-        shrinking returns the shortest counterexample found so far.
+        The verdict and the statistics. If you press Ctrl-C during the walks, the verdict is "inconclusive". If you
+        press it while a counterexample is being shrunk, the result contains the shortest counterexample so far.
 
     Raises:
         UsageError: An argument is invalid, or a property can only be checked by exploring all states.

@@ -26,16 +26,16 @@ class Mutant:
     violates: str | None
     """The name of the property that the mutant violates, or None if the mutant is harmless."""
     bounds: Bounds
-    """The bounds to use when checking this mutant. They are large enough to find a shortest counterexample."""
+    """The bounds to use when checking this mutant. If the mutant has a bug, a check within these bounds finds it."""
     source: str
     """Where the bug was reported, such as an issue or a paper."""
     action: str | None = None
-    """The name of the first action that the mutant performs incorrectly, according to the specification."""
+    """The name of the specification's action, such as "AdvanceCommitIndex", at which the mutant first deviates."""
     invisible: str = ""
     """An explanation of why a refinement check cannot detect this mutant's bug.
 
-    It is set only for mutants that are harmful even though the specification allows all of their steps. Otherwise, it
-    is the empty string.
+    Some mutants have a bug even though the specification allows every step that they take. For all other mutants, this
+    field is the empty string.
     """
 
     @property

@@ -37,15 +37,17 @@ ABOUT_MAJORITIES = {
 def safety(bounds: Bounds = DEFAULT, variant: type[Raft] = Raft) -> tuple[Property, ...]:
     """Return the safety properties of a Raft cluster.
 
-    The properties check that Raft keeps its guarantees to users, that the implementation refines the specification,
-    and that each step produces the outputs that the surrounding disk and network code relies on.
+    The properties check three things: Raft keeps its guarantees to users, the implementation refines the
+    specification, and each step produces the right outputs, such as disk writes and messages.
 
     Args:
-        bounds: The cluster's bounds. Some properties depend on its size and limits.
-        variant: `Raft` or a subclass. If it defines flexible quorums, the properties use them instead of majorities.
+        bounds: The bounds of the check. Some properties depend on them, for example on the number of servers.
+        variant: `Raft` or a subclass. If the class defines flexible quorums, the properties use those quorums instead
+            of majorities.
 
     Returns:
-        The properties, in order of importance. If a step violates several of them, the first is reported.
+        The properties, in order of importance. If a step violates several properties, the checker reports the
+        most important one.
 
     Examples:
         >>> [each.name for each in safety(Bounds(servers=5))][:3]
@@ -86,16 +88,16 @@ SAFETY = safety()
 def raft_properties(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:
     """Return the safety and reachability properties to check for a Raft cluster.
 
-    A reachability property confirms that the check reaches some situation, such as a restart after a vote. It is
-    included only if that situation can occur within the bounds.
+    A reachability property confirms that the check covers a particular situation, such as a server restarting after
+    it has voted. The result includes such a property only if the bounds allow that situation.
 
     Args:
         bounds: The bounds of the check.
         variant: `Raft` or a subclass, which may define flexible quorums.
 
     Returns:
-        The properties that `safety` returns, followed by the reachability properties. If the bounds allow no reads,
-        Linearizable Reads is omitted, because nothing could violate it.
+        The properties that `safety` returns, followed by the reachability properties. If the bounds allow no reads, the
+        property "Linearizable Reads" is omitted, because nothing could violate it.
 
     Examples:
         >>> names = [each.name for each in raft_properties(Bounds(crashes=1))]

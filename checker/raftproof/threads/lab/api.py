@@ -88,13 +88,14 @@ def replay_lab(
 ) -> ThreadsJudgement:
     """Replay a saved schedule on a solution of the MIT 6.824 / 6.5840 Raft lab.
 
-    If the code has changed since the schedule was saved, the run may differ. Changes to debug output do not affect it.
+    If you have changed the Go code since the schedule was saved, the replay may differ from the original run. Adding or
+    removing debug output does not affect the replay.
 
     Args:
         folder: The folder that contains raft.go, or the root of the course's repository.
         schedule: A file written by `raftproof judge lab --save`.
-        fields: Maps "term", "vote", "commit" or "log" to the name of that variable in the solution. This is needed only
-            if the solution uses unusual names.
+        fields: The names that the solution uses for Raft's state variables, such as `{"term": "epoch"}`. The possible
+            keys are "term", "vote", "commit" and "log". You need this only if the solution uses unusual names.
         progress: Called with a status line while the solution is built.
 
     Returns:

@@ -126,18 +126,20 @@ def run_course_tests(
     workers: int | None = None,
     progress: Progress = lambda _: None,
 ) -> CourseJudgement:
-    """Run the 6.824 / 6.5840 course's own tests in virtual time, so that each failure can be reproduced from its seed.
+    """Run the official tests of the MIT 6.824 / 6.5840 Raft lab on your solution.
+
+    The tests run in virtual time, so you can reproduce a failure by running the test again with the same seed.
 
     Args:
         folder: The folder that contains raft.go, or the root of the course's repository.
         tests: A regular expression that selects tests by name. By default, all tests run.
-        effort: How much testing to do, relative to the default: 2 does twice as much. The amount is measured in
-            simulated work rather than seconds.
+        effort: A multiplier for the amount of testing. For example, `effort=2` tests twice as much as the default.
+            The amount does not depend on the speed of your computer.
         runs: How many times to run each test, with a different seed each time. This overrides `effort`.
         seed: Seed for the first run of each test; later runs use `seed + 1`, `seed + 2`, and so on.
         fail_fast: Stop at the first failed test.
         max_seconds: The time limit. If time runs out and no test has failed, the verdict is inconclusive.
-        workers: The number of processes. By default, one for each core.
+        workers: The number of worker processes. The default is one per CPU core.
         progress: Called with a status line after each run.
 
     Returns:

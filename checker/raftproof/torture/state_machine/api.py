@@ -42,8 +42,9 @@ class MachineResult:
     Attributes:
         violation: The first violation found, if any. Its `check` attribute says what kind of violation it is, such as
             "incomplete snapshot".
-        seed: The seed of the last run. If there is a violation, this is the run that found it.
-        commands: Descriptions of the commands that lead to the violation, shrunk if possible.
+        seed: The seed of the run that found the violation, or of the last run if no violation was found.
+        commands: The commands that lead to the violation, as text. Where possible, the list is shrunk to the commands
+            that are needed to reproduce the violation.
         counts: The numbers of runs, commands, faults, crashes and restored snapshots.
         gaps: If no violation was found, short descriptions of what the test did not cover.
     """
@@ -56,7 +57,7 @@ class MachineResult:
 
     @property
     def verdict(self) -> Verdict:
-        """The verdict: "violated", "not violated", or "inconclusive" if a check could not run."""
+        """The verdict: "violated" or "not violated". It is "inconclusive" if one of the checks could not be run."""
         if self.violation is None:
             return "not violated"
         return "inconclusive" if self.violation.is_inconclusive else "violated"
@@ -90,28 +91,30 @@ def torture_machine(
     other_process: bool = True,
     shrink: bool = True,
 ) -> MachineResult:
-    """Test a state machine on real nodes that crash, lose messages and install snapshots, all in virtual time.
+    """Test that the replicas of your state machine stay identical despite crashes, lost messages and snapshots.
 
-    Replicas that have applied the same commands must have returned equal results and must have equal attributes. Even
-    the order of dict keys must match. This also applies to replicas that were restored from a snapshot, and to a
-    replica that runs in another process. The test may take a snapshot after any command. If the machine defines
-    `state_hash`, all replicas must have equal hashes too.
+    The test runs real Raft nodes in virtual time, and compares replicas that have applied the same commands. These
+    replicas must have returned equal results and must have equal attributes, down to the order of dict keys. If your
+    state machine defines `state_hash`, their hashes must be equal too.
 
-    A `DiskMachine` runs on real files, and the test may also crash the machine between any two writes to those files.
-    After a crash, the machine reports the index of its last applied command, and its files must contain the state at
+    The test may take a snapshot after any command, restore a replica from the snapshot, and compare that replica with
+    the others. By default, the test also compares a replica that runs in a separate process.
+
+    A `DiskMachine` uses real files, and the test may crash it between any two writes. When the `DiskMachine` restarts,
+    it reports the index of the last command that it applied. Its files must then reflect exactly the commands up to
     that index.
 
     Args:
         machine: The class of your `raftimpl.node.StateMachine` or `DiskMachine`.
-        commands: A Hypothesis strategy for one command, a function that draws a command from a `random.Random`, or
-            the commands to choose from.
-        invariant: Called with the machine after each command. It reports a violation by failing an assertion or
-            returning False.
+        commands: The source of the commands to test with. Pass a list of commands to choose from, a function that
+            takes a `random.Random` and returns a command, or a Hypothesis strategy that generates a command.
+        invariant: A function that is called with the state machine after each command. To report a violation, the
+            function should fail an assertion or return False.
         left_out: The attributes that may differ between replicas, such as a cache. Name each one as "Class.attribute".
-        state: A function that returns a machine's state. If you pass it, the test compares replicas by calling this
-            function instead of reading their attributes. A `DiskMachine` requires this function, unless the machine
-            stores its state in SQLite and keeps the database connections in its attributes.
-        runs: The number of runs, of about 200 commands each.
+        state: A function that takes a replica and returns its state. If you pass this function, the test compares the
+            returned states instead of the replicas' attributes. For a `DiskMachine`, you must pass it unless the
+            machine stores its state in SQLite and keeps the database connections in its attributes.
+        runs: The number of runs. Each run applies about 200 commands.
         seed: Seed for the first run; later runs use `seed + 1`, `seed + 2`, and so on. The same seed produces the same
             commands and faults.
         servers: The number of nodes.
