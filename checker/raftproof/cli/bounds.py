@@ -33,7 +33,7 @@ BOUND_OPTIONS = {
     "spares": CLUSTER.option("N", "Number of extra servers that may join the cluster."),
     "terms": CLUSTER.option("N", "Highest term in which an election may start."),
     "writes": EVENTS.option("N", "Maximum number of client writes."),
-    "crashes": EVENTS.option("N", "Maximum number of crashes and restarts."),
+    "crashes": EVENTS.option("N", "Maximum number of server crashes. Each crash is followed by a restart."),
     "reads": EVENTS.option("N", "Maximum number of linearizable reads."),
     "heartbeats": EVENTS.option("N", "Maximum number of times that a leader's heartbeat timer fires."),
     "compactions": EVENTS.option("N", "Maximum number of times that a server replaces log entries with a snapshot."),
@@ -43,8 +43,8 @@ BOUND_OPTIONS = {
     ),
     "changes": EVENTS.option("N", "Maximum number of membership changes, in which a server joins or is removed."),
     "pre_vote": FEATURES.flag(
-        "Turn on PreVote: a server starts an election only if it would win. A server also ignores candidates as long "
-        "as it hears from a leader."
+        "Turn on PreVote: a server starts an election only if it would win. This option also makes a server ignore "
+        "vote requests if it has recently heard from a leader."
     ),
     "forwarding": FEATURES.flag("Let clients send requests to followers, which forward them to the leader."),
     "learners": FEATURES.flag("Let servers join as learners, which receive the log but do not vote."),
@@ -56,14 +56,17 @@ BOUND_OPTIONS = {
         "Allow only membership changes that replace one voter with a spare server. Needs --joint."
     ),
     "redundant_changes": FEATURES.flag(
-        "Let a leader replicate a membership change even if the change is already in effect."
+        "Also try membership changes that have no effect, such as adding a server that is already a member."
     ),
     "crash_points": CRASHES.flag(
-        "Let a server crash in the middle of a step, when it has done only some of the disk writes and sent only some "
-        "of the messages."
+        "Let a server crash in the middle of a step, such as between writing to disk and sending a message."
     ),
-    "saved_commits": CRASHES.flag("Let a server restart with any commit index that it had before the crash."),
-    "lost_entries": CRASHES.flag("Let a leader crash after sending entries, but before writing them to its own disk."),
+    "saved_commits": CRASHES.flag(
+        "Let a crashed server restart with any of its earlier commit indexes, as if it had saved that index to disk."
+    ),
+    "lost_entries": CRASHES.flag(
+        "Let a leader crash when it has sent entries to its followers but has not yet written them to its own disk."
+    ),
     "batch": SETTINGS.option("N", "Maximum number of entries in one AppendEntries."),
     "batch_bytes": SETTINGS.option(
         "N", "Maximum total size, in bytes, of the commands in one AppendEntries. Each command counts as 2 bytes."
@@ -75,7 +78,8 @@ BOUND_OPTIONS = {
     ),
     "commit_rule": SETTINGS.option(
         "RULE",
-        "Use this quorum rule for commits, instead of a majority. Properties that assume majorities are then skipped.",
+        "Use this quorum rule for commits, instead of a majority. The check then skips the properties that assume "
+        "majority quorums.",
     ),
     "network": NETWORK.option(
         "NAME",

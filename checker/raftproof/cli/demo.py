@@ -81,8 +81,8 @@ def demo(workers: o.WorkersOption = None) -> int:
 
     The demo first explores every behaviour of a five-server and a three-server cluster, with two terms and any number
     of crashes. It then proves, for every cluster size, that quorums overlap and that the specification is safe.
-    Finally, it tests a Raft implementation that has the bug from Figure 8 of the paper, and expects to find the bug.
-    Every verdict is computed when you run the demo.
+    Finally, it judges a deliberately faulty Raft, which has the bug from Figure 8 of the Raft paper. The verdicts are
+    computed live, not prerecorded.
 
     Exit codes:
       0  the check holds, the theorems are proved, and the faulty Raft is rejected

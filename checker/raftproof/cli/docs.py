@@ -14,7 +14,7 @@ PAGE = typer.Argument(metavar="[PAGE]", help="The page to print, such as guides/
 
 
 def docs(page: Annotated[str | None, PAGE] = None) -> int:
-    """Print a page of the documentation as Markdown that fits the terminal, or list all pages.
+    """List the documentation pages, or print one as Markdown, wrapped to the terminal's width.
 
     Examples:
       raftproof docs

@@ -49,8 +49,8 @@ CandidatesOption = Annotated[
 ]
 MutantOption = Annotated[str | None, SUBJECT.option("NAME", "Inject a known bug from `raftproof mutants --list`.")]
 MODEL_HELP = (
-    "A Python file with your own model to use instead of Raft, such as lock.py. To select the system called NAME "
-    "in that file, write lock.py:NAME."
+    "A Python file, such as lock.py, that defines your own model to use instead of Raft. If the file defines several "
+    "systems, write lock.py:NAME to choose one."
 )
 SetOption = Annotated[
     list[str] | None,
@@ -78,7 +78,9 @@ JsonOption = Annotated[
     OUTPUT.option("FILE", 'Write the result to FILE as JSON. If FILE is "-", print the JSON instead of the report.'),
 ]
 VerboseOption = Annotated[bool, OUTPUT.flag("Print the full report instead of a summary.", "-v", "--verbose")]
-SaveOption = Annotated[Path | None, OUTPUT.option("DIR", "Save counterexamples in DIR, to view or replay.")]
+SaveOption = Annotated[
+    Path | None, OUTPUT.option("DIR", "Save counterexamples in DIR, so that you can view or replay them later.")
+]
 
 SEED_HELP = "Seed for the random choices. [default: random]"
 

@@ -57,7 +57,9 @@ OPTIONS = {
         "STATE", "'new' starts a cluster; 'existing' joins one after `etcdctl member add`. [default: new]"
     ),
     "initial-cluster-token": CLUSTER.option(
-        "TEXT", "A token that tells apart clusters whose servers have the same names. [default: etcd-cluster]"
+        "TEXT",
+        "A unique token for this cluster. It distinguishes clusters that use the same server names. [default: "
+        "etcd-cluster]",
     ),
     "strict-reconfig-check": CLUSTER.option(
         BOOL, "Refuse membership changes that could leave the cluster without a quorum. [default: true]"
@@ -143,9 +145,9 @@ def serve(etcd_only: Annotated[list[str] | None, typer.Option(hidden=True)] = No
     client libraries, or HTTP with JSON. Stop the server with SIGTERM or Ctrl-C. No acknowledged write is lost, even if
     the server crashes. Logs go to stderr, one JSON object per line.
 
-    The options have etcd's names and meanings. You can also set them with environment variables such as ETCD_DATA_DIR.
-    If you pass an etcd option that has no effect here, the server logs a warning. To try a whole cluster on one
-    machine, use `raftproof cluster`.
+    The options have the same names and meanings as in etcd. You can also set options with environment variables such as
+    ETCD_DATA_DIR. If you pass an etcd option that has no effect here, the server logs a warning. To try a whole cluster
+    on one machine, use `raftproof cluster`.
 
     Exit codes:
       0   stopped as requested, or removed from the cluster

@@ -37,7 +37,9 @@ FOR_MODELS = {"model", "settings", "only", "seed", "steps", "walks", "max_second
 WALKS = o.OptionGroup("Walks")
 
 WALK_COUNT = WALKS.option("N", f"Number of walks. [default: enough for {DEFAULT_TOTAL_STEPS:,} steps]")
-TRACE = o.OUTPUT.option("FILE", "Write the first walk as a trace for `raftproof judge trace`.")
+TRACE = o.OUTPUT.option(
+    "FILE", "Write the first random walk to FILE, as a trace that `raftproof judge trace` can read."
+)
 
 
 @with_bounds({"servers": 5, "batch": 2, **dict.fromkeys(SHARES)})
@@ -60,12 +62,14 @@ def simulate(
     trace: Annotated[Path | None, TRACE] = None,
     **bound_options: Any,
 ) -> int:
-    """Check Raft's properties in random walks of a large cluster.
+    """Check Raft's properties on random walks through the states of a large cluster.
 
-    A walk can have many servers, terms and crashes, with partitions and with lost, repeated and reordered messages.
-    A violation is shrunk to a few steps, which `raftproof replay` can run again. The same seed gives the same walks.
+    A walk is one random run of the cluster. It can involve many servers, terms and crashes, as well as partitions and
+    lost, duplicated or reordered messages. A walk that violates a property is shrunk to a few steps, which you can
+    rerun with `raftproof replay`. The same seed gives the same walks.
 
-    The bounds apply to each walk separately. If a bound shows no default below, its default grows with --steps.
+    Bounds such as --writes apply to each walk separately. The default bounds on terms and on most events grow with
+    --steps, so they are not shown below.
 
     If you pass a MODEL file, the walks explore that model instead of Raft. Random walks do not check liveness or
     deadlock.

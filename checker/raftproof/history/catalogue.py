@@ -42,7 +42,7 @@ FORMATS: dict[str, HistoryFormat] = {
         "JSON lines, see `raftproof docs reference/histories`", read_json_history, "etcd", json_value, json_text
     ),
     "etcd-robustness": HistoryFormat(
-        "the folder of a report of etcd's robustness tests", robustness.refuse_one_file, "etcd", json_value, json_text
+        "a report folder from etcd's robustness tests", robustness.refuse_one_file, "etcd", json_value, json_text
     ),
 }
 

@@ -58,33 +58,41 @@ SEARCH = o.OptionGroup("Search")
 CUT = o.NETWORK.option("SERVER-SERVER,...", "Drop all messages between these pairs of servers, such as s0-s1.")
 MODE = SEARCH.option(
     "MODE",
-    "Choose the search algorithm. `bfs` visits every state and finds the shortest counterexamples. `reference` is "
-    "the same search in plain Python, and `variables` is the same search for models with shared variables. Two "
-    "more modes need a duplicating network: `subsumption` skips a state if another state differs only by having "
-    "more messages, and `abstraction` merges similar states. [default: the fastest that applies]",
+    "Choose the search algorithm. `bfs` visits every state and finds the shortest counterexamples. `reference` is BFS "
+    "in plain Python. `variables` is BFS for models with shared variables. `subsumption` skips a state if it has "
+    "already seen the same state with more messages in flight. `abstraction` merges similar states. The last two modes "
+    "need a duplicating network. [default: the fastest mode that supports the check]",
 )
 SYMMETRY = SEARCH.flag("Treat states that differ only in the servers' names as one state.")
 MAX_STATES = o.LIMITS.option(
     "N",
-    "Stop after this many states. The limit applies separately to each exploration of the suite, and to each "
-    "sub-search (see --cases).",
+    "Stop after this many states. If you run the suite, each exploration gets its own limit of N states. So does each "
+    "sub-search if the search is split (see --cases).",
 )
 MAX_MEMORY = o.LIMITS.option(
     "SIZE",
-    "The memory limit, such as 8G. A search that needs more memory is split into smaller sub-searches. [default: "
-    "3/4 of the memory]",
+    "The memory limit, such as 8G. A search that needs more memory is split into smaller sub-searches. [default: 3/4 "
+    "of this machine's memory]",
 )
 CASES = o.PARALLEL.option(
-    "N", "Split the search into at least N independent sub-searches (cases), if the bounds allow it."
+    "N",
+    "Split the search into at least N independent sub-searches, called cases. A search with small bounds may yield "
+    "fewer than N.",
 )
-CHECKPOINT = o.PARALLEL.option("DIR", "Record finished sub-searches (cases) in DIR, so that a later run can skip them.")
-EXPLORATION = SEARCH.option("NAME", "Run only this exploration of the suite (see --list). May be repeated.")
-LIST = o.OUTPUT.flag("Print the suite's explorations as commands, without running them.", "--list")
+CHECKPOINT = o.PARALLEL.option(
+    "DIR",
+    "Save progress in DIR, so that a stopped check can resume. The search is split into parts, and a later run skips "
+    "the finished parts.",
+)
+EXPLORATION = SEARCH.option(
+    "NAME", "Run only this exploration from the built-in suite; --list prints the names. May be repeated."
+)
+LIST = o.OUTPUT.flag("Print the command line for each exploration in the built-in suite, and run nothing.", "--list")
 GRAPH = o.OUTPUT.option(
     "FILE",
-    "Write the graph of all states and transitions to FILE. Name the file *.graphml for GraphML, or *.dot or *.gv "
-    "for Graphviz. When you check Raft, this option implies --mode bfs. The graph is complete even if the check "
-    "stops early at a violation or a limit.",
+    "Write the graph of all states and transitions to FILE. Name the file *.graphml for GraphML, or *.dot or *.gv for "
+    "Graphviz. When you check Raft, this option implies --mode bfs. The file contains the whole graph, even if a "
+    "violation or a limit ends the check early.",
 )
 GRAPH_MAX_STATES = o.OUTPUT.option("N", "Refuse to write the --graph file if the graph has more than N states.")
 
@@ -128,23 +136,24 @@ def check(
     """Check Raft's properties in every behaviour of small clusters.
 
     If you set no bounds, the command runs a built-in suite of explorations, which takes a few minutes on all cores.
-    Together, the explorations execute every rule of the implementation and cover every pair of features. They also test
-    a server in every role with every kind of input.
+    Together, the explorations execute every rule of the implementation and cover every pair of features. They also send
+    every kind of input to servers in every role.
 
     If you set a bound, such as --servers, the command explores a single cluster instead of the suite. It tries every
     order of timeouts, client requests, crashes, and message deliveries, losses and duplications. To check liveness or
     availability as well, name the property with --property.
 
-    If you do not set --terms, --writes or --crashes, the check first uses small values for them, and then repeats with
-    larger values until it reaches the defaults. So even if a limit or Ctrl-C stops the check early, the report names
-    the largest bounds that were fully checked. --max-seconds and --max-states limit the total of all these repetitions.
+    A single cluster is checked in rounds of growing size. If you leave --terms, --writes or --crashes unset, that bound
+    starts small and grows to its default. When a limit or Ctrl-C stops the check early, the report names the bounds of
+    the last complete round. --max-seconds and --max-states apply to all rounds together.
 
-    The search normally explores one term at a time, and does not count crashes, heartbeats, compactions, transfers or
-    quorum timeouts. For these events, a bound of 0 means none, and any higher bound means an unlimited number. Some
-    options need a different search, which does count them: for example --reads, --forwarding, --candidates and --cut.
+    The default search explores one term at a time, and does not count crashes, heartbeats, compactions, leadership
+    transfers or quorum timeouts. So --crashes 0 forbids crashes, but --crashes 1 allows any number of them, and the
+    same goes for the other four events. Options such as --reads, --forwarding, --candidates and --cut switch to a
+    different search, which enforces the exact numbers.
 
-    If the code takes a step that the specification forbids, the search continues from that step to find out whether it
-    leads to a violation of a property. This part of the search may exceed the bounds.
+    If the code takes a step that the specification forbids, the search goes on to find out whether that step can lead
+    to a property violation. To answer this question, the search may exceed the bounds that you set.
 
     To check your own protocol, pass a Python file that defines SYSTEM and PROPERTIES; see `raftproof docs
     guides/protocols`. To check another Raft library, use `raftproof judge adapter`.

@@ -12,7 +12,9 @@ from raftproof.cli.serve import SERVER
 from raftproof.files import require_writable
 
 DIRECTORIES = typer.Argument(
-    metavar="DIR...", help="The data directories of stopped servers, or of stopped nodes of the raftimpl library."
+    metavar="DIR...",
+    help="Data directories written by `raftproof serve` or by the raftimpl library. The servers that use them must be "
+    "stopped.",
 )
 DIRECTORY = typer.Argument(metavar="DIR", help="The damaged data directory. It is not modified.")
 TARGET = typer.Argument(metavar="NEW_DIR", help="A new or empty directory for the copy.")
@@ -22,10 +24,12 @@ NAME = SERVER.option("NAME", "The server's name. You need this option only if th
 def inspect(
     directories: Annotated[list[Path], DIRECTORIES], json: o.JsonOption = None, verbose: o.VerboseOption = False
 ) -> int:
-    """Check data directories for damage, and show which entries `raftproof data salvage` would keep and lose.
+    """Check data directories for damage, and show which entries `raftproof data salvage` would keep and which would be
+    lost.
 
-    Nothing is modified. If you give the directories of all servers, the report names the one with the most up-to-date
-    log. For a key-value store, the report also shows the revision and the number of keys that a salvage would keep.
+    Nothing is modified. If you give the directories of all servers, the report says which directory has the most
+    up-to-date log. For a key-value store, the report also shows the revision and the number of keys that a salvage
+    would keep.
 
     Exit codes:
       0  all directories are intact
@@ -61,9 +65,9 @@ def salvage(
     This is a last resort, because acknowledged writes may be lost. If a majority of the servers is intact,
     replace the damaged server instead. Otherwise, first choose the best directory with `raftproof data inspect`.
 
-    The copy may lack votes and entries, so a server that uses it cannot rejoin the old cluster. Start a server on the
-    copy, and for this first start only, pass --force-new-cluster (in the library, force_new_cluster=True). Then add the
-    other servers as new members, with empty directories.
+    The copy may lack votes and entries, so a server that uses it cannot rejoin the old cluster. Instead, start a new
+    cluster: run one server on the copy with --force-new-cluster (or force_new_cluster=True, if you use the raftimpl
+    library). Omit that option on later starts. Then add the other servers as new members, with empty directories.
 
     Exit codes:
       0  the copy is complete and durable

@@ -41,10 +41,12 @@ ADAPTER = o.SUBJECT.option(
 )
 AT = PAGE.option(
     "ADDRESS",
-    "The position at which the page opens. Give the part of an explorer URL that follows the #. For a trace, give "
-    "a step number.",
+    "Open the explorer at this state. To get a state's ADDRESS, view that state in the explorer and copy what follows "
+    "the # in the URL. For a trace, ADDRESS is a step number.",
 )
-HTML = PAGE.option("FILE", "Write the steps to a standalone HTML file instead of starting a server.", "--html")
+HTML = PAGE.option(
+    "FILE", "Write a standalone HTML page that shows the steps, instead of starting a web server.", "--html"
+)
 
 
 @with_bounds(DEFAULT_BOUNDS)
@@ -63,15 +65,16 @@ def explorer(
 ) -> int:
     """Step through a Raft cluster, or a saved counterexample, in your browser.
 
-    Each click runs one step of the real implementation, and the page shows the servers, their messages and the
-    properties. You can also let the cluster run, take servers down, cut links, and search for a state.
+    Each click runs one step of the real implementation, and the page shows the servers, their messages, and which
+    properties hold. You can also let the cluster run by itself, take servers down, cut links, and search for steps that
+    lead to a given state.
 
-    When you choose the steps yourself, terms, writes, crashes and heartbeats are unlimited, unless you set a bound such
-    as --terms. The defaults shown below for these four bounds apply only when you search for a state. Other events are
+    While you step by hand, there is no limit on terms, writes, crashes or heartbeats, unless you set one with an option
+    such as --terms. The defaults of these four options apply only to the explorer's automatic search. Other events are
     off until you enable them, for example with --reads.
 
-    In a saved counterexample, you can go back and try other steps. You can do the same in a schedule that `judge
-    adapter` saved, if you also pass --adapter. Traces are read-only.
+    In a saved counterexample, you can go back and try other steps. To do the same in a schedule saved by `judge
+    adapter`, also pass --adapter. In a trace, you can only view the recorded steps.
 
     Examples:
       raftproof explorer

@@ -24,11 +24,11 @@ FAULT = o.OptionGroup("A lasting fault")
 TABLE = o.OptionGroup("The table of failures")
 
 SERVERS = CLUSTER.option(
-    "N", "The number of servers. [default: 3 if you give a fault such as --cut, otherwise every size]"
+    "N", "The number of servers. [default: 3 with a fault such as --cut, otherwise each size up to --max-servers]"
 )
 PRE_VOTE = CLUSTER.flag(
-    "Use PreVote: a server starts an election only if it could win. [default: off, but a fault is tested both "
-    "with and without PreVote]"
+    "Use PreVote: a server starts an election only if it could win. [default: try both on and off if you specify a "
+    "fault such as --cut, otherwise off]"
 )
 CUT = FAULT.option(
     "LINKS", "Cut these links. 0-2 cuts both directions between s0 and s2; '1>0' drops only the messages from s1 to s0."
@@ -39,8 +39,14 @@ PAUSE = FAULT.option(
     "Pause servers periodically. For example, 1,2:0.7/2 pauses s1 and s2 for 0.7 election timeouts, once every 2 "
     "election timeouts.",
 )
-RUN_COUNT = FAULT.option("N", "The number of random runs. [default: 20 to 200, fewer if the runs are long]")
-MAX_SERVERS = TABLE.option("N", "The largest cluster size in the table. [default: 5, or 3 if you use --changes]")
+RUN_COUNT = FAULT.option(
+    "N",
+    "The number of random runs for estimating when writes resume. [default: between 20 and 200, depending on how long "
+    "a run takes]",
+)
+MAX_SERVERS = TABLE.option(
+    "N", "The largest cluster size in the table of survivable failures. [default: 5, or 3 if you use --changes]"
+)
 PICTURE = o.OUTPUT.option("FILE", "Draw the servers and the cut links in this SVG file.")
 
 FAULT_OPTIONS = "--cut, --links, --down or --pause"
@@ -54,10 +60,14 @@ def fault_tolerance(
     down: Annotated[list[str] | None, FAULT.option("SERVERS", "Servers that fail silently, such as 0,3.")] = None,
     pause: Annotated[str | None, PAUSE] = None,
     leader: Annotated[str | None, FAULT.option("SERVER", "The leader when the fault begins. [default: s0]")] = None,
-    stale: Annotated[list[str] | None, FAULT.option("SERVERS", "Servers that have missed the latest write.")] = None,
+    stale: Annotated[
+        list[str] | None, FAULT.option("SERVERS", "Servers whose logs lack the latest write when the fault begins.")
+    ] = None,
     runs: Annotated[int | None, RUN_COUNT] = None,
     max_servers: Annotated[int | None, MAX_SERVERS] = None,
-    changes: Annotated[int, TABLE.option("N", "Allow N membership changes before the failures.")] = 0,
+    changes: Annotated[
+        int, TABLE.option("N", "Let the cluster make up to N membership changes before servers fail.")
+    ] = 0,
     rules: o.RulesOption = None,
     mutant: o.MutantOption = None,
     max_seconds: o.MaxSecondsOption = None,
@@ -66,16 +76,16 @@ def fault_tolerance(
     json: o.JsonOption = None,
     verbose: o.VerboseOption = False,
 ) -> int:
-    """Find out whether and how soon writes resume while links stay cut or servers stay down. If you give no fault,
-    count how many failures each cluster size survives.
+    """Find out how soon writes resume, if at all, when links stay cut or servers stay down. If you specify no fault,
+    print how many server failures each cluster size survives.
 
     If you give a fault with --cut, --links, --down or --pause, the command runs the Raft implementation and its timers
     under that fault. The answer is exact if at most three servers are up. For larger clusters, it is estimated from
     random runs.
 
-    If you give no fault, the command explores a bounded run, and tests in every state what happens if some servers fail
-    permanently. It then prints a table of how many failures each cluster size survives. For a deployment with zones,
-    use `raftproof prove quorum`.
+    If you specify no fault, the command explores all states of a cluster within small bounds. In each state, it stops
+    some servers permanently and tests whether the others can still commit a write. The result is a table of how many
+    failures each cluster size survives. For a deployment with zones, use `raftproof prove quorum`.
 
     Exit codes:
       0  writes continue or resume; or the table matches the specification

@@ -41,17 +41,19 @@ RULES = SUITE.option(
     "MODULE:CLASS", "Test this subclass of Raft, such as my_rules:MyRaft, instead of an adapter COMMAND."
 )
 EFFORT = SUITE.option(
-    "FACTOR", "Scale the test budget, for example by 0.1 or 10. The budget counts requests, not seconds."
+    "FACTOR",
+    "Multiply the amount of testing by FACTOR, such as 0.1 or 10. The amount is measured in requests to the "
+    "adapter, not in seconds.",
 )
 ONLY = SUITE.option("METHOD", f"Run only this test method (repeatable): {', '.join(METHODS)}.")
 SERVERS = SUITE.option(
-    "N", "Test only clusters that start with N servers. [default: 1 to 7 in the suite, 3 in a single exploration]"
+    "N", "Test only clusters that start with N servers. [default: 1 to 7, or 3 if you set a bound such as --terms]"
 )
-SEED = SUITE.option("N", "The random seed. The same seed produces the same requests.")
+SEED = SUITE.option("N", "The random seed. With the same seed, raftproof sends the same requests to the adapter.")
 BASELINE = JUDGING.option(
     "FILE",
-    "Accept the deviations from the specification that are listed in FILE. A violation of a property is never "
-    "accepted.",
+    "A file that lists known deviations from the specification, which the judge then accepts. Property violations are "
+    "never accepted.",
 )
 WRITE_BASELINE = JUDGING.option(
     "FILE",
@@ -65,7 +67,8 @@ COVERAGE = o.OUTPUT.option(
 )
 EXPLORATION = SINGLE.option(
     "NAME",
-    "Run only this exploration of the suite, until it is complete. To see the names, run the suite with --verbose.",
+    "Run only this exploration from the suite, and continue until it has visited every state. To see the names of the "
+    "explorations, run the suite with --verbose.",
 )
 MAX_STATES = SINGLE.option("N", "Stop the exploration after this many states.")
 CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other, such as 1-2.")
@@ -108,16 +111,17 @@ def adapter(
 ) -> int:
     """Test another Raft library under faults, through an adapter, and list its bugs.
 
-    An adapter is a small program that runs your servers and reads requests from stdin. raftproof first checks the
-    adapter itself. It then runs classic Raft scenarios and random schedules. If the adapter can hash the state of a
-    server, raftproof also explores small clusters exhaustively.
+    An adapter is a small program that runs your library's servers, and lets raftproof control them through requests on
+    stdin. raftproof first checks the adapter itself. Then raftproof runs classic Raft scenarios and random schedules of
+    events. If the adapter can hash the state of a server, raftproof also explores small clusters exhaustively.
 
-    raftproof also tests recovery, starting from the most unusual states that the runs have reached. A majority of the
-    servers must elect a leader, commit an entry, and bring every server in that majority up to date.
+    raftproof also tests whether the cluster recovers when the faults stop. It starts from the rarest states that the
+    other tests have reached, and keeps at least a majority of the servers running. These servers must elect a leader,
+    commit an entry, and all catch up with the leader's log.
 
     Each finding comes with its cause and a minimized schedule. The report also says what was explored completely, what
-    was sampled, and what was not covered. If the adapter is fast, the suite takes about three minutes on two cores.
-    Ctrl-C stops it and keeps the findings so far.
+    was sampled, and what was not covered. If the adapter is fast, the suite takes about three minutes on two cores. If
+    you press Ctrl-C, you still get the findings so far.
 
     Exit codes:
       0  accept

@@ -49,10 +49,10 @@ CONSISTENCY = STORE.option(
     "The consistency level to check, usually linearizable or sequential. For a counter, queue, set or bank, "
     "`invariants` runs weaker checks, similar to Jepsen's. For a counter or set, `final-reads` checks only the final "
     "reads, as Maelstrom does. The levels for transactions are "
-    f"{', '.join(ISOLATION_LEVELS)}. [default: the strongest]",
+    f"{', '.join(ISOLATION_LEVELS)}. [default: the strongest level that the --model supports]",
 )
 INITIAL = STORE.option(
-    "VALUE", "The initial value of the store, or of every key. Write it as values are written in the history file."
+    "VALUE", "The initial value of the store, or of every key. Use the same notation as for values in the history file."
 )
 CONFIGURATIONS = o.LIMITS.option(
     "N",
@@ -99,8 +99,8 @@ def history(
     """Check whether a recorded history of client operations is linearizable or serializable.
 
     If the history is rejected, the report lists the operations that contradict each other. If you pass several files,
-    the report has one line per file and a summary. The exit code is 0 if all files are accepted. Otherwise, it is the
-    lowest exit code among the files that were not accepted.
+    the report has one line per file and a summary. The exit code is 0 if all files are accepted. Otherwise, each file
+    gets one of the codes below, and the command exits with the lowest nonzero one.
 
     Exit codes:
       0  accept

@@ -11,15 +11,16 @@ NetworkOption = Annotated[
     JUDGING.option(
         "NAME",
         "The message faults to allow: duplicating (loss, duplication and reordering), unordered (loss and reordering) "
-        "or fifo (loss only). [default: the network that the trace or the adapter declares, otherwise duplicating]",
+        "or fifo (loss only). [default: whichever the trace or the adapter declares, or duplicating if none is "
+        "declared]",
     ),
 ]
 AllowOption = Annotated[
     list[str] | None,
     JUDGING.option(
         "GUARD",
-        "Accept steps that break this guard (a precondition in the specification). Use the name from the report "
-        "(repeatable). Naming an action, such as Timeout, waives those of its guards that the safety proof does not "
-        "need.",
+        "Accept steps that break this guard (repeatable). A guard is a precondition of an action in the specification; "
+        "the report prints the name of each broken guard. You can also name an action, such as Timeout. That waives "
+        "all of the action's guards, except those that the safety proof needs.",
     ),
 ]

@@ -41,20 +41,25 @@ MAIN_FOLDER = typer.Argument(
 PART = SUITE.option("A|B|C|D", "Test the lab only up to this part: A elections, B log, C persistence, D snapshots.")
 FIELD = o.OUTPUT.option(
     "VAR=NAME",
-    "Tell raftproof which struct field holds your term, vote, commit index or log, as in vote=ballot. You need "
-    "this only if a report asks for it (repeatable).",
+    "Tell raftproof which struct field holds your term, vote, commit index or log (repeatable). For example, "
+    "vote=ballot says that the vote is in the field `ballot`. You need this option only if a report asks for it.",
 )
 RUN_COURSE = COURSE.flag("Run the course's own tests in virtual time, with many seeds.", "--course")
 TEST = COURSE.option("REGEX", "With --course, run only the tests whose names match, such as Figure8 or 3C.")
 
 EffortOption = Annotated[
     float,
-    SUITE.option("FACTOR", "Scale the test budget, for example by 10. The budget counts simulated work, not seconds."),
+    SUITE.option(
+        "FACTOR",
+        "Multiply the amount of testing by FACTOR, such as 10. The amount is measured in simulated work, not in "
+        "seconds.",
+    ),
 ]
 RunsOption = Annotated[
-    int | None, SUITE.option("N", "Do exactly N runs, each with its own seed, instead of using the --effort budget.")
+    int | None,
+    SUITE.option("N", "Do exactly N runs, each with its own seed. By default, --effort determines the number of runs."),
 ]
-SeedOption = Annotated[int, SUITE.option("N", "The seed of the first run; later runs count up from it.")]
+SeedOption = Annotated[int, SUITE.option("N", "The seed of the first run; later runs use N+1, N+2, and so on.")]
 ServersOption = Annotated[int | None, SUITE.option("N", "Test only clusters of N servers. [default: 3, 4 and 5]")]
 WithoutOption = Annotated[
     list[str] | None,
@@ -63,15 +68,17 @@ WithoutOption = Annotated[
         f"Leave out this kind of fault or input (repeatable): {', '.join(INGREDIENTS)}. "
         "`writes` are client commands, `crashes` stop and restart a server, and `snapshots` make a server take a "
         "snapshot. `pauses` suspend one goroutine at a lock, a channel or a sleep. `late-requests` delay RPC requests "
-        "by up to 2 s. `held-replies` extend a delay or a pause until a later round of the run, so that a reply can "
-        "arrive several terms late. `transfers` are leadership transfers. You cannot leave out partitions, lost "
-        "messages, or replies that are up to 2 s late.",
+        "by up to 2 s. `held-replies` make delays and pauses last much longer, so that a reply can arrive several "
+        "terms late. `transfers` are leadership transfers. Three faults cannot be turned off: partitions, lost "
+        "messages, and reply delays of up to 2 s.",
     ),
 ]
 LogOption = Annotated[
     bool,
     o.OUTPUT.flag(
-        "Print all events of a single run, such as a replay. The log includes your own debug output.", "--log"
+        "Print every event, together with your code's debug output. This works only for a single run, for example with "
+        "--replay.",
+        "--log",
     ),
 ]
 
@@ -108,7 +115,7 @@ def lab(
     """Find the bugs in a solution to the MIT 6.824 / 6.5840 Raft lab (2018 to 2026).
 
     Your code runs unchanged in virtual time, and every run is reproducible from its seed. raftproof injects partitions,
-    delayed and lost messages, crashes and snapshots. It also pauses goroutines at their locks. Your folder is not
+    delayed and lost messages, crashes and snapshots. It also pauses goroutines when they use a lock. Your folder is not
     modified.
 
     Each finding is reproduced, shrunk to a few faults, and reported with file names and line numbers. The suite takes
@@ -167,7 +174,7 @@ def threads(
 
     The library runs unchanged in virtual time, and every run is reproducible from its seed. You write a small Go
     program that provides the library's transport, disk and state machine. raftproof injects partitions, delayed and
-    lost messages, crashes and snapshots. It also pauses goroutines at their locks and channels.
+    lost messages, crashes and snapshots. It also pauses goroutines when they use a lock or a channel.
 
     Each finding is reproduced, shrunk to a few faults, and reported with file names and line numbers. The suite takes
     about a minute on two cores, and needs Go 1.26 or 1.27.

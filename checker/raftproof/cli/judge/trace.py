@@ -22,7 +22,9 @@ FORMAT = JUDGING.option(
     "[default: detected]",
 )
 STRICT = JUDGING.flag(
-    "Reject the trace at its first deviation from the specification, except for those named by --allow.", "--strict"
+    "Reject the trace as soon as it deviates from the specification. Deviations that you permit with --allow do not "
+    "count.",
+    "--strict",
 )
 
 NOT_COVERED = "liveness, and any behaviour that this trace does not record"
@@ -43,9 +45,9 @@ def trace(
     that violates a safety property, for example with two leaders in one term, is rejected. The report names the
     event, the property, and the server's state before the event.
 
-    Steps that the specification does not allow, but that violate no property, are listed as deviations. Such a step
-    breaks a guard, which is a precondition of an action. If the safety proof relies on that guard, the deviation is
-    marked "unsafe". A trace in the etcd format is rejected at its first deviation.
+    A deviation is a step that violates no safety property, but breaks a guard (the precondition of an action in the
+    specification). The report lists each deviation, and marks it "unsafe" if the safety proof relies on the broken
+    guard. Traces in the etcd format are judged more strictly: the first deviation rejects the trace.
 
     Exit codes:
       0  accept

@@ -26,7 +26,11 @@ def mutants(
     names: Annotated[list[str] | None, NAMES] = None,
     list_only: Annotated[
         bool,
-        o.OUTPUT.flag("List each mutant with its changed rule and its origin, and do not check it.", "--list"),
+        o.OUTPUT.flag(
+            "List the mutants instead of checking them. The list says what each mutant changes, and where the bug "
+            "comes from.",
+            "--list",
+        ),
     ] = False,
     rules: o.RulesOption = None,
     workers: o.WorkersOption = None,
@@ -37,10 +41,10 @@ def mutants(
 ) -> int:
     """Test the checker itself: it must find each known Raft bug, and accept each harmless change.
 
-    A mutant is Raft with one changed rule. Each harmful mutant must violate the property that --list names for it. The
-    checker must also catch the mutant taking a step that the specification forbids; --list explains the exceptions. If
-    you pass --rules, each mutant changes your subclass instead of our Raft. If you check a single mutant, --verbose
-    prints its counterexample.
+    A mutant is Raft with one changed rule. For each harmful mutant, the checker must find a violation of the expected
+    property, and a step that the specification forbids. --list shows the expected properties, and marks the mutants
+    that take no forbidden step. If you pass --rules, the changes are applied to your subclass instead of our Raft. If
+    you check a single mutant, --verbose prints its counterexample.
 
     Exit codes:
       0  every mutant behaves as expected

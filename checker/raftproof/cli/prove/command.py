@@ -51,14 +51,16 @@ THEOREMS = typer.Argument(
 )
 SEED = CODE.option("N", "Seed for the solver's random choices. [default: 0]")
 COMPARE = CODE.flag(
-    "Test the prover itself: run an example of each code path on CPython, and compare the result with what the "
-    "prover predicts.",
+    "Test the prover itself: for each path through the Raft code, run a sample input on CPython, and compare the "
+    "result with the prover's prediction.",
     "--compare",
 )
 ELECTION_RULE = QUORUMS.option("FORMULA", "Size of an election quorum among n voters. [default: a majority]")
 COMMIT_RULE = QUORUMS.option("FORMULA", "Size of a commit quorum among n voters. [default: a majority]")
 FIXED_MEMBERS = QUORUMS.flag(
-    "Disable membership changes. Some smaller quorums are safe only if the membership is fixed.", "--fixed-members"
+    "Disable membership changes. Some quorums that are smaller than a majority are safe only if the membership is "
+    "fixed.",
+    "--fixed-members",
 )
 COLD = STORED_PROOFS.flag("Search for every proof from scratch, instead of replaying the stored proofs.", "--cold")
 CERTIFICATE = STORED_PROOFS.option("FILE", "Replay the proofs stored in this file, instead of the built-in ones.")
@@ -126,22 +128,22 @@ def prove(
     `prove quorum` proves that any two quorums share a server, and that 2k+1 servers survive k failures. It also checks
     your own quorums and deployments: see `raftproof prove quorum -h`.
 
-    `prove raft` proves that the specification is safe: an invariant holds initially, every action preserves it, and it
-    implies the safety properties. This takes only seconds, because it replays stored proofs. Z3 still checks each
-    proof.
+    `prove raft` proves that the specification is safe: it shows that an invariant holds initially, is preserved by
+    every action, and implies the safety properties. The command takes only seconds, because Z3 rechecks stored proofs
+    instead of searching for new ones.
 
     `prove code` proves that the Python source of the Raft core, or of your --rules subclass, follows the specification
     in every step. It also proves that the code raises no exception, writes its state to disk before relying on it, and
     applies committed entries in order.
 
-    `prove liveness` proves that a live, fully connected quorum elects a leader and answers all requests. The proof
-    assumes partial synchrony and randomized timeouts. If your --rules subclass defines its own timers, the result is
-    inconclusive.
+    `prove liveness` proves that a cluster elects a leader and answers all requests, as long as a quorum of servers is
+    up and fully connected. The proof assumes partial synchrony and randomized timeouts. If your --rules subclass
+    defines its own timers, the result is inconclusive.
 
     `prove PROPERTY` proves a single theorem, such as election-safety, and lists the lemmas that it depends on. If you
-    pass --rules or --mutant, the command also examines the changed code. For a safety property, it proves that the code
-    follows the specification. For a liveness property, it proves that each step of the code meets the conditions for
-    progress.
+    pass --rules or --mutant, the command also tries to prove that the theorem carries over to the changed code. For a
+    safety property, the code must follow the specification. For a liveness property, each step of the code must meet
+    the conditions that the liveness proof relies on.
 
     Exit codes:
       0  proved

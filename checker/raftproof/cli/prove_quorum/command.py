@@ -57,7 +57,9 @@ BYZANTINE = EVERY_SIZE.option(
 )
 FIXED_MEMBERS = EVERY_SIZE.flag("Assume that the membership never changes.", "--fixed-members")
 SIZE = SERVERS.option(
-    "N", "The number of servers, their names or addresses (a,b,c), or a file from `etcdctl member list -w json`."
+    "N",
+    "The servers, as a count (5), as a list of names or addresses (a,b,c), or as a file from `etcdctl member list "
+    "-w json`.",
 )
 ZONES = SERVERS.option(
     "ZONES",
@@ -76,8 +78,8 @@ DOWN = FAILURES.option(
 )
 SURVIVE = FAILURES.option(
     "LOSS",
-    "A failure that the cluster must survive: a number of servers, rack, zone, region, or a sum such as "
-    "zone+server (repeatable).",
+    "A loss that the cluster must survive (repeatable). Write a number to lose that many servers, or `rack`, `zone` or "
+    "`region` to lose any one of those. Combine losses with +, as in zone+server.",
 )
 SERVER_FAILURE = FAILURES.option(
     "P",
@@ -92,12 +94,12 @@ ZONE_FAILURE = FAILURES.option(
 SMALLEST = FAILURES.flag("Find the smallest deployment that survives the losses in --survive.", "--smallest")
 MAX_ZONES = FAILURES.option("N", "The maximum number of zones for --smallest. [default: 5]")
 REPLACE = CHANGE.option(
-    "SERVER", "Plan how to replace this server. To name the new server, write OLD=NEW (repeatable).", "--replace"
+    "SERVER", "Plan how to replace this server (repeatable). To name the new server, write OLD=NEW.", "--replace"
 )
 TO = CHANGE.option(
     "ZONES",
-    "Plan how to move to this new deployment, which you write like the value of --zones or --servers. If you "
-    "lower the number of servers in a zone, the plan removes its failed servers first.",
+    "Plan how to move to this new deployment. The syntax is the same as for --zones or --servers. If a zone shrinks, "
+    "the plan removes that zone's failed servers first.",
 )
 TO_RULE = CHANGE.option("RULE", "Plan how to switch elections and commits to this quorum rule.")
 PROMOTE = CHANGE.option("SERVER", "Plan to make this learner a voter (repeatable).")
@@ -106,10 +108,13 @@ NO_JOINT = CHANGE.flag(
 )
 TEMPORARY = CHANGE.option(
     "ZONES",
-    "Let the plan add one temporary server in each of these zones, which may be new zones. Write 'none' to forbid "
-    "temporary servers. [default: all zones]",
+    "The zones in which the plan may add a temporary server, at most one per zone. You may name zones that are not in "
+    "the deployment. Write 'none' to forbid temporary servers. [default: all zones]",
 )
-PICTURE = o.OUTPUT.option("FILE", "Draw the zones, failed servers and disjoint quorums in this SVG file.")
+PICTURE = o.OUTPUT.option(
+    "FILE",
+    "Draw the deployment in this SVG file, showing its zones, its failed servers, and any quorums that do not overlap.",
+)
 
 ROLES = ("witness", "learner")
 
@@ -157,27 +162,29 @@ def prove_quorum(
 ) -> int:
     """Prove that quorums overlap, and find out which failures a deployment survives.
 
-    If you describe a deployment with --servers or --zones, the command counts how many failures it survives. To
-    survive, the deployment must still elect a leader, commit, and keep every acknowledged write. By default, the
-    command requires it to survive the loss of one server; use --survive to change that.
+    If you describe a deployment with --servers or --zones, the command counts how many failures the deployment
+    survives. Surviving means that the remaining servers can elect a leader and commit entries, and that no acknowledged
+    write is lost. By default, the deployment must survive the loss of one server; use --survive to require something
+    else.
 
-    If you add --replace or --to, the command finds a safe order of membership changes, or proves that there is none.
-    --verbose then also prints a script of etcdctl commands.
+    With --replace or --to, the command plans how to change a deployment: it finds a safe sequence of membership
+    changes, or proves that there is none. Add --verbose to get the plan as a script of etcdctl commands.
 
     This command only reasons about which servers form a quorum, and does not run a cluster. To run the implementation
     with failed servers, use `raftproof fault-tolerance`.
 
-    To describe regions or racks in --zones, write a name as REGION/ZONE or REGION/ZONE/RACK, as in eu/a=2,us/a=1.
+    To describe regions or racks in --zones, write each name as REGION/ZONE or REGION/ZONE/RACK, as in eu/a=2,us/a=1.
 
     --servers, --zones and --down also read the JSON output of etcdctl and kubectl, from files or standard input (-).
 
-    A RULE is a formula or an expression. A formula computes the quorum size from n, the number of voters, and may use +
-    - * // %, min, max, and 'a if n > 3 else b'. If you give no deployment, the command proves that the formula is safe
-    for every n, or shows the smallest counterexample. The proof also covers a server joining or leaving.
+    A quorum RULE is either a formula for the quorum size or an expression that names servers. A formula computes the
+    quorum size from n, the number of voters, and may use + - * // %, min, max, and 'a if n > 3 else b'. If you give no
+    deployment, the command proves that the formula is safe for every n, or shows the smallest counterexample. The proof
+    also covers membership changes in which one server joins or leaves.
 
-    A RULE that is an expression combines the names of servers and zones with majority(...), all(...), any(...) and
-    at_least(K, ...), which can be nested. To give the server s0 two votes, write 2*s0. If a rule breaks Raft, the
-    report includes a command that shows a safety violation.
+    To say exactly which servers form a quorum, write the RULE as an expression. Combine the names of servers and zones
+    with majority(...), all(...), any(...) and at_least(K, ...), which can be nested. To give the server s0 two votes,
+    write 2*s0. If a rule makes Raft unsafe, the report includes a command that you can run to see the violation.
 
     If you give no options, the command proves theorems about the implementation's quorum functions. For example, any
     two quorums share a server, 2k+1 servers survive k failures, and surviving the loss of any one zone takes at least

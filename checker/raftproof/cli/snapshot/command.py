@@ -24,14 +24,17 @@ BUMP_REVISION = BACKUP.option(
     "N", "Add N to the store's revision, so that clients never see the revision go backwards."
 )
 MARK_COMPACTED = BACKUP.flag(
-    "Mark the history before the new revision as compacted. Required with --bump-revision.", "--mark-compacted"
+    "After --bump-revision has raised the store's revision, mark all earlier revisions as compacted. The two options "
+    "must be used together.",
+    "--mark-compacted",
 )
 
 
 def status(file: Annotated[Path, FILE], json: o.JsonOption = None) -> int:
     """Verify a backup, and print its hash, revision, number of keys and size.
 
-    `etcdctl endpoint hashkv` computes the same hash for a running server, but prints it in decimal.
+    To compare a backup with a running server, use `etcdctl endpoint hashkv`. It computes the same hash, but prints it
+    in decimal instead of hexadecimal.
 
     Exit codes:
       0  the backup is valid
@@ -67,9 +70,9 @@ def restore(
 ) -> int:
     """Restore a backup into a new data directory, for one server of a new cluster.
 
-    Run this command for each server, with the same file and that server's --name. Then start the servers with
-    `raftproof serve` and the same options. Keys, revisions and leases come from the backup, and each lease starts again
-    with its full time to live.
+    Run this command once for each server, with the same backup file but a different --name. Then start each server with
+    `raftproof serve`, passing the name, data directory and cluster options that you used here. Keys, revisions and
+    leases come from the backup, and each lease starts again with its full time to live.
 
     Exit codes:
       0  restored

@@ -37,7 +37,8 @@ CUT = CLUSTER.option(
 )
 SECONDS = RUNS.option(
     "SECONDS",
-    "How long each run injects faults. If you use --simulated, this is instead the time after which no new run starts.",
+    "How long each run injects faults. With --simulated, this option instead sets how long raftproof keeps starting "
+    "new runs.",
 )
 SEED = RUNS.option("N", "Seed for the first run; later runs use N+1, N+2, and so on. [default: random]")
 RUN_COUNT = RUNS.option("N", "Number of runs. [default: 1; with --simulated, as many as fit in --seconds]")
@@ -63,7 +64,7 @@ def torture(
 ) -> int:
     """Run whole clusters under random crashes, network faults and disk faults, and check that they stay correct.
 
-    Clients record their requests and servers record their steps, and both recordings are checked. After the last
+    Clients record their requests, servers record their steps, and raftproof checks both recordings. After the last
     fault, the cluster must recover completely. If a run fails a check, its files are kept.
 
     By default, the servers are real processes with proxies between them. The faults are kill -9, pauses, slow and cut
@@ -72,9 +73,9 @@ def torture(
 
     With --simulated, complete servers run on virtual disks and virtual TCP, and a run takes a few seconds. The faults
     include lost, duplicated and reordered messages, failed fsyncs, damaged files, wrong clocks, and membership changes.
-    Each run also tests a cluster that uses raftimpl as a library. There, some faults are never repaired, and others
-    strike while a node is recovering. The same seed gives the same run, byte for byte. If a run fails, raftproof looks
-    for a run that fails with fewer faults.
+    Each run also tests a second cluster, which is built on the raftimpl library. In that cluster, some faults are
+    permanent, and others strike while a node is recovering. The same seed gives the same run, byte for byte. If a run
+    fails, raftproof tries to reproduce the failure with fewer faults.
 
     `raftproof docs guides/torture` lists all faults and checks.
 
