@@ -8,6 +8,7 @@ import inspect
 import sys
 import sysconfig
 from importlib import import_module
+from itertools import accumulate
 from pathlib import Path
 from types import ModuleType
 
@@ -98,10 +99,12 @@ def import_with_digest(name: str) -> tuple[ModuleType, str]:
     module = import_module(name)
     if module not in DIGESTS:
         libraries = tuple(sysconfig.get_path(kind) for kind in ("stdlib", "purelib", "platlib"))
+        # A worker imports the enclosing packages anew, so they count even if this process had already imported them.
+        enclosing = accumulate(name.split("."), lambda package, part: f"{package}.{part}")
         files = []
-        for each in sorted({name, *sys.modules.keys() - before}):
-            file = getattr(sys.modules[each], "__file__", None) or ""
-            package = each.partition(".")[0]
+        for imported in sorted({*enclosing, *sys.modules.keys() - before}):
+            file = getattr(sys.modules.get(imported), "__file__", None) or ""
+            package = imported.partition(".")[0]
             is_own = package == name.partition(".")[0] or not file.startswith(libraries)
             if is_own and package not in PACKAGES and Path(file).is_file():
                 files.append(Path(file))

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from raftproof.raft.rules import code_of
 from tests.checker.cli.test_cli import run
 from tests.support.marks import thorough
 
@@ -83,3 +84,14 @@ def test_invalid_rules_get_one_line(rules: str, capsys: Capture) -> None:
 def test_a_missing_class_is_named(capsys: Capture) -> None:
     _, _, err = run(["check", "--rules", "mine:Other"], capsys)
     assert "mine has no class Other" in err
+
+
+def test_the_hash_of_rules_in_a_package_does_not_depend_on_earlier_imports(tmp_path: Path) -> None:
+    """Otherwise a worker, which imports everything anew, would refuse the rules as another version."""
+    (tmp_path / "our_package").mkdir()
+    (tmp_path / "our_package/__init__.py").touch()
+    (tmp_path / "our_package/rules.py").write_text(MODULE)
+    in_new_process = code_of("our_package.rules:Same")
+    del sys.modules["our_package.rules"]
+    assert code_of("our_package.rules:Same") == in_new_process
+    del sys.modules["our_package.rules"], sys.modules["our_package"]
