@@ -20,6 +20,7 @@ from raftproof.engine.checking import run_check
 from raftproof.judgement import deviation_text
 from raftproof.model import PropertyKind
 from raftproof.prove import TheoremResult, prove_quorums, prove_raft, verdict_of
+from raftproof.prove.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
 from raftproof.raft import Bounds, raft_properties, raft_system
 from raftproof.raft.rules import needs_full_audit, variant_named
 from raftproof.raft.terms import by_terms
@@ -49,11 +50,7 @@ PAPER_PROPERTIES = (
 )
 """The properties in Figure 3 of the Raft paper."""
 
-FAULT_TOLERANCE = (
-    "Any two quorums share a server",
-    "2k+1 servers survive k failures",
-    "2k servers survive k-1 failures",
-)
+FAULT_TOLERANCE = ("2k+1 servers survive k failures", "2k servers survive k-1 failures")
 
 SUBJECTS = {
     "check": "every behaviour of our Raft code on a faulty network",
@@ -136,7 +133,7 @@ def prove_theorems() -> Section:
     verdict = verdict_of(theorems)
     size = f"{len(quorums)} theorems about quorums, and {len(safety)} about the specification"
     lines = wrapped(size, f"{INDENT}{verdict.upper()}: ")
-    lines += verdict_lines(theorems, [*([name] for name in FAULT_TOLERANCE), PAPER_PROPERTIES])
+    lines += verdict_lines(theorems, [[TWO_QUORUMS_SHARE_A_SERVER], FAULT_TOLERANCE, PAPER_PROPERTIES])
     return Section(lines, EXIT_CODES[verdict])
 
 

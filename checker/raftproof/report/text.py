@@ -90,6 +90,8 @@ def verdict_text(result: Result | Simulation, condition: str = "") -> str:
 
 
 def violation_words(found: Counterexample) -> str:
+    if found.length == 0:
+        return f"{found.violated}, in the initial state"
     if found.loop_start is not None and found.loop_start < found.length:
         return f"{found.violated}, by a cycle of {counted(found.length - found.loop_start, 'step')}"
     return f"{found.violated}, after {counted(found.length, 'step')}"

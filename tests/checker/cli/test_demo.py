@@ -41,7 +41,7 @@ def test_the_whole_demo_fits_the_screen(capsys: pytest.CaptureFixture[str]) -> N
     code, out = run_on_screen("demo", capsys)
     assert code == 0
     assert_fits_the_screen(out)
-    assert "  ✓ 2k+1 servers survive k failures\n  ✓ 2k servers survive k-1 failures\n" in out
+    assert "  ✓ 2k+1 servers survive k failures and 2k servers survive k-1 failures\n" in out
 
 
 def test_an_oracle_that_rejects_nothing_fails_the_demo(monkeypatch: pytest.MonkeyPatch) -> None:
