@@ -256,7 +256,7 @@ def judgement_of_replay(run: FinishedRun, baseline: tuple[BaselineEntry, ...]) -
     findings = merge_findings(reproduction_of(run, symptom, REPLAY) for symptom in symptoms)
     errors = tuple(finding.main.violation.reason for finding in findings if finding.kind == "adapter")
     return AdapterJudgement(
-        subject=f"{cluster.implementation}, replayed",
+        subject=f"{cluster.implementation} (replay)",
         checked=cluster.validator.checked,
         unit="steps",
         against=TraceValidator.against,

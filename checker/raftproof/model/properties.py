@@ -116,11 +116,11 @@ class Property:
 
     @property
     def goal_scope(self) -> str | None:
-        """Who must reach the goal of a liveness or recoverability property, in the words that reports use.
+        """Which processes must reach the goal of a liveness or recoverability property.
 
-        The value is "some process" if any one process may reach the goal, and "some pair" if any one pair of processes
-        may reach it. The value is None for a goal of the whole cluster, for `leads_to`, and for other kinds of
-        property.
+        The value is "some process" if it is enough for one process to reach the goal, and "some pair" if it is enough
+        for one pair of processes. The value is None for a goal of the whole cluster, for `leads_to`, and for other
+        kinds of property.
         """
         is_goal = self.kind is PropertyKind.RECOVERABLE or (self.kind is PropertyKind.LIVENESS and self.trigger is None)
         return f"some {self.over}" if is_goal and self.over != "cluster" else None

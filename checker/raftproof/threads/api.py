@@ -182,7 +182,7 @@ def replay_program(build: Builder, folder: str | Path, schedule: str | Path, pro
         started = time.monotonic()
         run = detailed_run(program, saved.schedule)
     skipped = (SkippedPart("all other schedules", "after changing the code, run without --replay"),)
-    judgement = ThreadsJudgement(f"{folder}, replayed", 1, "runs", AGAINST, ASSUMPTIONS, skipped=skipped)
+    judgement = ThreadsJudgement(f"{folder} (replay)", 1, "runs", AGAINST, ASSUMPTIONS, skipped=skipped)
     if run is None:
         return replace(judgement, inconclusive_reason=NOT_REPEATED)
     findings = tuple(merge_findings(reproduction_of(run, each, REPLAY) for each in violations_in(run)))

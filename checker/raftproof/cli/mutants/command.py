@@ -42,9 +42,11 @@ def mutants(
     """Test the checker itself: it must find each known Raft bug, and accept each harmless change.
 
     A mutant is Raft with one changed rule. For each harmful mutant, the checker must find a violation of the expected
-    property, and a step that the specification forbids. --list shows the expected properties, and marks the mutants
-    that take no forbidden step. If you pass --rules, the changes are applied to your subclass instead of our Raft. If
-    you check a single mutant, --verbose prints its counterexample.
+    property. It must also find a step that the specification forbids, unless the mutant changes something that the
+    specification does not describe. --list shows each mutant's expected property, and marks those exceptions.
+
+    If you pass --rules, the changes are applied to your subclass instead of our Raft. If you check a single mutant,
+    --verbose prints its counterexample.
 
     Exit codes:
       0  every mutant behaves as expected

@@ -108,8 +108,8 @@ NO_JOINT = CHANGE.flag(
 )
 TEMPORARY = CHANGE.option(
     "ZONES",
-    "The zones in which the plan may add a temporary server, at most one per zone. You may name zones that are not in "
-    "the deployment. Write 'none' to forbid temporary servers. [default: all zones]",
+    "When planning the membership changes for --replace or --to, allow one temporary server in each of these zones. "
+    "You may name zones that are not in the deployment. Write 'none' to forbid temporary servers. [default: all zones]",
 )
 PICTURE = o.OUTPUT.option(
     "FILE",

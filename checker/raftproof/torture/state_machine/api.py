@@ -98,7 +98,7 @@ def torture_machine(
     state machine defines `state_hash`, their hashes must be equal too.
 
     The test may take a snapshot after any command, restore a replica from the snapshot, and compare that replica with
-    the others. By default, the test also compares a replica that runs in a separate process.
+    the others. By default, the test also compares them with a replica that runs in a separate process.
 
     A `DiskMachine` uses real files, and the test may crash it between any two writes. When the `DiskMachine` restarts,
     it reports the index of the last command that it applied. Its files must then reflect exactly the commands up to
