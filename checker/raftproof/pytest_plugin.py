@@ -50,11 +50,11 @@ class Judge:
 
         Args:
             source: A history file, or an iterable of events.
-            allow_inconclusive: Whether the test continues after an inconclusive verdict.
+            allow_inconclusive: If true, an inconclusive verdict does not fail your test.
             **options: Keyword arguments for `raftproof.judge_history`.
 
         Returns:
-            The judgement. If the test fails, this method does not return.
+            The judgement, if its verdict is acceptable. Otherwise this method fails the test that called it.
         """
         __tracebackhide__ = True
         from raftproof.history import judge_history
@@ -66,11 +66,11 @@ class Judge:
 
         Args:
             file: The trace.
-            allow_inconclusive: Whether the test continues after an inconclusive verdict.
+            allow_inconclusive: If true, an inconclusive verdict does not fail your test.
             **options: Keyword arguments for `raftproof.judge_trace`.
 
         Returns:
-            The judgement. If the test fails, this method does not return.
+            The judgement, if its verdict is acceptable. Otherwise this method fails the test that called it.
         """
         __tracebackhide__ = True
         from raftproof.oracle.trace.api import judge_trace
@@ -86,11 +86,11 @@ class Judge:
 
         Args:
             command: The command that starts the adapter, or an in-process adapter.
-            allow_inconclusive: Whether the test continues after an inconclusive verdict.
+            allow_inconclusive: If true, an inconclusive verdict does not fail your test.
             **options: Keyword arguments for `raftproof.judge_adapter`.
 
         Returns:
-            The judgement. If the test fails, this method does not return.
+            The judgement, if its verdict is acceptable. Otherwise this method fails the test that called it.
         """
         __tracebackhide__ = True
         from raftproof import judge_adapter
@@ -105,11 +105,11 @@ class Judge:
 
         Args:
             folder: The folder of a Go main package that calls simulation.Main.
-            allow_inconclusive: Whether the test continues after an inconclusive verdict.
+            allow_inconclusive: If true, an inconclusive verdict does not fail your test.
             **options: Keyword arguments for `raftproof.judge_threads`.
 
         Returns:
-            The judgement. If the test fails, this method does not return.
+            The judgement, if its verdict is acceptable. Otherwise this method fails the test that called it.
         """
         __tracebackhide__ = True
         from raftproof import judge_threads
@@ -121,11 +121,11 @@ class Judge:
 
         Args:
             folder: The folder that contains raft.go, or the root of the course's repository.
-            allow_inconclusive: Whether the test continues after an inconclusive verdict.
+            allow_inconclusive: If true, an inconclusive verdict does not fail your test.
             **options: Keyword arguments for `raftproof.judge_lab`.
 
         Returns:
-            The judgement. If the test fails, this method does not return.
+            The judgement, if its verdict is acceptable. Otherwise this method fails the test that called it.
         """
         __tracebackhide__ = True
         from raftproof import judge_lab
@@ -137,11 +137,11 @@ class Judge:
 
         Args:
             folder: The folder that contains raft.go, or the root of the course's repository.
-            allow_inconclusive: Whether the test continues after an inconclusive verdict.
+            allow_inconclusive: If true, an inconclusive verdict does not fail your test.
             **options: Keyword arguments for `raftproof.run_course_tests`.
 
         Returns:
-            The judgement. If the test fails, this method does not return.
+            The judgement, if its verdict is acceptable. Otherwise this method fails the test that called it.
         """
         __tracebackhide__ = True
         from raftproof import run_course_tests

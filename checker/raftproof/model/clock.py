@@ -18,13 +18,13 @@ def _nothing(state: Any) -> None:
 
 @dataclass(frozen=True)
 class Voting:
-    """Describes how the processes elect one process in each round (term or ballot), as Paxos elects a proposer.
+    """Describes a protocol's elections: in each round (term or ballot), a process wins by collecting `quorum` votes.
 
     Pass a `Voting` to the system's `Clock`. The search then keeps track of the votes, so your `System.abstraction_key`
     function does not need to include votes in its keys.
 
     Raises:
-        ModelError: The quorum is not a positive integer.
+        ModelError: `quorum` is not a positive integer.
     """
 
     vote_of: Callable[[Any], int | None]

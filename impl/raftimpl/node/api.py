@@ -257,8 +257,8 @@ class Node(Generic[Machine]):
     async def wait_joined(self) -> None:
         """Wait until this newly added node has caught up and become a voter.
 
-        If you added the node with `add_member(learner=True)`, the call returns as soon as the node is ready for you to
-        promote it. The call never times out. It raises RequestRefusedError if the node stops, or if the node's state
+        If you added the node with `add_member(learner=True)`, this method returns as soon as the node is ready for
+        promotion. This method never times out. It raises RequestRefusedError if the node stops, or if the node's state
         machine diverges from the state that the majority agrees on.
         """
         self.driver.require_own_loop()

@@ -373,8 +373,8 @@ class Attempt:
     def _judge_path(self) -> None:
         self.paths += self.seen.before is not None
         for name, option in self.seen.own_options.items():
-            values = f"every {type_name(option.hint)} value of the option {name}"
-            self.extensions[f"{values} that the constructor accepts"] = None
+            values = f"every {type_name(option.hint)} value of the option `{name}`"
+            self.extensions[f"{values}, if the constructor accepts it"] = None
         if path.goals:
             goals = list(path.goals)
             self.refutation = refutation(self.seen, goals) or self.refutation
