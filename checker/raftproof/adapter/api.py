@@ -83,8 +83,8 @@ def judge_adapter(
             adapter declares.
         baseline: A file that lists known deviations from the specification. The judge accepts these deviations.
         allow: The names of guards (preconditions of the specification's actions) that the library may violate; see
-            docs/reference/guards.md. If you name an action instead, the library may violate any guard of that action,
-            except the guards that the safety proof needs.
+            docs/reference/guards.md. You can also name an action. The library may then violate any of that action's
+            guards that the safety proof does not need.
         coverage: The library packages whose code coverage should be reported. For a Python adapter, coverage is
             measured only if you pass this argument. A Go adapter must be built with `-cover` to measure coverage.
         fail_fast: Stop at the first violation.

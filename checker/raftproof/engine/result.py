@@ -259,8 +259,9 @@ class Result:
     counts: dict[str, int] = field(default_factory=dict)
     """Extra statistics, as a mapping from names to numbers.
 
-    Some properties are checked by a search of their own, separate from the main search, and report their statistics
-    here. If the main search was split into sub-searches (see `cases`), each number is the total for all sub-searches.
+    Some properties need an additional search besides the main one. This mapping contains the statistics of those
+    additional searches. If the main search was split into sub-searches (see `cases`), each number is the total for all
+    sub-searches.
     """
 
     @property

@@ -137,7 +137,8 @@ class Property:
     def viewed(self, *arguments: Any) -> tuple[Any, ...]:
         """Return the arguments in the form in which the property's predicate receives them.
 
-        Each process state is passed through the `view` function, and the history variables through `ghost_view`.
+        This method applies the property's `view` function to each process state, and the property's `ghost_view`
+        function to the history variables.
         """
         if self.over != "cluster":
             return tuple(map(self._seen, arguments))

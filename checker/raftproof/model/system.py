@@ -91,7 +91,10 @@ class ActionConstraint(Protocol):
 
     @property
     def initial(self) -> Value:
-        """Return the initial value of the constraint's history variables (the ghost). The value must not be None."""
+        """Return the initial value of the constraint's history variables, which must not be None.
+
+        The `observe` method receives the current value of the history variables as its `ghost` argument.
+        """
 
     def observe(self, ghost: Any, pid: int, before: Any, input: Any, step: Step) -> Value:
         """Return the new value of the history variables (`ghost`) after a step, or FORBID to exclude the step."""
@@ -197,8 +200,9 @@ class System:
     permute: Callable[[Any, tuple[int, ...]], Any] | None = None
     """`permute(value, permutation)` replaces each pid i in a value with `permutation[i]`.
 
-    The value may be a state, an input, a message, or the history variables. By providing this function, you declare
-    that pids with the same process object are interchangeable, which enables symmetry reduction.
+    The value may be a state, an input, a message, or the history variables. Providing this function enables symmetry
+    reduction: if the same object appears several times in `processes`, the checker treats those processes as
+    interchangeable.
     """
 
     abstraction_key: Callable[[Any, Any], Value] | None = None

@@ -109,7 +109,7 @@ def restore_backup(
         data_dir: The data directory to create. If the directory exists, it must be empty.
         token: A name for the new cluster, as in `Node.start`. Use a different token for each cluster that you restore
             from the same file.
-        system: The file system interface, which simulations replace.
+        system: The interface to the file system. Pass this argument only to use a simulated file system.
 
     Raises:
         ConfigurationError: An argument is invalid.

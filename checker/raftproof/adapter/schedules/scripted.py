@@ -70,7 +70,10 @@ class ScriptedCluster(AdapterCluster):
     # Single requests
 
     def ask(self, do: Any, server: str, **fields: Any) -> None:
-        """Send a request to the adapter, such as `ask("propose", "1", value="a")`. Custom requests work too."""
+        """Send a request to the adapter, such as `ask("propose", "1", value="a")`.
+
+        `do` is the name of the request. It may also name a request that only your adapter implements.
+        """
         data = fields.pop("value", None) or fields.pop("read", None)
         known: dict[str, Any] = {name: fields.pop(name) for name in ("member", "to", "crash_after") if name in fields}
         known |= {name: tuple(fields.pop(name)) for name in ("add", "remove") if name in fields}

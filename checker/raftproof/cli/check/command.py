@@ -66,8 +66,8 @@ MODE = SEARCH.option(
 SYMMETRY = SEARCH.flag("Treat states that differ only in the servers' names as one state.")
 MAX_STATES = o.LIMITS.option(
     "N",
-    "Stop after this many states. If you run the suite, each exploration gets its own limit of N states. So does each "
-    "sub-search if the search is split (see --cases).",
+    "Stop after this many states. The limit applies separately to each exploration in the suite, and to each "
+    "sub-search of a split search (see --cases).",
 )
 MAX_MEMORY = o.LIMITS.option(
     "SIZE",

@@ -115,9 +115,9 @@ def adapter(
     stdin. raftproof first checks the adapter itself. Then raftproof runs classic Raft scenarios and random schedules of
     events. If the adapter can hash the state of a server, raftproof also explores small clusters exhaustively.
 
-    raftproof also tests whether the cluster recovers when the faults stop. It starts from the rarest states that the
-    other tests have reached, and keeps at least a majority of the servers running. These servers must elect a leader,
-    commit an entry, and all catch up with the leader's log.
+    raftproof also tests whether the cluster recovers when the faults stop. Each recovery test starts from an unusual
+    state that an earlier run reached, and keeps at least a majority of the servers running. These servers must elect a
+    leader and commit an entry, and each of them must catch up with the leader's log.
 
     Each finding comes with its cause and a minimized schedule. The report also says what was explored completely, what
     was sampled, and what was not covered. If the adapter is fast, the suite takes about three minutes on two cores. If

@@ -186,9 +186,9 @@ def prove_quorum(
     with majority(...), all(...), any(...) and at_least(K, ...), which can be nested. To give the server s0 two votes,
     write 2*s0. If a rule makes Raft unsafe, the report includes a command that you can run to see the violation.
 
-    If you give no options, the command proves theorems about the implementation's quorum functions. For example, any
-    two quorums share a server, 2k+1 servers survive k failures, and surviving the loss of any one zone takes at least
-    three zones.
+    If you give no options, the command proves theorems about the implementation's quorum functions. For example, it
+    proves that any two quorums share a server, that 2k+1 servers survive k failures, and that you need at least three
+    zones to survive the loss of any one zone.
 
     Exit codes:
       0  proved: quorums overlap, and every required loss is survived

@@ -82,8 +82,8 @@ class Simulation:
     """The number of walks started."""
 
     ended_early: int
-    """The number of random walks that ended early. A walk ends early if its state stops changing, or if it violates the
-    model's state constraint."""
+    """The number of random walks that ended early. A walk ends early if the state stops changing, or if the walk
+    reaches a state that violates the model's state constraint."""
 
     steps: int
     """The total number of events in all walks."""

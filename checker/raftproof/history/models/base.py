@@ -158,7 +158,7 @@ class Model:
         return distinct(state)
 
     def guided(self, calls: Sequence[ClientCall]) -> "Model | None":
-        """Return a variant of this model that is faster to search, or None if there is no such variant.
+        """Return a variant of this model that checks `calls` faster, or None if there is no such variant.
 
         The checker tries the variant first. The variant may reject a valid history, so after a rejection, the checker
         searches again with the original model.
@@ -248,7 +248,7 @@ class Model:
         return KeyAccess(written=[] if isinstance(call.result, Refusal) else list(self.keys(call.operation) or ()))
 
     def shows_no_write(self, call: ClientCall) -> bool:
-        """Return whether a completed operation is a read that could have returned the same result before any write."""
+        """Return whether a completed operation is a read whose result matches the model's initial state."""
         is_read = self.is_read(call.operation, call.result)
         return is_read and self.step(self.initial(), call.operation, call.result) is not None
 

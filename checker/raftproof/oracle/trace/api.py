@@ -44,8 +44,8 @@ def judge_trace(
             the trace declares, or else "duplicating".
         progress: Called regularly with the number of events checked and the elapsed seconds.
         allow: The names of guards (preconditions of the specification's actions) that the trace may violate; see
-            docs/reference/guards.md. If you name an action instead, the trace may violate any guard of that action,
-            except the guards that the safety proof needs.
+            docs/reference/guards.md. You can also name an action. The trace may then violate any of that action's
+            guards that the safety proof does not need.
         strict: Whether to reject the trace as soon as it violates a guard that `allow` does not cover. Traces in the
             etcd format are always checked strictly.
         observe: Called after each line of the trace is checked. It receives the trace validator and the line.

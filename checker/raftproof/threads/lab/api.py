@@ -45,7 +45,7 @@ def judge_lab(
         runs: A fixed number of runs, which overrides the budget.
         seed: Seed for the first run; later runs use `seed + 1`, `seed + 2`, and so on.
         servers: The cluster size. By default, clusters of 3, 4 and 5 servers are tested.
-        without: The kinds of faults to skip, such as "pauses". `judge_threads` lists all kinds.
+        without: The kinds of faults to skip, such as "pauses". For the full list, see `judge_threads`.
         fail_fast: Stop after the first batch of runs that finds a violation.
         max_seconds: The time limit. If it is reached without a finding, the verdict is inconclusive.
         workers: The number of processes. By default, one for each core.
