@@ -163,8 +163,12 @@ class Judgement:
     def verdict(self) -> Verdict:
         """The overall verdict, in one word.
 
-        The verdict is "reject" if a property was violated. Otherwise, it is "inconclusive" if the check could not
-        decide, "deviates" if there is a deviation from the specification that you did not allow, or else "accept".
+        The verdict is the first of these that applies:
+
+        - "reject": a property was violated.
+        - "inconclusive": the check could not decide.
+        - "deviates": there is a deviation from the specification that you did not allow.
+        - "accept": none of the above.
         """
         if self.violation:
             return "reject"

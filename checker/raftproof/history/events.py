@@ -112,8 +112,8 @@ class ClientCall:
         line: The invocation's line number, or 0 if the history was not read from a file.
         completion_line: The completion's line number, or 0 if there is none.
         is_stale: Whether the call is a read that may return stale data.
-        is_final: Whether the call returned a result and is a final read: a read issued after the store had time to
-            converge.
+        is_final: Whether the call is a final read that returned a result. A final read is one that was issued after
+            the store had time to converge.
     """
 
     number: int

@@ -234,9 +234,9 @@ class System:
     permute_outputs: Callable[[Any, tuple[int, ...]], Any] | None = None
     """A function that renames the pids in a step's `outputs`, just as `permute` renames the pids in a state.
 
-    The function is optional, and speeds up the "abstraction" search mode. If you provide the function, the search
-    checks a symmetric property only once for all steps that differ only in their pids. The function may drop any part
-    of the outputs that no property reads.
+    The function is optional, and speeds up the "abstraction" search mode: when several steps are the same except for
+    their pids, the search can check a symmetric property on just one of those steps. The function may drop any part of
+    the outputs that no property reads.
     """
 
     clock: Clock | None = None

@@ -43,9 +43,9 @@ class Limits(NamedTuple):
     - `snapshot_entries`, `snapshot_bytes`: how much the log may grow before the node takes the next snapshot.
     - `catch_up_entries`, `catch_up_bytes`: how much of the log to keep after taking a snapshot, so that slow followers
       can catch up without a snapshot transfer.
-    - `retained_entries`, `retained_bytes`: how much more of the log a leader keeps while a connected follower is
-      catching up, for example after the follower has received a snapshot. If the state machine's size in bytes exceeds
-      `retained_bytes`, the leader uses that size as the limit instead.
+    - `retained_entries`, `retained_bytes`: how far a leader lets its log grow beyond the snapshot limits while a
+      connected follower is catching up, for example after the follower has received a snapshot. If the state machine's
+      size in bytes exceeds `retained_bytes`, the leader uses that size as the limit instead.
     - `request_ids`: how many recent request ids the cluster remembers. Use the same value on all nodes.
     """
 

@@ -88,8 +88,8 @@ SERVER_FAILURE = FAILURES.option(
 )
 ZONE_FAILURE = FAILURES.option(
     "P",
-    "Compute the availability, assuming that each zone is down with probability P, such as 1%. A region can fail "
-    "too: 1%,eu=0.1% adds a 0.1% chance that the whole region eu is down.",
+    "Compute the availability, assuming that each zone is down with probability P, such as 1%. To add a 0.1% "
+    "chance that the whole region eu is down, write 1%,eu=0.1%.",
 )
 SMALLEST = FAILURES.flag("Find the smallest deployment that survives the losses in --survive.", "--smallest")
 MAX_ZONES = FAILURES.option("N", "The maximum number of zones for --smallest. [default: 5]")

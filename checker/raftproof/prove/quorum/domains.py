@@ -65,7 +65,7 @@ class Loss(NamedTuple):
     racks: int = 0
 
     def of(self, level: Level) -> int:
-        """Return how many regions, zones, racks or servers fail in this loss. For example, `of("zone")` is `zones`."""
+        """Return the number of failures at the given level. For example, `loss.of("zone")` returns `loss.zones`."""
         most: int = getattr(self, f"{level}s")
         return most
 

@@ -75,7 +75,7 @@ class DisjointQuorums:
         return f"{in_words(self.first)} and {in_words(self.second)}{change}"
 
     def as_clause(self) -> str:
-        """Return a clause that names the two quorums and says why their overlap is insufficient."""
+        """Return text that says what is wrong with the two quorums, such as "{s0} and {s1} are disjoint"."""
         shared = range(self.second.start, min(self.first.stop, self.second.stop))
         if not shared:
             return f"{self.in_words()} are disjoint"
