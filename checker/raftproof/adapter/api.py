@@ -73,8 +73,8 @@ def judge_adapter(
         effort: A multiplier for the test budget, which counts requests to the adapter rather than seconds.
         seed: The random seed. The same seed produces the same requests.
         servers: Test only clusters with this many initial members. By default, clusters of 1 to 7 are tested.
-        only: The test methods to run, chosen from "self-check", "scripts", "random", "ticks" and "explorations". By
-            default, all of them run.
+        only: The test methods to run, chosen from "self-check", "scripts", "random", "ticks" and "explorations". The
+            "ticks" method injects random faults while the library's own timers run. By default, all methods run.
         explore: The name or the `Bounds` of a single exploration to run instead of the usual tests. The test budget
             does not limit this exploration. The `network` argument, if given, overrides the exploration's network.
             Server 0 in `Bounds` is the server that the adapter calls "1".

@@ -138,7 +138,7 @@ class ClientCall:
 
     @property
     def positions(self) -> tuple[int, ...]:
-        """The position of the invocation, followed by the position of the completion if the result is known."""
+        """The call's positions in the history: `(invoked, completed)`, or `(invoked,)` if the result is unknown."""
         return (self.invoked,) if self.completed is None else (self.invoked, self.completed)
 
     @property

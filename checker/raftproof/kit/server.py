@@ -109,7 +109,8 @@ class Server(ABC):
     - `apply()`: apply the next committed entry. Add "apply" to `can`. The kit calls this method only in runs where
       `host.lagging_apply` is true.
     - `advance_clock()`: advance the library's clock by one tick. Add "tick" to `can`, and set `declared_clock`. The kit
-      calls this method only in runs where `host.ticks` is true.
+      calls this method only in runs where `host.ticks` is true. (Despite its name, the `tick` method above does not
+      advance the clock.)
 
     If the library writes to disk asynchronously, pass each write to `host.write`, and define the following methods. The
     kit then declares the "pending_writes" capability.
@@ -128,7 +129,8 @@ class Server(ABC):
     can: ClassVar[Sequence[str]] = ("run",)
     """The capabilities that you must declare yourself, because the kit cannot infer them from your methods.
 
-    - "run": raftproof may explore the library's states exhaustively.
+    - "run": the kit may answer the adapter protocol's "run" request, which replays inputs on one server and hashes its
+      state. Exhaustive explorations need this request.
     - "learners": the library supports learners.
     - "pre_vote", "batch", "hears_leader": your server obeys the `Host` attribute of the same name.
     - "crash_after": your server calls `Host.may_write` before every disk write.

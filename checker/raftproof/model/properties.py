@@ -380,8 +380,8 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        goal: Returns whether the goal is reached. The goal needs to hold for only one process if `over` is
-            "process", or for only one pair of processes if `over` is "pair".
+        goal: Returns whether the goal is reached. If `over` is "process", it is enough for one process to reach the
+            goal. If `over` is "pair", it is enough for one pair of processes to reach it.
         over: What `goal` receives; see `always`. Use "cluster" for a goal that all processes must reach.
         unfair: Returns True for an input or a message delivery (`Deliver`) that is exempt from fairness, and so may
             never happen. A crash is a typical example.
@@ -408,8 +408,8 @@ def eventually_always(
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        goal: Returns whether the goal holds. In each state, the goal needs to hold for only one process if `over` is
-            "process", or for only one pair of processes if `over` is "pair".
+        goal: Returns whether the goal holds. If `over` is "process" or "pair", the goal is true in a state when it
+            holds for at least one process or pair of processes.
         over: What `goal` receives; see `always`.
         unfair: Returns True for an input or a message delivery (`Deliver`) that is exempt from fairness, and so may
             never happen. See `eventually` for the fairness assumptions.
@@ -439,8 +439,8 @@ def always_eventually(
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        goal: Returns whether the goal holds. The goal needs to hold for only one process if `over` is "process", or
-            for only one pair of processes if `over` is "pair". Different processes may satisfy the goal at different
+        goal: Returns whether the goal holds. If `over` is "process" or "pair", the goal is true in a state when it
+            holds for at least one process or pair of processes. Different processes may satisfy the goal at different
             times. If every process must reach the goal infinitely often, use `leads_to(name, lambda _: True, goal)`
             instead.
         over: What `goal` receives; see `always`.

@@ -143,9 +143,9 @@ def check(
     order of timeouts, client requests, crashes, and message deliveries, losses and duplications. To check liveness or
     availability as well, name the property with --property.
 
-    A single cluster is checked in rounds of growing size. If you leave --terms, --writes or --crashes unset, that bound
-    starts small and grows to its default. When a limit or Ctrl-C stops the check early, the report names the bounds of
-    the last complete round. --max-seconds and --max-states apply to all rounds together.
+    The command checks that cluster in several rounds, with larger bounds in each round. If you leave --terms, --writes
+    or --crashes unset, that bound starts small and grows to its default. When a limit or Ctrl-C stops the check early,
+    the report names the bounds of the last complete round. --max-seconds and --max-states apply to all rounds together.
 
     The default search explores one term at a time, and does not count crashes, heartbeats, compactions, leadership
     transfers or quorum timeouts. So --crashes 0 forbids crashes, but --crashes 1 allows any number of them, and the

@@ -57,7 +57,9 @@ def fault_tolerance(
     pre_vote: Annotated[bool | None, PRE_VOTE] = None,
     cut: Annotated[list[str] | None, CUT] = None,
     links: Annotated[list[str] | None, LINKS] = None,
-    down: Annotated[list[str] | None, FAULT.option("SERVERS", "Servers that fail silently, such as 0,3.")] = None,
+    down: Annotated[
+        list[str] | None, FAULT.option("SERVERS", "Servers that go down without warning, such as 0,3.")
+    ] = None,
     pause: Annotated[str | None, PAUSE] = None,
     leader: Annotated[str | None, FAULT.option("SERVER", "The leader when the fault begins. [default: s0]")] = None,
     stale: Annotated[

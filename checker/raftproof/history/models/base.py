@@ -146,7 +146,10 @@ class Model:
         return (operation.key,)
 
     def is_read(self, operation: Operation, result: Any) -> bool:
-        """Return whether an operation with this result never changes the state. The search uses this to save work."""
+        """Return True if `operation` cannot change the state when it returns `result`.
+
+        The search uses this method to save work.
+        """
         return False
 
     def observable(self, state: State) -> Hashable:

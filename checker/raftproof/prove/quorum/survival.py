@@ -67,8 +67,8 @@ class DeploymentResult:
         counterexample: Two quorums that do not overlap.
         failures: Shows which losses (such as "zone") break which abilities. An ability is something that the cluster
             can do, such as "elect" or "commit". `failures[loss][ability]` is None if the cluster keeps the ability
-            after such a loss. Otherwise, the value is the smallest example of the loss that breaks the ability: it
-            names the zones or servers that fail.
+            after such a loss. Otherwise, the value gives the smallest example: the zones or servers whose failure
+            breaks the ability.
         resilience: For each ability, the largest number n such that the cluster keeps the ability when any n servers
             fail. The value is -1 if the cluster lacks the ability to begin with.
         availability: For each ability, the exact probability that the cluster has that ability. The extra key "serve"
