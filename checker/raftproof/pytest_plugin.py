@@ -82,7 +82,7 @@ class Judge:
     ) -> AdapterJudgement:
         """Test a Raft library through its adapter.
 
-        The test fails if the judge finds a bug in the library, or if the adapter violates the adapter protocol.
+        Your test fails if the judge finds a bug in the library, or if the adapter violates the adapter protocol.
 
         Args:
             command: The command that starts the adapter, or an in-process adapter.

@@ -254,7 +254,10 @@ class Result:
     """Whether the search explored one round (term or ballot) at a time, using `System.clock`."""
 
     clock_failure: str | None = None
-    """The reason why the checker could not use `System.clock` to search round by round, if it tried and failed."""
+    """If the checker tried to explore one round (term or ballot) at a time but gave up, the reason why.
+
+    See `System.clock`.
+    """
 
     counts: dict[str, int] = field(default_factory=dict)
     """Extra statistics, as a mapping from names to numbers.

@@ -132,7 +132,7 @@ class ClientCall:
 
     @property
     def end(self) -> int:
-        """The position of the completion. Use this only for a call that is known to have completed."""
+        """The index of the call's completion event in the history. Use this only if the call's result is known."""
         assert self.completed is not None
         return self.completed
 
@@ -241,8 +241,8 @@ class ClientHistory:
     def add(self, invocation: Invocation, completion: ClientEvent | None) -> None:
         """Add an operation to the history, given its invocation and its completion (None if it never completed).
 
-        Call this method as soon as you read the completion event, because the current value of `self.events` is
-        recorded as that event's position.
+        Call this method as soon as you read the completion event, because the method takes the event's position from
+        the counter `self.events`.
         """
         request = invocation.event
         call = ClientCall(

@@ -18,7 +18,7 @@ def _nothing(state: Any) -> None:
 
 @dataclass(frozen=True)
 class Voting:
-    """Describes a protocol's elections: in each round (term or ballot), a process wins by collecting `quorum` votes.
+    """Describes how a protocol votes: in each round (term or ballot), a process wins by collecting `quorum` votes.
 
     Pass a `Voting` to the system's `Clock`. The search then keeps track of the votes, so your `System.abstraction_key`
     function does not need to include votes in its keys.
@@ -93,7 +93,7 @@ class Clock:
 
     An audit runs a step again, to test that the model is deterministic and symmetric. With this option, the checker
     skips most audits of one kind of step: the delivery of a message whose sender and receiver are in different rounds
-    (terms or ballots). A step that is skipped in this way does not count towards code coverage.
+    (terms or ballots). A step whose audit is skipped does not count towards code coverage.
 
     Sampling can hide a mistake in the model, so turn it on only after the model has passed a check without sampling.
     """

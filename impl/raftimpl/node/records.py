@@ -23,8 +23,8 @@ class Member(NodeRecord, frozen=True):
         name: The member's name, or an empty string if the member has never started.
         peer_urls: The URLs at which other members reach this member.
         is_learner: Whether the member is currently a learner (a non-voting member), as reported by `Node.members`.
-            In a `Member` that is stored on disk, this field instead says whether the learner must be promoted by hand.
-            It is false there for a learner that will be promoted automatically.
+            In a `Member` that is stored on disk, this field is true only for a learner that must be promoted by hand,
+            not for one that will be promoted automatically.
     """
 
     number: Annotated[int, msgspec.Meta(ge=0)]

@@ -120,7 +120,7 @@ def adapter(
     leader and commit an entry, and each of them must catch up with the leader's log.
 
     Each finding comes with its cause and a minimized schedule. The report also says what was explored completely, what
-    was sampled, and what was not covered. If the adapter is fast, the suite takes about three minutes on two cores. If
+    was sampled, and what was not covered. With a fast adapter, the command takes about three minutes on two cores. If
     you press Ctrl-C, you still get the findings so far.
 
     Exit codes:

@@ -43,7 +43,8 @@ def mutants(
 
     A mutant is Raft with one changed rule. For each harmful mutant, the checker must find a violation of the expected
     property. It must also find a step that the specification forbids, unless the mutant changes something that the
-    specification does not describe. --list shows each mutant's expected property, and marks those exceptions.
+    specification does not describe. --list shows each mutant's expected property, and says so if the specification
+    allows all of the mutant's steps.
 
     If you pass --rules, the changes are applied to your subclass instead of our Raft. If you check a single mutant,
     --verbose prints its counterexample.

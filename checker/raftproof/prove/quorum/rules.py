@@ -52,7 +52,7 @@ LISTED_SIZES = 5
 
 @dataclass(frozen=True)
 class DisjointQuorums:
-    """A counterexample to quorum intersection: two quorums that share no server, or too few servers.
+    """A counterexample to quorum intersection: two quorums that do not have enough servers in common.
 
     `first` and `second` are the two quorums, with servers numbered from 0. If `added` is 0, both are quorums of the
     same cluster. If `added` is 1, the counterexample involves adding a server: `first` is a quorum of the old cluster,
