@@ -36,7 +36,9 @@ BOUND_OPTIONS = {
     "crashes": EVENTS.option("N", "Maximum number of server crashes. Each crash is followed by a restart."),
     "reads": EVENTS.option("N", "Maximum number of linearizable reads."),
     "heartbeats": EVENTS.option("N", "Maximum number of times that a leader's heartbeat timer fires."),
-    "compactions": EVENTS.option("N", "Maximum number of times that a server replaces log entries with a snapshot."),
+    "compactions": EVENTS.option(
+        "N", "Maximum number of log compactions, in which a server replaces log entries with a snapshot."
+    ),
     "transfers": EVENTS.option("N", "Maximum number of leadership transfers."),
     "quorum_timeouts": EVENTS.option(
         "N", "Maximum number of times that a leader steps down because it has not heard from a quorum."

@@ -146,10 +146,10 @@ class Property:
         return tuple(map(self._seen, states)), self.ghost_view(ghost) if self.ghost_view else ghost
 
     def says(self, *seen: Any) -> bool:
-        """Evaluate the property's predicate on arguments to which `view` and `ghost_view` have already been applied.
+        """Evaluate the property's predicate on the given arguments, without applying `view` or `ghost_view`.
 
-        If you have whole process states, call `Property.predicate` instead. Raises ModelError if the predicate raises
-        an exception or does not return a truth value.
+        Pass the values that those functions returned. If you have whole process states, call `Property.predicate`
+        instead. Raises ModelError if the predicate raises an exception or does not return a truth value.
         """
         if self.over == "step":
             seen = (seen[0], as_named(seen[1]), seen[2])

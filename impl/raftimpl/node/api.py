@@ -493,11 +493,11 @@ class Node(Generic[Machine]):
             raise OutcomeUnknownError(Reason.TIMED_OUT) from None
 
     def set_hooks(self, answer: Callable[[int], float | None], on_sync: Callable[[float], None]) -> None:
-        """Install the callbacks that answer `ask_leader` calls and report the duration of each fsync.
+        """Install two callbacks: one answers questions from `ask_leader`, and the other observes each fsync.
 
         Args:
-            answer: Called with the `question` that a node passed to `ask_leader`, and returns the answer. Return None
-                if you cannot answer yet; `ask_leader` then retries.
+            answer: Called with the `question` that a node passed to `ask_leader`. It should return the answer, or None
+                if it cannot answer yet. After None, `ask_leader` retries.
             on_sync: Called with the duration of each fsync, in seconds.
         """
         self.driver.answer = answer

@@ -143,7 +143,7 @@ class ScriptedCluster(AdapterCluster):
             raise InconclusiveError(f"server {server} is not elected after {macro_steps.ELECTION_ATTEMPTS} timeouts")
 
     def take_over(self, server: str, group: Sequence[str]) -> None:
-        """Drop all messages in flight, and elect `server` even if the group still follows an old leader."""
+        """Drop all messages in flight, and elect `server` even if the servers in `group` still follow an old leader."""
         self.waiting.clear()
         if self.campaign(server, group):
             return

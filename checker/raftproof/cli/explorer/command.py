@@ -70,8 +70,8 @@ def explorer(
     lead to a given state.
 
     While you step by hand, there is no limit on terms, writes, crashes or heartbeats, unless you set one with an option
-    such as --terms. The defaults of these four options apply only to the explorer's automatic search. Other events are
-    off until you enable them, for example with --reads.
+    such as --terms. The defaults of --terms, --writes, --crashes and --heartbeats apply only to the explorer's
+    automatic search. Other events are off until you enable them, for example with --reads.
 
     In a saved counterexample, you can go back and try other steps. To do the same in a schedule saved by `judge
     adapter`, also pass --adapter. In a trace, you can only view the recorded steps.

@@ -46,8 +46,8 @@ def mutants(
     specification does not describe. --list shows each mutant's expected property, and says so if the specification
     allows all of the mutant's steps.
 
-    If you pass --rules, the changes are applied to your subclass instead of our Raft. If you check a single mutant,
-    --verbose prints its counterexample.
+    If you pass --rules, each mutant changes your subclass instead of our Raft. If you check a single mutant, --verbose
+    prints its counterexample.
 
     Exit codes:
       0  every mutant behaves as expected

@@ -101,7 +101,7 @@ TO = CHANGE.option(
     "Plan how to move to this new deployment. The syntax is the same as for --zones or --servers. If a zone shrinks, "
     "the plan removes that zone's failed servers first.",
 )
-TO_RULE = CHANGE.option("RULE", "Plan how to switch elections and commits to this quorum rule.")
+TO_RULE = CHANGE.option("RULE", "Plan how to switch to this quorum rule, for both elections and commits.")
 PROMOTE = CHANGE.option("SERVER", "Plan to make this learner a voter (repeatable).")
 NO_JOINT = CHANGE.flag(
     "Plan without joint consensus, and change one server at a time, as etcd's API does.", "--no-joint"
