@@ -43,8 +43,9 @@ class Voting:
     is_evidence: Callable[[Any], bool] = _everything
     """A function that returns whether an elected process relies on a given message for safety.
 
-    For example, return True for an acknowledgement, and False for a refusal. If the function returns False, the search
-    saves time by assuming that the message can reach the elected process even in behaviours where nobody sent it.
+    For example, return True for an acknowledgement, and False for a refusal. False tells the search that the message is
+    harmless. To save time, the search may then deliver the message to the elected process without checking that it was
+    sent.
     """
 
     def __post_init__(self) -> None:

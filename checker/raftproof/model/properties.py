@@ -375,8 +375,8 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
       forever, so every message is delivered at least once. A lossy UNORDERED or FIFO network may lose every message.
 
     On a DUPLICATING network, fairness treats retransmissions (inputs that only resend messages) separately from other
-    inputs. A retransmission that stays enabled eventually happens, but a process cannot retransmit forever while
-    ignoring its other enabled inputs. To let the process ignore those inputs, mark them as `unfair`.
+    inputs. A retransmission that stays enabled eventually happens. A process that keeps retransmitting must still
+    eventually handle one of its other enabled inputs, unless you mark those inputs as `unfair`.
 
     Args:
         name: The name shown in results. It must be unique within a check.

@@ -206,9 +206,9 @@ def scripted(
         spares: The IDs of additional servers, which can join the cluster later.
         judged: Whether to check each step against the Raft specification. A safety violation is stored in
             `cluster.violation`. Deviations from the specification are stored in `cluster.validator.deviations`.
-        pending_writes: Whether disk writes complete asynchronously. If so, a write stays pending until you call a
-            method such as `cluster.settle`. To keep a server's writes pending even after such a call, add the server
-            to `cluster.stalled`.
+        pending_writes: Whether disk writes complete asynchronously. If so, a write stays pending until
+            `cluster.settle` or a similar method completes it. These methods do not complete the writes of servers
+            that you add to `cluster.stalled`.
         timeout: How long to wait for each response from the adapter, in seconds.
 
     Yields:

@@ -24,7 +24,9 @@ FAULT = o.OptionGroup("A lasting fault")
 TABLE = o.OptionGroup("The table of failures")
 
 SERVERS = CLUSTER.option(
-    "N", "The number of servers. [default: 3 with a fault such as --cut, otherwise each size up to --max-servers]"
+    "N",
+    "The number of servers. [default: 3 if you specify a fault such as --cut, otherwise try every cluster size up to "
+    "--max-servers]",
 )
 PRE_VOTE = CLUSTER.flag(
     "Use PreVote: a server starts an election only if it could win. [default: try both on and off if you specify a "
