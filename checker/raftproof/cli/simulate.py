@@ -36,7 +36,7 @@ FOR_MODELS = {"model", "settings", "only", "seed", "steps", "walks", "max_second
 
 WALKS = o.OptionGroup("Walks")
 
-WALK_COUNT = WALKS.option("N", f"Number of walks. [default: enough for {DEFAULT_TOTAL_STEPS:,} steps]")
+WALK_COUNT = WALKS.option("N", f"Number of random walks. [default: enough for {DEFAULT_TOTAL_STEPS:,} steps]")
 TRACE = o.OUTPUT.option(
     "FILE", "Write the first random walk to FILE, as a trace that `raftproof judge trace` can read."
 )

@@ -66,7 +66,10 @@ class Counterexample:
 
     events: tuple[Event, ...]
     steps: tuple[Step | None, ...]
-    """The Step that each event produced. An item is None if its event was a message loss or raised an exception."""
+    """For each item of `events`, the `Step` that a process took in response: its new state, messages and outputs.
+
+    The item is None if the event was a message loss, or if the process raised an exception.
+    """
 
     error: str | None = None
     """The exception raised by the last step, if any, in the form "ValueError: message"."""

@@ -226,7 +226,8 @@ class ClientHistory:
     def count(self, calls: Iterable[ClientCall]) -> int:
         """Return how many operations of the history file these calls represent.
 
-        If the parser has split a read into two calls (see `is_recorded`), that read counts only once.
+        Usually, each call is one operation. However, the parser represents some reads as two calls (see `is_recorded`),
+        and such a read counts only once.
         """
         return sum(map(self.is_recorded, calls))
 

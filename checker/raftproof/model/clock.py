@@ -84,8 +84,8 @@ class Clock:
     remembered: Callable[[Any], Hashable] = _nothing
     """A function that takes a process's state and returns the facts that matter in later rounds (terms or ballots).
 
-    To save time, the search merges similar process states from rounds that have ended. Two states are never merged if
-    this function returns different values for them. If the function leaves out a fact that matters, the search may
+    After a round has ended, the search saves time by merging similar states of a process. Two states are never merged
+    if this function returns different values for them. If the function leaves out a fact that matters, the search may
     report a violation that cannot really happen.
     """
 

@@ -89,10 +89,10 @@ class Property:
     """
 
     stays: bool = False
-    """Whether the goal must eventually become true and then stay true, as in `eventually_always`."""
+    """Whether the property's predicate must eventually become true and then stay true, as in `eventually_always`."""
 
     recurs: bool = False
-    """Whether the goal must be true infinitely often: see `always_eventually`."""
+    """Whether the property's predicate must be true infinitely often, as in `always_eventually`."""
 
     reachability: "Property | None" = None
     """A companion property, which tests that the main property is not vacuously true.

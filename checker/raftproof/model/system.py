@@ -119,7 +119,10 @@ class LabelledConstraint(ABC):
 
     @abstractmethod
     def update(self, ghost: Any, label: Any) -> Value:
-        """Return the history variables (`ghost`) after a step with this label, or FORBID to exclude the step."""
+        """Return the new value of the history variables, or FORBID to exclude the step.
+
+        `ghost` is their value before the step, and `label` is the summary of the step that the `label` method returned.
+        """
 
     def observe(self, ghost: Any, pid: int, before: Any, input: Any, step: Step) -> Value:
         """Return the new value of the history variables (`ghost`) after a step, or FORBID to exclude the step."""
@@ -132,9 +135,10 @@ class LabelledConstraint(ABC):
         The checker calls this method only when a process raises an exception while handling the input. If the input is
         forbidden, the exception does not count as a violation.
 
-        By default, this method calls `label` with a placeholder as its `step` argument, and passes the result to
-        `update`. If `label` tries to read the placeholder, this method returns False (not forbidden). Override this
-        method if your `label` reads `step` even for inputs that are always forbidden.
+        A process that raised an exception has produced no step. The default implementation therefore calls `label` with
+        a placeholder for `step`, passes the label to `update`, and returns True if `update` returns FORBID. This works
+        only if `label` does not read `step`; if it does, the input counts as allowed. So if your `label` method reads
+        `step` even when the input alone is enough to forbid the step, override `forbids`.
         """
         try:
             return self.observe(ghost, pid, before, input, UnknownStep(before)) is FORBID

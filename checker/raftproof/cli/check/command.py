@@ -152,8 +152,8 @@ def check(
     same goes for the other four events. Options such as --reads, --forwarding, --candidates and --cut switch to a
     different search, which enforces the exact numbers.
 
-    If the code takes a step that the specification forbids, the search goes on to find out whether that step can lead
-    to a property violation. To answer this question, the search may exceed the bounds that you set.
+    If a server takes a step that the specification forbids, the search continues, to find out whether that step can
+    lead to a property violation. This part of the search may exceed the bounds that you set.
 
     To check your own protocol, pass a Python file that defines SYSTEM and PROPERTIES; see `raftproof docs
     guides/protocols`. To check another Raft library, use `raftproof judge adapter`.

@@ -62,8 +62,9 @@ def salvage(
 ) -> int:
     """Copy the readable data from a damaged data directory, so that you can start a new cluster from the copy.
 
-    This is a last resort, because acknowledged writes may be lost. If a majority of the servers is intact,
-    replace the damaged server instead. Otherwise, first choose the best directory with `raftproof data inspect`.
+    Salvaging is a last resort, because acknowledged writes may be lost. If a majority of the servers is intact,
+    replace the damaged server instead. If you must salvage, first run `raftproof data inspect` to find out which
+    server's directory has the most up-to-date log.
 
     The copy may lack votes and entries, so a server that uses it cannot rejoin the old cluster. Instead, start a new
     cluster: run one server on the copy with --force-new-cluster (or force_new_cluster=True, if you use the raftimpl

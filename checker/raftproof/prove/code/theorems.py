@@ -185,9 +185,9 @@ class CodeProof:
 
     @property
     def extensions(self) -> list[str]:
-        """Descriptions of the options, fields and flexible quorums that your `Raft` subclass adds.
+        """The additions in your `Raft` subclass that the proof covers, each described in words.
 
-        Only the additions that the proof covers are listed.
+        An addition is a new option, a new field, or the use of flexible quorums.
         """
         return list(dict.fromkeys(text for result in self.results for text in result.extensions))
 
