@@ -67,7 +67,7 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         sent_inputs: How often the judge sent each kind of input in the scripted and random runs. The counts include the
             inputs that the judge sent afterwards, to check that the cluster recovers.
         unseen_inputs: The kinds of input that were not tested, and why. A kind of input is untested if the judge never
-            sent it, or if it was refused every time.
+            sent it, or if the adapter or the library refused it every time.
         code_coverage: A coverage report, which lists the library's functions and branches that never ran. None if the
             judge only replayed a saved schedule or only ran the self-check.
         queue_steps: Step counts for a library that writes to disk asynchronously. Our safety proof covers only some

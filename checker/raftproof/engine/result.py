@@ -230,8 +230,8 @@ class Result:
     fingerprints: bytes = field(default=b"", repr=False)
     """Hashes of the visited states, for internal use. No verdict depends on them.
 
-    When a search is split into sub-searches, the hashes let `local_vectors` count a state only once, even if several
-    sub-searches visited it. The field is empty unless the hashes were requested.
+    When a search is split into sub-searches, several of them may visit the same state. The hashes ensure that such a
+    state counts only once towards the total in `local_vectors`. The field is empty unless the hashes were requested.
 
     The field contains two 8-byte numbers per state. The first is the hash of the state, ignoring messages in flight.
     The second says how many states this one represents under symmetry reduction.

@@ -184,8 +184,8 @@ class ClientHistory:
         succeeded: For each function, the number of successful operations. An operation that was refused, failed or
             timed out does not count.
         unanswered_final_reads: How many reads are marked as final, but have no result.
-        refused: How many of the `calls` the store refused, for example because a key was not found. A refused call
-            stores the reason for the refusal in its `result`.
+        refused: The number of operations in `calls` that the store refused, for example because a key was not found.
+            The `result` of such an operation holds the reason for the refusal.
         unfinished: How many operations have no completion.
         events: The number of events.
         other_lines: The number of log lines that are not client events.

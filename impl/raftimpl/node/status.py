@@ -81,7 +81,7 @@ class NodeStatus(NamedTuple):
 
     @property
     def has_leader(self) -> bool:
-        """An alias for `is_ready`. Knowing a leader is not enough: the node must also have served a recent request."""
+        """An alias for `is_ready`: whether the node knows a live leader and has recently completed a request."""
         return self.is_ready
 
 

@@ -147,10 +147,10 @@ def check(
     or --crashes unset, that bound starts small and grows to its default. When a limit or Ctrl-C stops the check early,
     the report names the bounds of the last complete round. --max-seconds and --max-states apply to all rounds together.
 
-    The default search explores one term at a time, and does not count crashes, heartbeats, compactions, leadership
-    transfers or quorum timeouts. So --crashes 0 forbids crashes, but --crashes 1 allows any number of them, and the
-    same goes for the other four events. Options such as --reads, --forwarding, --candidates and --cut switch to a
-    different search, which enforces the exact numbers.
+    The default search explores one term at a time. It can forbid crashes, but cannot limit their number: --crashes 0
+    allows none, and --crashes 1 allows any number. The same goes for heartbeats, compactions, leadership transfers and
+    quorum timeouts. Options such as --reads, --forwarding, --candidates and --cut switch to a different search, which
+    enforces the exact numbers.
 
     If a server takes a step that the specification forbids, the search continues, to find out whether that step can
     lead to a property violation. This part of the search may exceed the bounds that you set.

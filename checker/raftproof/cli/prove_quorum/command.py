@@ -178,9 +178,9 @@ def prove_quorum(
     --servers, --zones and --down also read the JSON output of etcdctl and kubectl, from files or standard input (-).
 
     A quorum RULE is either a formula for the quorum size or an expression that names servers. A formula computes the
-    quorum size from n, the number of voters, and may use + - * // %, min, max, and 'a if n > 3 else b'. If you give no
-    deployment, the command proves that the formula is safe for every n, or shows the smallest counterexample. The proof
-    also covers membership changes in which one server joins or leaves.
+    quorum size from n, the number of voters, and may use + - * // %, min, max, and 'a if n > 3 else b'. If you give
+    only a formula, the command proves that it is safe for every n, or shows the smallest counterexample. The proof also
+    covers membership changes in which one server joins or leaves.
 
     To say exactly which servers form a quorum, write the RULE as an expression. Combine the names of servers and zones
     with majority(...), all(...), any(...) and at_least(K, ...), which can be nested. To give the server s0 two votes,

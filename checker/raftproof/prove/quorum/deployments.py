@@ -199,8 +199,8 @@ class Deployment:
     def usable_quorums(self) -> dict[QuorumKind, QuorumSystem]:
         """The quorums with which the cluster can make progress.
 
-        These are the same as `quorums`, unless the cluster has witnesses. Witnesses store no data, so a usable quorum
-        must then also include a server that can become leader.
+        A usable quorum must include a server that can become leader, which a witness cannot, because it stores no data.
+        If the cluster has no witnesses, the usable quorums are the same as `quorums`.
         """
         if not self.witnesses:
             return self.quorums

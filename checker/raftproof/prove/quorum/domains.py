@@ -75,9 +75,9 @@ class Loss(NamedTuple):
         return self != Loss(servers=self.servers)
 
     def after(self, level: Level) -> "Loss":
-        """Return what remains of this loss after one rack, zone or region has failed.
+        """Return a copy of this `Loss` with one rack, zone or region fewer, depending on `level`.
 
-        `level` says which of the three has failed. For example, `Loss(zones=2).after("zone")` is `Loss(zones=1)`.
+        For example, `Loss(zones=2).after("zone")` is `Loss(zones=1)`: after one zone has failed, one more may fail.
         """
         return self._replace(**{f"{level}s": self.of(level) - 1})
 
