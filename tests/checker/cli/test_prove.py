@@ -203,7 +203,7 @@ def test_a_refuted_law(capsys: pytest.CaptureFixture[str]) -> None:
     assert code == 1
     assert ": in RestartsWithALeader.start\n    return replace(" in out
     assert "This step was replayed on CPython" in out
-    assert "may still be live for another reason" in out
+    assert "may still make progress" in out
     assert f"  raftproof check --rules {rules}\n" in out
     verdict = "REFUTED: a step that runs RestartsWithALeader.start violates the theorem 'Step lemmas for Restart'."
     assert out.splitlines()[-1] == verdict

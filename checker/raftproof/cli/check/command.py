@@ -143,9 +143,9 @@ def check(
     order of timeouts, client requests, crashes, and message deliveries, losses and duplications. To check liveness or
     availability as well, name the property with --property.
 
-    The command checks that cluster in several rounds, with larger bounds in each round. If you leave --terms, --writes
+    The command checks that cluster in several levels, with larger bounds at each level. If you leave --terms, --writes
     or --crashes unset, that bound starts small and grows to its default. When a limit or Ctrl-C stops the check early,
-    the report names the bounds of the last complete round. --max-seconds and --max-states apply to all rounds together.
+    the report names the bounds of the last complete level. --max-seconds and --max-states apply to all levels together.
 
     The default search explores one term at a time. It can forbid crashes, but cannot limit their number: --crashes 0
     allows none, and --crashes 1 allows any number. The same goes for heartbeats, compactions, leadership transfers and

@@ -28,7 +28,7 @@ def requested_words(problem: RaftCheck) -> str:
 def levels_title(plan: Sequence[RaftCheck]) -> str:
     lines = wrapped_list(f"{requested_words(plan[-1])}.".split(", "), ",", "Checking ")
     if len(plan) > 1:
-        lines += wrapped(f"The check runs in {len(plan)} levels, which raise the bounds that you did not set:")
+        lines += wrapped(f"Smaller bounds are checked first, in {len(plan)} levels:")
     return "\n".join(lines)
 
 

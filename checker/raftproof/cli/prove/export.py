@@ -27,7 +27,7 @@ def prove_and_export(prove: Callable[[], ProofReport], directory: Path | None) -
     other_files = set(directory.glob("*.smt2")) - {file.path for file in files}
 
     queries = counted(sum(file.queries for file in files), "query", "queries")
-    lines = [report.text, "", f"SMT-LIB: wrote {queries} in {counted(len(files), 'file')} to {directory}."]
+    lines = [report.text, "", f"SMT-LIB: wrote {queries} in {counted(len(files), 'file')} to the folder {directory}."]
     if other_files:
         lines.append(f"The directory also contains {counted(len(other_files), '.smt2 file')} from before this run.")
     if report.verdict != "proved":

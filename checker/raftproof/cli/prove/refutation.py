@@ -25,7 +25,7 @@ def advice_lines(subject: str, found: Refutation, check_options: list[str]) -> l
             "cluster reaches. To search for a real bug:"
         )
     elif subject == "liveness":
-        advice = "Rules that violate this lemma may still be live for another reason. To search for a liveness bug:"
+        advice = "The proof needs this lemma, but the cluster may still make progress. To search for a liveness bug:"
     elif found.is_deviation:
         advice = "Rules that deviate from Raft may still be safe for another reason. To search for a violated property:"
     else:

@@ -448,7 +448,7 @@ def plan_claim(result: PlanResult) -> str:
     claim = f"the plan '{result.plan.name}' is safe"
     if not result.survive:
         return f"{claim} and always keeps a quorum"
-    return f"{claim}, and the cluster can survive {required_losses(result)} at any point in it"
+    return f"{claim}, and the cluster can survive {required_losses(result)} during the change"
 
 
 def risk_warning(result: PlanResult) -> Iterator[str]:

@@ -97,8 +97,8 @@ def quoted(text: str) -> str:
 def read_register_log(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
     """Yield the events of a log of Jepsen. Raises FormatError, with the line, for an invalid event."""
     history.assumptions.append(
-        "a failed cas means that the register held a different value. If your client reports a failed cas whenever "
-        "nothing changed, use --format text"
+        "a failed cas means that the register held a different value. If a cas can also fail for other reasons "
+        "in your system, use --format text"
     )
     for line in filter(str.strip, lines):
         read = REGISTER_LINE.fullmatch(line)

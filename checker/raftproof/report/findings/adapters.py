@@ -251,7 +251,7 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
         recoveries = counted(sum(part.recoveries for part in parts), "recovery test")
         scope = f"with {describe_cluster_sizes(judgement)}" if judgement.cluster_sizes else "from the explorations"
         requests = counted(sum(part.requests for part in parts), "request")
-        yield f"Sampled: {runs} {scope} and {recoveries}, which took {requests} to the adapter."
+        yield f"Sampled: {runs} {scope} and {recoveries}. In total, the adapter received {requests}."
     if steps := judgement.queue_steps[False]:
         yield f"Pending writes: {beyond_queue_model_text(steps)}."
     if accepted := [deviation.guard for deviation in judgement.deviations if deviation.is_allowed]:
