@@ -35,7 +35,7 @@ def test_a_rejected_adapter_fails_the_test(judge: Judge) -> None:
 def test_the_fixture_accepts_correct_go_programs(judge: Judge) -> None:
     supported_go()
     assert judge.threads(ROOT / "adapters/templates/go_threads", runs=3, workers=1).checked == 3
-    assert "snapshots: by the options" in judge.lab(LAB, part="C", runs=3, workers=1).left_out
+    assert "snapshots: excluded by the options" in judge.lab(LAB, part="C", runs=3, workers=1).left_out
     assert judge.course(LAB, runs=1, workers=1).checked
 
 

@@ -150,7 +150,7 @@ def find_gaps(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]
     """Summarize for the first line what the report lists as left out, explored in part, or never sent."""
     plan, can = suite.plan, suite.capabilities.can
     if plan.single is not None:
-        yield "the test was limited to one exploration"
+        yield "only one set of bounds was explored"
     elif set(plan.methods) != set(METHODS):
         yield f"the test was limited to {listed([METHOD_NOUNS.get(method, method) for method in plan.methods])}"
     if plan.methods == ("self-check",):

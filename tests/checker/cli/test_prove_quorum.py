@@ -195,11 +195,11 @@ def test_the_table_does_not_truncate_long_names(capsys: pytest.CaptureFixture[st
 
 VERDICTS = {
     "--servers 3": "PROVED: 3 servers tolerate 1 failure; a quorum is 2.",
-    "--servers 6": "PROVED: 6 servers tolerate 2 failures, just like 5 servers; a quorum is 4.",
+    "--servers 6": "PROVED: 6 servers tolerate 2 failures (just like 5 servers); a quorum is 4.",
     "--servers 7 --survive 2": "PROVED: 7 servers tolerate 3 failures; a quorum is 4.",
     "--servers 4 --survive 2": "REFUTED: 4 servers tolerate 1 failure, not 2; a quorum is 3. Tolerating 2 failures",
     "--servers 1": "REFUTED: 1 server tolerates no failures; a quorum is 1.",
-    "--servers 2": "REFUTED: 2 servers tolerate no failures, just like 1 server; a quorum is 2.",
+    "--servers 2": "REFUTED: 2 servers tolerate no failures (just like 1 server); a quorum is 2.",
     "--servers 2 --survive 0": "PROVED: the quorums overlap, and the running servers form a quorum; a quorum is 2.",
     "--servers 4 --learner s3": "PROVED: 3 voters tolerate 1 failure; a quorum is 2.",
     "--servers 3 --down s0": "REFUTED: while s0 is down, 3 servers tolerate no more failures; a quorum is 2.",

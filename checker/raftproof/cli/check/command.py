@@ -59,9 +59,9 @@ CUT = o.NETWORK.option("SERVER-SERVER,...", "Drop all messages between these pai
 MODE = SEARCH.option(
     "MODE",
     "Choose the search algorithm. `bfs` visits every state and finds the shortest counterexamples. `reference` is BFS "
-    "in plain Python. `variables` is BFS for models with shared variables. `subsumption` skips a state if it has "
-    "already seen the same state with more messages in flight. `abstraction` merges similar states. The last two modes "
-    "need a duplicating network. [default: the fastest mode that supports the check]",
+    "in plain Python. `variables` is BFS for models with shared variables. `subsumption` skips a state if a visited "
+    "state differs only by having more messages in flight. `abstraction` merges states that have the same abstraction "
+    "key. `subsumption` and `abstraction` need a duplicating network. [default: the fastest mode that applies]",
 )
 SYMMETRY = SEARCH.flag("Treat states that differ only in the servers' names as one state.")
 MAX_STATES = o.LIMITS.option(

@@ -54,7 +54,7 @@ def has_failed_voters(deployment: Deployment) -> bool:
 
 
 def describe_tolerance(result: DeploymentResult, required: int = 0) -> str:
-    """Return a clause such as "6 servers tolerate 2 failures, just like 5 servers; a quorum is 4"."""
+    """Return a clause such as "6 servers tolerate 2 failures (just like 5 servers); a quorum is 4"."""
     deployment = result.deployment
     tolerated = result.tolerated_failures
     voters = len(deployment.voters)
@@ -66,7 +66,7 @@ def describe_tolerance(result: DeploymentResult, required: int = 0) -> str:
     if required and tolerated:
         text += f", not {required}"
     elif voters % 2 == 0 and is_like_etcd(deployment) and not is_degraded:
-        text += f", just like {counted(voters - 1, member)}"
+        text += f" (just like {counted(voters - 1, member)})"
     if is_degraded:
         text = f"while {down_text(deployment)}, {text}"
     return text + describe_quorum(deployment)

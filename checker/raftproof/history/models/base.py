@@ -211,7 +211,7 @@ class Model:
         return iter(())
 
     def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
-        """Return the reason why a history shows too little to be accepted, or "" if the history shows enough.
+        """Explain why the history has too little evidence for an "accept" verdict. Return "" if it has enough.
 
         For example, if every operation timed out, the history contains no violation, but even a store that loses all
         its data could have produced that history. The verdict is then "inconclusive".
