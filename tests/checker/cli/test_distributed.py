@@ -1,6 +1,7 @@
 """Commands have the same results in one process, in many, and on Ray, also if processes are killed."""
 
 import json
+import re
 import subprocess
 import sys
 import time
@@ -33,7 +34,8 @@ class Rules(Raft):
 
 def result(*arguments: str, directory: Path | None = None) -> Any:
     def without_measurements(fields: dict[str, Any]) -> dict[str, Any]:
-        return {name: value for name, value in fields.items() if "second" not in name and "memory" not in name}
+        # "not_measured" says why a library's code coverage is missing, and Ray is one such reason.
+        return {name: value for name, value in fields.items() if not re.search("second|memory|not_measured", name)}
 
     output = subprocess.run(
         [*PROGRAM, *arguments, "--json=-"], cwd=directory, stdout=subprocess.PIPE, check=False
