@@ -43,7 +43,7 @@ COUNTS: list[tuple[Bounds, int, int, int, int, int]] = [
     (Bounds(servers=3, terms=1, writes=0, compactions=1, heartbeats=1), 16_913, 50_088, 2_648, 464, 2_723),
     (Bounds(servers=3, terms=1, writes=0, compactions=1, transfers=1), 12_143, 30_936, 2_513, 449, 2_648),
     (Bounds(servers=3, terms=1, writes=0, transfers=1, quorum_timeouts=1), 6_323, 16_224, 1_463, 274, 1_586),
-    (Bounds(servers=2, terms=1, writes=0, pre_vote=True), 524, 2_896, 84, 45, 84),
+    (Bounds(servers=2, terms=1, writes=0, pre_vote=True), 524, 1_384, 84, 45, 84),
     (Bounds(servers=2, terms=1, writes=0, changes=1, spares=1), 168, 368, 112, 61, 120),
     (Bounds(servers=2, terms=2, writes=0, changes=1), 746, 1_762, 159, 117, 231),
 ]
