@@ -122,7 +122,9 @@ def test_nested_domains(racks: dict[str, tuple[str, ...]], tree: Tree, loss: Los
     regions, zones = ({"/".join(rack.split("/")[:depth]) for rack in racks} for depth in (1, 2))
 
     def is_stopped(failed: Iterable[str]) -> bool:
-        lost = {server for name in failed for rack in racks if rack.startswith(name) for server in racks[rack]}
+        # Only whole parts of a path count: the server "e" is not a prefix of the region "eu".
+        lost_racks = [rack for name in failed for rack in racks if f"{rack}/".startswith(f"{name}/")]
+        lost = {server for rack in lost_racks for server in racks[rack]}
         return not satisfies(tree, frozenset(NAMES) - lost - {*failed})
 
     risks = dict.fromkeys([*regions, *zones, *racks], risk)
