@@ -81,7 +81,7 @@ QUESTIONS = {
         ),
         ("--zones eu/a/r1=1,eu/a/r2=1,eu/b/r1=1 --survive rack", 0, ["a zone no (lose eu/a)"]),
         ("--zones eu/a=2,eu/b=1,us/a=2 --rule \"all(majority(eu), any('us/a'))\"", 0, ["majority(s0, s1, s2)"]),
-        ("--zones eu/a=1,us/a=1,ap/a=1 --replace s0 --no-joint --temporary sa/a", 0, ["of a region at any point"]),
+        ("--zones eu/a=1,us/a=1,ap/a=1 --replace s0 --no-joint --temporary sa/a", 0, ["of a region during the change"]),
     ],
     "Does the data survive one of two sites? (etcd #11506)": [
         ("--zones 2,2", 0, ["a zone no (lose z0) no (lose z0) yes"]),

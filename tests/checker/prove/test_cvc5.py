@@ -226,7 +226,7 @@ def test_the_report_names_what_the_export_does_not_cover(
     assert main(["prove", "quorum", "--smtlib", str(tmp_path)]) == 0
     output = capsys.readouterr().out
     assert "1 .smt2 file from before this run" in output
-    assert "cannot confirm them:\n- Obvious" in output
+    assert "cannot confirm the theorems that needed no query: Obvious" in output
 
 
 def test_theorem_names_are_unique() -> None:

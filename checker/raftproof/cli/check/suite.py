@@ -9,7 +9,7 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.properties.continuations import lifted_restrictions
 from raftproof.raft.recovery.survey import SurveyCounts
-from raftproof.raft.rules import variant_text
+from raftproof.raft.rules import describe_variant
 from raftproof.raft.suite import SUITE, Exploration
 from raftproof.raft.suite.results import SuiteResults, without_difference_property
 from raftproof.report.document import result_document
@@ -84,7 +84,9 @@ def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str
             sentences.append(f"{restricted} of them with fixed candidates or cut links")
     if tours := len(finished) - len(exhaustive):
         sentences.append(f"{counted(tours, 'tour')}: one scripted run each, and every step off it")
-    rows = row("bounds", ";\n".join(sentences) + variant_text(variant))
+    if variant:
+        sentences.append(describe_variant(variant))
+    rows = row("bounds", ";\n".join(sentences))
     if any(lifted_restrictions(part.bounds, part.also) for part in exhaustive):
         rows += row("note", "for liveness, the cut links heal and any server may campaign")
     if not results.overall.complete:

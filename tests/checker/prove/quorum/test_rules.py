@@ -102,7 +102,8 @@ def test_some_clusters_without_a_quorum_are_named() -> None:
     result = check_quorum_rule("n // 2 + 2")
     assert result.verdict == "proved"
     assert (result.progress.sizes, result.progress.without, result.progress.from_on) == ("some", (1, 2), 3)
-    assert "with n = 1, 2. From n = 3 on" in result.progress.in_words()
+    assert "For n = 1, 2, there is no quorum" in result.progress.in_words()
+    assert "Every cluster with n >= 3 has a quorum" in result.progress.in_words()
     assert result.tolerance is not None
     assert [row.survives for row in result.tolerance.rows[:4]] == [None, None, 0, 0]
     odd = check_quorum_rule("n // 2 + 1 + n % 2 * n")
