@@ -61,4 +61,4 @@ def test_a_failure_calls_the_hook(racy: Racy, failure: str) -> None:
 
 
 def test_memory_is_limited(racy: Racy) -> None:
-    assert racy("memory").limit == "the run exceeds its memory"
+    assert racy("memory").limit == "the run exceeds its memory limit"
