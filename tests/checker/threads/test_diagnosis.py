@@ -97,6 +97,21 @@ def test_an_earlier_deviation_that_does_no_harm_is_not_the_cause() -> None:
     assert explain([has(1, vote=NOBODY), *COMMIT]).guards == {"commit-without-a-quorum"}
 
 
+@pytest.mark.parametrize(
+    ("cause", "events"),
+    [
+        ("install-stale-snapshot", [applies(1, 2, X2), *exchange(3, SNAPSHOT)]),
+        ("apply-stale-snapshot", [applies(1, 2, X2)]),
+    ],
+)
+def test_a_snapshot_that_was_installed_in_time_is_not_blamed_for_its_repetition(
+    cause: str, events: list[RunEvent]
+) -> None:
+    installed = RunEvent("state", server=1, call=2, state=RecordedState(1, 0, commit=1, offset=1))
+    restored = RunEvent("restore", server=1, index=1, content=1, sender=1)
+    assert explain([*exchange(2, SNAPSHOT, installed), restored, *events, restored]).guards == {cause}
+
+
 def test_sends_under_a_lock_are_no_race() -> None:
     assert not explain([applies(1, 1, X1, sender=1, ok=True), applies(1, 1, X1, sender=2, ok=True)]).guards
 

@@ -27,6 +27,21 @@ def snapshot_requests(moments: Sequence[ServerMoment], index: int) -> list[Serve
     ]
 
 
+def undelivered_requests(moments: Sequence[ServerMoment], index: int) -> list[ServerMoment]:
+    """Return the `snapshot_requests` that cannot be matched with a delivery of that snapshot to the state machine.
+
+    A request whose snapshot was delivered in time is not to blame when the same snapshot is delivered again.
+    """
+    requests = snapshot_requests(moments, index)
+    undelivered: list[ServerMoment] = []
+    for moment in moments:
+        if moment in requests:
+            undelivered.append(moment)
+        if moment.event.kind == "restore" and moment.event.index == index:
+            del undelivered[:1]
+    return undelivered
+
+
 def explain_order(run: RunEvidence) -> Iterator[RunCause]:
     is_gap = run.witnesses[-1].event.index > applied_index(since_start(run))
     return explain_gap(run) if is_gap else explain_repetition(run)
@@ -34,9 +49,10 @@ def explain_order(run: RunEvidence) -> Iterator[RunCause]:
 
 def explain_old_snapshot(run: RunEvidence) -> Iterator[RunCause]:
     previous, last = run.witnesses
-    yield from stale_install(run, last.event.index)
+    requests = undelivered_requests(since_start(run), last.event.index)
+    yield from stale_install(run, requests, last.event.index)
     yield from race(last, previous.event)
-    for request in snapshot_requests(since_start(run), last.event.index)[-1:]:
+    for request in requests[-1:]:
         reason = f"it accepts this snapshot, but sends entry {previous.event.index} to the state machine first"
         yield RunCause(request, "entries-overtake-snapshot", reason)
     if last.event.sender:
@@ -52,7 +68,7 @@ def explain_repetition(run: RunEvidence) -> Iterator[RunCause]:
         yield from log_behind_snapshot(run)
         reason = f"it restarts from a snapshot up to entry {previous.event.index}, but applies from entry {index}"
         yield RunCause(life[0], "restart-ignores-snapshot", reason)
-    yield from stale_install(run, index - 1)
+    yield from stale_install(run, snapshot_requests(life, index - 1), index - 1)
     for step in life[1:]:
         if step.before.commit > step.after.commit == index - 1:
             reason = f"its commit index goes back from {step.before.commit} to {index - 1}, and it applies from there"
@@ -121,10 +137,9 @@ def log_behind_snapshot(run: RunEvidence) -> Iterator[RunCause]:
         yield RunCause(start, "snapshot-saved-without-log", reason)
 
 
-def stale_install(run: RunEvidence, index: int) -> Iterator[RunCause]:
-    """Blame the last request for a snapshot up to an index, if the state machine was already beyond that index."""
+def stale_install(run: RunEvidence, requests: Sequence[ServerMoment], index: int) -> Iterator[RunCause]:
+    """Blame one of the requests for a snapshot up to an index, if the state machine was already beyond that index."""
     life = since_start(run)
-    requests = snapshot_requests(life, index)
     # A server that ignores a duplicate is right, so a request that has changed the state is the better suspect.
     effective = [request for request in requests if request.before.offset != request.after.offset]
     for request in (effective or requests)[-1:]:
