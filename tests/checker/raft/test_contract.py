@@ -138,3 +138,16 @@ def test_a_breach_violates_its_property_and_raft_does_not(variant: type[Raft], n
     assert found is not None
     assert found.violated == name
     assert check(raft_system(bounds), [property_named(name, bounds)]).verdict == "holds"
+
+
+def test_a_leaders_first_entry_is_not_mistaken_for_a_vote() -> None:
+    """A candidate that has also voted for its last voter changes its durable state on winning, but casts no vote."""
+
+    class VotesTwice(Raft):
+        def has_vote_for(self, state, candidate):
+            return True
+
+    properties = [property_named(name, TWO, VotesTwice) for name in (TIMER, "Election Safety")]
+    found = check(raft_system(TWO, VotesTwice), properties, mode="reference").counterexample
+    assert found is not None
+    assert found.violated == "Election Safety"
