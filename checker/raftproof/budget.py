@@ -122,7 +122,7 @@ class LimitKind(enum.Enum):
     GROWING_NETWORK = "growing network"
     INTERRUPTED = "interrupted"
     ABORTED = "aborted"
-    """The model cannot answer, or its answers cannot be trusted."""
+    """The search gave up, because the model failed or gave unreliable results."""
 
 
 @dataclass(frozen=True)

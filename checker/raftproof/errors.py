@@ -17,7 +17,7 @@ class RaftproofError(Exception):
 
 
 class UsageError(RaftproofError):
-    """An option, argument or port is invalid, or a file cannot be opened."""
+    """An option or argument is invalid, or a file or network port cannot be opened."""
 
 
 class FormatError(RaftproofError):
@@ -40,7 +40,7 @@ class FormatError(RaftproofError):
 
 
 class ModelError(RaftproofError):
-    """The model is invalid: its processes, constraint or properties break their contract."""
+    """Your model cannot be checked, for example because a step is nondeterministic or changes a state in place."""
 
 
 def unknown_name(kind: str, name: str, known: Iterable[str], advice: str = "") -> UsageError:

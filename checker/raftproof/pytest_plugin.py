@@ -80,7 +80,7 @@ class Judge:
     def adapter(
         self, command: AdapterOrCommand, *, allow_inconclusive: bool = False, **options: Any
     ) -> AdapterJudgement:
-        """Test a Raft library through its adapter.
+        """Test a Raft library through its adapter, the small program that lets raftproof control the library.
 
         Your test fails if the judge finds a bug in the library, or if the adapter violates the adapter protocol.
 

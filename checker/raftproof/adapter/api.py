@@ -63,28 +63,28 @@ def judge_adapter(
 ) -> AdapterJudgement:
     """Test a Raft library through its adapter.
 
-    An adapter is a small program that lets raftproof drive the library. The judge first checks the adapter itself, and
-    then tests the library with scripted scenarios, random runs and exhaustive explorations. It also checks that the
-    cluster can recover from the states that these tests reach. After a KeyboardInterrupt, or if the adapter fails, the
-    judgement contains the findings so far.
+    An adapter is a small program that lets raftproof drive the library. This function first checks the adapter itself,
+    and then tests the library with scripted scenarios, random runs and explorations (exhaustive searches of a small
+    cluster). It also checks that the cluster can recover afterwards. If you press Ctrl-C or the adapter fails, the
+    function returns what it has found so far.
 
     Args:
         command: The command that starts the adapter (see docs/guides/adapter.md), or an in-process adapter.
-        effort: A multiplier for the test budget, which counts requests to the adapter rather than seconds.
+        effort: How much testing to do: 2 doubles the default budget. The budget counts requests, not seconds.
         seed: The random seed. The same seed produces the same requests.
         servers: Test only clusters with this many initial members. By default, clusters of 1 to 7 are tested.
         only: The test methods to run, chosen from "self-check", "scripts", "random", "ticks" and "explorations". The
             "ticks" method injects random faults while the library's own timers run. By default, all methods run.
-        explore: The name or the `Bounds` of a single exploration to run instead of the usual tests. The test budget
-            does not limit this exploration. The `network` argument, if given, overrides the exploration's network.
-            Server 0 in `Bounds` is the server that the adapter calls "1".
+        explore: Run a single exploration instead of the usual tests, regardless of `effort`. Pass the name of a
+            built-in exploration, or a `Bounds` object that limits the number of servers, terms and so on. Note that
+            `Bounds` numbers servers from 0, whereas the adapter numbers them from 1.
         max_states: The maximum number of states for the exploration selected by `explore`.
-        network: The kind of network, which determines the possible message faults. Defaults to the network that the
-            adapter declares.
+        network: The kind of network, which determines the possible message faults. It also applies to `explore`.
+            Defaults to the network that the adapter declares.
         baseline: A file that lists known deviations from the specification. The judge accepts these deviations.
-        allow: The names of guards (preconditions of the specification's actions) that the library may violate; see
-            docs/reference/guards.md. You can also name an action. The library may then violate any of that action's
-            guards that the safety proof does not need.
+        allow: The deviations from the specification to tolerate, such as "campaign-as-learner";
+            docs/reference/guards.md lists the names. To tolerate all the harmless deviations in one action of the
+            specification, pass the action's name, such as "Timeout".
         coverage: The library packages whose code coverage should be reported. For a Python adapter, coverage is
             measured only if you pass this argument. A Go adapter must be built with `-cover` to measure coverage.
         fail_fast: Stop at the first violation.
@@ -209,7 +209,7 @@ def replay_schedule(
         schedule: A file written by `raftproof judge adapter --save`, or a saved schedule from the result of
             `judge_adapter`, such as `judgement.findings[0].main.saved`.
         baseline: A file that lists known deviations from the specification. The judge accepts these deviations.
-        allow: The names of guards (preconditions of the specification's actions) that the library may violate.
+        allow: Further deviations to accept, such as "campaign-as-learner"; docs/reference/guards.md lists the names.
         timeout: How long to wait for each response from the adapter, in seconds.
 
     Returns:

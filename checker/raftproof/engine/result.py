@@ -152,8 +152,11 @@ class Result:
     """The number of transitions explored: inputs, deliveries and message losses. No-ops are not counted."""
 
     depth: int
-    """The greatest number of steps from the initial state to a visited state, or the length of the counterexample if
-    there is one. In mode "subsumption", steps that only send messages are not counted."""
+    """How deep the search went, in steps from the initial state.
+
+    If the search found a counterexample, this is its length. In "subsumption" mode, a step is not counted if it does
+    nothing but send messages.
+    """
 
     local_states: int
     """The number of distinct process states."""
@@ -176,8 +179,11 @@ class Result:
     """Whether the search used symmetry reduction."""
 
     loses_messages: bool
-    """Whether the network may lose messages. If so, a `recoverable` property holds only if its goal stays reachable
-    even after all messages in flight are lost."""
+    """Whether the network may lose messages.
+
+    This affects `recoverable` properties, which require that some goal is always reachable. On a lossy network, the
+    goal must be reachable even if every message in flight is lost.
+    """
 
     properties: tuple[PropertyResult, ...]
     counterexample: Counterexample | None
@@ -194,8 +200,8 @@ class Result:
     stuck: int | None = None
     """The number of visited states in which no process can act.
 
-    States that violate the state constraint are not counted. None if the search is incomplete, or if its mode (such as
-    "abstraction") cannot count these states.
+    States that violate the state constraint are not counted. None if the search is incomplete, was split into
+    sub-searches, or used a mode that cannot provide this count, such as "abstraction".
     """
 
     warning: str | None = None
@@ -227,18 +233,19 @@ class Result:
     `peak_memory` is the maximum over the cases.
     """
 
+    # Two 8-byte numbers per state: its hash, ignoring messages in flight, and how many states it represents under
+    # symmetry reduction.
     fingerprints: bytes = field(default=b"", repr=False)
     """Hashes of the visited states, for internal use. No verdict depends on them.
 
-    When a search is split into sub-searches, several of them may visit the same state. The hashes ensure that such a
-    state counts only once towards the total in `local_vectors`. The field is empty unless the hashes were requested.
-
-    The field contains two 8-byte numbers per state. The first is the hash of the state, ignoring messages in flight.
-    The second says how many states this one represents under symmetry reduction.
+    When a search is split into sub-searches, the checker uses the hashes to recognize states that were visited more
+    than once. The field is empty unless the hashes were requested.
     """
 
     covered: Covered = field(default=frozenset(), repr=False)
-    """What the search covered: the branches of the model's code that ran, and the named situations that occurred.
+    """Coverage data: which branches of the model's code ran, and which situations the search reached.
+
+    A situation is stored as a string. It describes a case worth testing, such as a candidate receiving a snapshot.
 
     The set is empty unless coverage was requested and the search is complete.
     """
@@ -257,17 +264,16 @@ class Result:
     """Whether the search explored one round (term or ballot) at a time, using `System.clock`."""
 
     clock_failure: str | None = None
-    """If the checker tried to explore one round (term or ballot) at a time but gave up, the reason why.
+    """Why the checker gave up on exploring one round (term or ballot) at a time; see `System.clock`.
 
-    See `System.clock`.
+    None if the checker succeeded or never tried.
     """
 
     counts: dict[str, int] = field(default_factory=dict)
-    """Extra statistics, as a mapping from names to numbers.
+    """Statistics from checking that a cluster recovers from faults. Empty if that check did not run.
 
-    Some properties need an additional search besides the main one. This mapping contains the statistics of those
-    additional searches. If the main search was split into sub-searches (see `cases`), each number is the total for all
-    sub-searches.
+    For example, `counts["start_states"]` is the number of states from which recovery was tested. If the search was
+    split into sub-searches, their counts are added up.
     """
 
     @property

@@ -46,7 +46,7 @@ class SuiteJudgement(Judgement, Generic[R]):
 
     @property
     def left_out(self) -> tuple[str, ...]:
-        """The skipped parts as text, the way reports list them."""
+        """Descriptions of the tests that were skipped, as they appear in the report."""
         return tuple(map(str, self.skipped))
 
     @property

@@ -242,7 +242,9 @@ def change_of(before: Sequence[Json], after: Sequence[Json]) -> Json | None:
 
 
 class Cluster:
-    """An in-process adapter, which answers protocol requests by driving `Server` objects.
+    """A simulated cluster of `Server` objects, through which raftproof tests a Raft library written in Python.
+
+    Pass the cluster to `judge_adapter` to test it in the same process, or to `serve` to run it as a separate program.
 
     Args:
         name: The library and its version, for reports.

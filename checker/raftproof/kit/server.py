@@ -17,19 +17,20 @@ class Sent(NamedTuple):
 
 
 class Host:
-    """A server's environment: the run's settings, and the methods for sending messages and writing to disk.
+    """The simulated environment of one server under test, available in your `Server` subclass as `self.host`.
+
+    Use the host to send messages, to write to disk, and to read the settings of the current test run.
 
     Attributes:
         name: The name of the server: "1", "2" and so on.
         first_members: The names of the initial voters.
-        spares: The names of the servers that can join.
+        spares: The names of the servers that start outside the cluster and can be added later.
         seed: The seed for the library's random number generator.
         pre_vote: Whether the library should use PreVote.
         batch: The maximum number of entries in one AppendEntries, or None.
-        options: The value of each option in `Server.declared_options`. If this run does not set an option,
-            `Server.__init__` fills in the option's default value.
+        options: The value to use in this run for each of the library options in `Server.declared_options`.
         lagging_apply: Whether the server must wait for a call to `Server.apply` before it applies a committed entry.
-        ticks: Whether this run uses the library's own timers, which the kit drives by calling `Server.advance_clock`.
+        ticks: Whether this run uses the library's own timers, which raftproof drives by calling `Server.advance_clock`.
         hears_leader: Whether the server should handle the current message as if it had recently heard from a leader.
         writes: The asynchronous writes that the library is still waiting for, oldest first.
         stored: How many of those writes have already reached the disk, although the library has not been told yet.
@@ -58,7 +59,10 @@ class Host:
         self._effects_left: float = request.get("crash_after", math.inf)
 
     def may_write(self) -> bool:
-        """Return False if a simulated crash prevents the next disk write. Call this once before every write."""
+        """Return whether the next disk write should happen. Call this method once before every write.
+
+        If the result is False, skip the write: raftproof is simulating a crash before the data reaches the disk.
+        """
         self._effects_left -= 1
         self.has_lost_write |= self._effects_left < 0
         return self._effects_left >= 0
@@ -80,40 +84,38 @@ class Host:
     def answer(self, read: str, applied: int) -> None:
         """Report that a linearizable read has completed.
 
-        `read` is the read's name, and `applied` is the number of entries that the state machine had applied.
+        `read` is the name that was passed to `Server.read`. `applied` is the number of entries that the state machine
+        had applied when it served the read.
         """
         if self._effects_left >= 0:
             self.answers.append({"read": read, "applied": applied})
 
 
 class Server(ABC):
-    """One server of the library under test, with its disk and state machine.
+    """One server of a Raft library, with its disk and state machine. Subclass this class to test your library.
 
-    The kit keeps using the same `Server` object after a simulated crash. After each input, such as a message or a
-    timeout, the kit calls `tick` repeatedly. `tick` must return False only when the library has no work left. If any
-    method of this class raises an exception, raftproof reports a failure of the library.
-    States, entries and messages use the formats in docs/reference/traces.md.
+    raftproof calls your methods to deliver messages, fire timeouts and simulate crashes. It reuses the same object
+    after a crash, and reports any exception as a failure of the library. For the formats of states, entries and
+    messages, see docs/reference/traces.md.
 
-    The following methods are optional. If you define one, the kit tells raftproof that your library has that feature.
+    To test more of the library's features, define any of these optional methods:
 
-    - `applied()`: return all entries that the state machine has applied. If you define `read`, define this method too.
+    - `applied()`: return all entries that the state machine has applied.
     - `change(member, to)`: change the membership of one server. `to` is "voter", "learner" or "removed".
     - `change_voters(add, remove)`: change several voters by joint consensus.
     - `compact()`: replace the applied entries by a snapshot.
-    - `read(name)`: begin a linearizable read, and call `host.answer` when it completes.
+    - `read(name)`: begin a linearizable read, and call `self.host.answer` when it completes. Requires `applied`.
     - `transfer(member)`: transfer the leadership.
     - `check_quorum()`: act as if no quorum had responded within an election timeout.
 
-    Two other optional methods are used only if you enable them in the class attribute `can`:
+    Two more optional methods must also be enabled in the class attribute `can`:
 
-    - `apply()`: apply the next committed entry. Add "apply" to `can`. The kit calls this method only in runs where
-      `host.lagging_apply` is true.
-    - `advance_clock()`: advance the library's clock by one tick. Add "tick" to `can`, and set `declared_clock`. The kit
-      calls this method only in runs where `host.ticks` is true. (Despite its name, the `tick` method above does not
-      advance the clock.)
+    - `apply()`: apply the next committed entry. This method is called in runs that simulate a slow state machine
+      (`self.host.lagging_apply`). Add "apply" to `can`.
+    - `advance_clock()`: advance the library's clock by one tick. This method is called in runs that test the library's
+      own timers (`self.host.ticks`). Add "tick" to `can`, and describe the timers in `declared_clock`.
 
-    If the library writes to disk asynchronously, pass each write to `host.write`, and define the following methods. The
-    kit then declares the "pending_writes" capability.
+    If the library writes to disk asynchronously, pass each write to `self.host.write`, and define these methods:
 
     - `store(write)`: put a write on disk without notifying the library.
     - `written(write)`: notify the library that the write is on disk.
@@ -123,30 +125,43 @@ class Server(ABC):
     """
 
     header: ClassVar[Mapping[str, str]] = {}
-    """Extra fields for the header of the recorded trace: "network" or "configuration_from". See
-    docs/reference/traces.md for their values."""
+    """Settings that tell raftproof how the library works. They are copied into the header of each recorded trace.
+
+    - "network": the network that the library is designed for. A "fifo" network can lose messages, an "unordered"
+      network can also reorder them, and a "duplicating" network (the default) can duplicate them as well.
+    - "configuration_from": whether a membership change takes effect when its log entry is "applied" (the default) or
+      "appended".
+    """
 
     can: ClassVar[Sequence[str]] = ("run",)
-    """The capabilities that you must declare yourself, because the kit cannot infer them from your methods.
+    """The optional features that your server supports. Each name that you list is a promise that enables more tests.
 
-    - "run": the kit may answer the adapter protocol's "run" request, which replays inputs on one server and hashes its
-      state. Exhaustive explorations need this request.
-    - "learners": the library supports learners.
-    - "pre_vote", "batch", "hears_leader": your server obeys the `Host` attribute of the same name.
-    - "crash_after": your server calls `Host.may_write` before every disk write.
+    - "run": your server is deterministic, and all its state is reachable from `self`, rather than kept in files or
+      globals. raftproof can then compare states, which it needs to do for an exhaustive search.
+    - "learners": the library supports non-voting members.
+    - "pre_vote", "batch", "hears_leader": your server obeys the setting of that name, such as `self.host.pre_vote`.
+    - "crash_after": your server calls `self.host.may_write()` before every disk write, and skips the write if the
+      result is False. raftproof can then simulate a crash between two writes.
+    - "apply": your server has an `apply` method, which applies the next committed entry.
+    - "tick": your server has an `advance_clock` method, and describes its timers in `declared_clock`.
     """
 
     declared_options: ClassVar[Mapping[str, Sequence[int]]] = {}
-    """Maps each of the library's options to the values to test, with the default first. For an option that is a size
-    limit, include very small values."""
+    """The values to test for each of the library's configuration options, such as `{"max_entries": (64, 1, 2)}`.
+
+    List the default value first. For a size limit, include very small values.
+    """
 
     declared_clock: ClassVar[Mapping[str, float]] = {}
     """The settings of the library's timers, under the keys "heartbeat_ticks", "min_election_ticks",
     "max_election_ticks" and "max_drift". See docs/reference/adapter-protocol.md for their meaning."""
 
     unsupported: ClassVar[Mapping[str, str]] = {}
-    """The requests of the adapter protocol that the library cannot support, such as "crash". Each key is the name of a
-    request, and each value explains why that request is unsupported."""
+    """The operations that raftproof cannot perform on this library, each with the reason.
+
+    An example is `{"crash": "the library has no persistent storage"}`. For the names of the operations, see the
+    requests in docs/reference/adapter-protocol.md.
+    """
 
     left_out: ClassVar[Sequence[str]] = ()
     """The fields to ignore when raftproof decides whether it has already explored a server's state.
@@ -188,8 +203,9 @@ class Server(ABC):
     def tick(self) -> bool:
         """Run one iteration of the library's event loop, and return whether the library did any work.
 
-        Do not advance the library's clock here. After each input, such as a message, the kit calls this method until
-        the result is False. Each iteration that did work is recorded as a separate step in the trace.
+        Despite its name, this method must not advance the library's clock. After each input, such as a message,
+        raftproof calls this method until it returns False, so do not return False while work remains. Each iteration
+        that did work is recorded as a separate step in the trace.
         """
         return False
 

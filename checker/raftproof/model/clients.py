@@ -64,7 +64,7 @@ class Request(Struct, frozen=True, order=True, repr_omit_defaults=True):
     key: Hashable = None
 
     def answer(self, result: Hashable = None) -> Send:
-        """Return the response to this request. The server that responds need not be the one that got the request."""
+        """Return the message that answers this request. Any server may send the answer."""
         return Send(self.client, Response(self.number, result))
 
 
@@ -293,7 +293,9 @@ def has_anomaly(model: Model, calls: Sequence[ClientCall]) -> bool:
 
 
 def linearizable(model: Model, name: str = "Linearizable") -> Property:
-    """Return the invariant that the recorded operations are linearizable.
+    """Return the invariant that the clients' operations are linearizable.
+
+    The system must record those operations, so create it with `constraint=RecordCalls()`.
 
     `model` is the sequential specification, such as `Register()`. If the model's operations are transactions, the
     invariant checks strict serializability. Raises ModelError if the model does not define both `initial` and `step`.
@@ -318,9 +320,9 @@ def linearizable(model: Model, name: str = "Linearizable") -> Property:
 
 
 def answered(function: str | None = None) -> Property:
-    """Return a property that holds if a client operation is answered in at least one reachable state.
+    """Return the property that a client gets an answer in at least one reachable state.
 
-    If you pass `function`, such as "read", only operations with that function name count.
+    To require an answer to a particular kind of operation, pass its name: `answered("read")`.
     """
 
     def holds(_: Any, calls: tuple[RecordedCall, ...]) -> bool:

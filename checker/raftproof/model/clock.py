@@ -41,11 +41,11 @@ class Voting:
     """
 
     is_evidence: Callable[[Any], bool] = _everything
-    """A function that returns whether an elected process relies on a given message for safety.
+    """A function that takes a message and returns whether a round's winner relies on that message for safety.
 
-    For example, return True for an acknowledgement, and False for a refusal. False tells the search that the message is
-    harmless. To save time, the search may then deliver the message to the elected process without checking that it was
-    sent.
+    For example, return True for an acknowledgement, which lets the winner commit a value, and False for a
+    rejection. Returning False speeds up the search, which then need not track exactly when the message was sent: it may
+    deliver the message to a winner even in states where nobody has sent it.
     """
 
     def __post_init__(self) -> None:
@@ -63,8 +63,7 @@ class Clock:
 
     - No process returns to an earlier round.
     - A message has no effect on its receiver until the receiver has reached the sender's round.
-    - Reordering steps that belong to different rounds does not change what the system's `ActionConstraint` records in
-      its history variables.
+    - Swapping two steps from different rounds does not change the history variables (see `ActionConstraint`).
 
     The search verifies these conditions, and explores without the clock if any of them fails. A wrong clock therefore
     costs time, but cannot cause a wrong verdict.
@@ -84,17 +83,19 @@ class Clock:
     remembered: Callable[[Any], Hashable] = _nothing
     """A function that takes a process's state and returns the facts that matter in later rounds (terms or ballots).
 
-    After a round has ended, the search saves time by merging similar states of a process. Two states are never merged
-    if this function returns different values for them. If the function leaves out a fact that matters, the search may
-    report a violation that cannot really happen.
+    For example, return the values that the process has decided. When a round ends, the search saves time by merging
+    similar states of a process, but keeps them apart if they differ in these facts.
+
+    Leaving out an important fact costs time, but cannot cause a wrong verdict: the checker confirms that a violation is
+    real before reporting it.
     """
 
     audits_a_sample: bool = False
-    """Whether to save time by auditing only a sample of the model's steps.
+    """Whether to save time by testing only a sample of the model's steps for determinism and symmetry.
 
-    An audit runs a step again, to test that the model is deterministic and symmetric. With this option, the checker
-    skips most audits of one kind of step: the delivery of a message whose sender and receiver are in different rounds
-    (terms or ballots). A step whose audit is skipped does not count towards code coverage.
+    The checker makes these tests by running steps a second time. With this option, it skips most steps that deliver a
+    message from another round (term or ballot). Those steps are still checked against your properties, but do not count
+    towards code coverage.
 
     Sampling can hide a mistake in the model, so turn it on only after the model has passed a check without sampling.
     """

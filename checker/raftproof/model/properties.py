@@ -207,14 +207,16 @@ def always(
     Args:
         name: The name shown in results. It must be unique within a check.
         predicate: Returns True if the invariant holds for its arguments, and False otherwise.
-        over: What the predicate receives. With "process", the predicate is called on the state of each process. With
-            "pair", it is called on the states of each pair of processes, as both (a, b) and (b, a). With "cluster", it
-            receives two arguments: the tuple of all process states (indexed by pid), and the history variables.
+        over: How the predicate is called:
+
+            - "process": `predicate(state)`, for each process.
+            - "pair": `predicate(a, b)`, for the states of each pair of processes, in both orders.
+            - "cluster": `predicate(states, ghost)`. `states` is a tuple of all process states, indexed by pid. `ghost`
+              is whatever the system's `ActionConstraint` has recorded about past steps.
         source: Where the property comes from, such as a section of a paper.
-        view: Reduces a process state to the part that the predicate receives. The fewer distinct views there are, the
-            faster the check runs.
-        ghost_view: Reduces the ghost (the history variables of the system's `ActionConstraint`) to the part that the
-            predicate receives.
+        view: A function that extracts part of a process state, such as `lambda state: state.log`. The predicate then
+            receives only that part, which makes the check faster.
+        ghost_view: Like `view`, but for `ghost`, the second argument of a "cluster" predicate.
         explain: Takes the same arguments as the predicate, and returns a description of the violation.
 
     Returns:
@@ -285,12 +287,16 @@ def sometimes(
     Args:
         name: The name shown in results. It must be unique within a check.
         predicate: Returns True in the situation that should be reachable, and False otherwise.
-        over: What the predicate receives. "process", "pair" and "cluster" pass the states of one, two or all processes,
-            as in `always`. "step" passes a single step of a process, as in `always_step`.
+        over: How the predicate is called:
+
+            - "process": `predicate(state)`, for each process.
+            - "pair": `predicate(a, b)`, for the states of each pair of processes, in both orders.
+            - "cluster": `predicate(states, ghost)`. `states` is a tuple of all process states, indexed by pid. `ghost`
+              is whatever the system's `ActionConstraint` has recorded about past steps.
+            - "step": `predicate(before, input, step)`, for each step of a process, as in `always_step`.
         source: Where the property comes from, such as a section of a paper.
         view: A function that extracts part of a process state. The predicate then receives only that part.
-        ghost_view: A function that extracts part of the history variables, which the system's `ActionConstraint`
-            maintains. The predicate then receives only that part.
+        ghost_view: Like `view`, but for `ghost`, the second argument of a "cluster" predicate.
         symmetric: Whether the predicate is independent of process names; see `always_step`.
 
     Returns:
@@ -309,20 +315,21 @@ def sometimes(
 def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: str = "") -> Property:
     """Return the property that a goal state remains reachable from every reachable state (AG EF goal).
 
-    If the network may lose messages, the goal must remain reachable even if every message in flight is lost. On
-    UNORDERED and FIFO networks, losing a message is an ordinary event, so the normal search already explores losses.
+    For example: whatever has happened so far, a client can still get the lock.
 
-    A DUPLICATING network never removes messages, so the checker simulates the loss: it takes each reachable state,
-    empties the network, and requires that the goal is reachable from there. Emptying the network does not change the
-    process states or the history variables, and the processes can still send and receive new messages.
+    If the network may lose messages, the goal must remain reachable even after every message in flight is lost. This
+    includes the default DUPLICATING network. Messages that are sent after the loss can still arrive, so a protocol can
+    recover by retransmitting.
 
     Args:
         name: The name shown in results. It must be unique within a check.
         goal: A predicate that returns True when the goal is reached.
-        over: What `goal` receives. With "process", `goal` receives the state of one process, and must return True for
-            at least one process. With "pair", `goal` receives the states of two processes, and must return True for
-            at least one pair. With "cluster", `goal` receives two arguments: a tuple of all process states, and the
-            history variables.
+        over: How `goal` is called:
+
+            - "process": `goal(state)`. It is enough for one process to reach the goal.
+            - "pair": `goal(a, b)`, with the states of two processes. It is enough for one pair to reach the goal.
+            - "cluster": `goal(states, ghost)`. `states` is a tuple of all process states, indexed by pid. `ghost` is
+              whatever the system's `ActionConstraint` has recorded about past steps.
         source: Where the property comes from, such as a section of a paper.
 
     Returns:
@@ -341,16 +348,15 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
 def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over: Scope = "process") -> Property:
     """Return a property that forbids deadlocks. A deadlock is a state that no event can change.
 
-    Delivering a duplicate of a message does not count as an event, even on a DUPLICATING network. So if only a
-    duplicate could change a state, that state is a deadlock. To find states that are stuck because a message was lost,
-    use `recoverable`.
+    A protocol cannot rely on the network to duplicate a message, so a state also counts as a deadlock if nothing but a
+    duplicate could change it. To find states that are stuck because a message was lost, use `recoverable`.
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        unless: A predicate that recognises normal termination. If `over` is "process", a state is not reported as a
-            deadlock when `unless` is true for every process. If `over` is "pair", `unless` must be true for every pair
-            of processes, and if `over` is "cluster", it must be true for the cluster as a whole.
-        over: What `unless` receives; see `always`.
+        unless: A predicate that recognises normal termination, such as `lambda state: state == "done"`. If it is true
+            for every process, the state is not reported as a deadlock.
+        over: Whether `unless` is applied to every "process", to every "pair" of processes, or to the whole "cluster";
+            see `always`.
 
     Returns:
         The property, for `check`.
@@ -368,15 +374,15 @@ def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over
 def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None) -> Property:
     """Return the property that every fair behaviour reaches the goal (TLA+: <>goal).
 
-    A `shared_variables` system declares its own fairness. For other systems, the checker assumes weak fairness:
+    A behaviour is fair if it follows these rules (weak fairness):
 
-    - A process that always has an enabled input, such as a timeout, eventually handles one of its inputs.
-    - A message that stays deliverable is eventually delivered. On a DUPLICATING network, messages stay deliverable
-      forever, so every message is delivered at least once. A lossy UNORDERED or FIFO network may lose every message.
+    - A process cannot idle forever while it has an enabled input, such as a timeout.
+    - A message that stays deliverable is eventually delivered. On a DUPLICATING network, every message therefore
+      arrives at least once. A lossy UNORDERED or FIFO network can still lose them all.
+    - On a DUPLICATING network, a retransmission that stays enabled eventually happens. However, a process cannot put
+      off all its other inputs by retransmitting forever.
 
-    On a DUPLICATING network, fairness treats retransmissions (inputs that only resend messages) separately from other
-    inputs. A retransmission that stays enabled eventually happens. A process that keeps retransmitting must still
-    eventually handle one of its other enabled inputs, unless you mark those inputs as `unfair`.
+    A system built with `shared_variables` follows its own `fairness` argument instead of these rules.
 
     Args:
         name: The name shown in results. It must be unique within a check.

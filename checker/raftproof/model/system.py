@@ -73,20 +73,19 @@ FORBID: Final = Prohibition.FORBID
 
 
 class ActionConstraint(Protocol):
-    """An observer that sees every step of the model, can remember facts about past steps, and can forbid steps.
+    """An observer that can remember past steps and forbid new ones, for example to allow at most two crashes.
 
-    The constraint keeps its history variables in a single value, called the *ghost*, which is part of the global state.
-    For example, the ghost can count crashes so that you can allow at most two, or it can record every acknowledged
-    write. A constraint must be deterministic.
+    The checker calls `observe` for every step. The method must be deterministic, and returns one of these:
 
-    Forbidding a step excludes every behaviour that contains it, as an ACTION_CONSTRAINT does in TLC. A message whose
-    delivery is forbidden stays in the network; on a FIFO network it also blocks all messages behind it. To let a
-    process ignore a message, return None from `Process.step`.
+    - The value to remember, such as the number of crashes so far. This value is called the *ghost* (or the history
+      variables). It becomes part of the global state, and is passed to `observe` at the next step.
+    - FORBID, to keep the step from happening, like an ACTION_CONSTRAINT in TLC.
 
-    If a process raises an exception during a step, the checker still calls `observe`, to learn whether the step was
-    allowed at all. In that call, the `step` argument is only a placeholder, because the process returned nothing. If
-    `observe` returns FORBID without reading `step`, the checker ignores the exception. Otherwise, the checker reports
-    the exception as a violation.
+    If you forbid a delivery, the message stays in the network, and on a FIFO network it blocks the messages behind it.
+    To ignore the message instead, return None from `Process.step`.
+
+    An exception in a process counts as a violation, unless `observe` forbids that step without reading its `step`
+    argument. (The process returned no result, so `step` is only a placeholder.)
     """
 
     @property
@@ -101,11 +100,13 @@ class ActionConstraint(Protocol):
 
 
 class LabelledConstraint(ABC):
-    """An `ActionConstraint` that is faster to check, because its `observe` method is split into two methods.
+    """A faster kind of `ActionConstraint`, for which you write two methods instead of `observe`.
 
-    The `label` method summarizes a step as a *label*, which contains only the facts that matter to the constraint. The
-    `update` method uses that label to update the constraint's history variables (the ghost). A label does not depend on
-    the history variables, so the search can compute it once and reuse it wherever the same step occurs.
+    - `label` summarizes a step, for example as "crash".
+    - `update` receives that summary, and either updates the history variables (such as a count of crashes) or forbids
+      the step.
+
+    The split saves time, because the search can compute a step's summary once and reuse it whenever that step recurs.
     """
 
     initial: Value
@@ -132,13 +133,12 @@ class LabelledConstraint(ABC):
     def forbids(self, ghost: Any, pid: int, before: Any, input: Any) -> bool:
         """Return whether the constraint forbids an input, no matter how the process would respond to it.
 
-        The checker calls this method only when a process raises an exception while handling the input. If the input is
-        forbidden, the exception does not count as a violation.
+        When a process raises an exception, the checker calls this method to learn whether the input was allowed at all.
+        An exception caused by a forbidden input is not a violation.
 
-        A process that raised an exception has produced no step. The default implementation therefore calls `label` with
-        a placeholder for `step`, passes the label to `update`, and returns True if `update` returns FORBID. This works
-        only if `label` does not read `step`; if it does, the input counts as allowed. So if your `label` method reads
-        `step` even when the input alone is enough to forbid the step, override `forbids`.
+        Override this method if your `label` method reads its `step` argument even for forbidden inputs. The default
+        implementation asks `label` and `update`, but after an exception there is no step to read. If `label` tries to
+        read it, the input counts as allowed, and the exception is reported.
         """
         try:
             return self.observe(ghost, pid, before, input, UnknownStep(before)) is FORBID
@@ -202,26 +202,29 @@ class System:
     constraint: ActionConstraint | None = None
 
     permute: Callable[[Any, tuple[int, ...]], Any] | None = None
-    """`permute(value, permutation)` replaces each pid i in a value with `permutation[i]`.
+    """A function that renames processes. Provide it to enable symmetry reduction.
 
-    The value may be a state, an input, a message, or the history variables. Providing this function enables symmetry
-    reduction: if the same object appears several times in `processes`, the checker treats those processes as
-    interchangeable.
+    `permute(value, permutation)` must return the value with each pid i replaced by `permutation[i]`. The value may be a
+    state, an input, a message, or the history variables.
+
+    The checker then treats processes as interchangeable if they are the same object, as in `processes=[Server()] * 3`.
     """
 
     abstraction_key: Callable[[Any, Any], Value] | None = None
-    """A function that gives each process state a key. The "abstraction" search mode merges states with equal keys.
+    """A function that summarizes a process's state as a key, such as a server's log.
 
-    Whenever a process enters a state, the search calls `abstraction_key(previous_key, state)` to get the key of that
-    state. For the initial state, `previous_key` is None. A poor choice of key slows the search down, but cannot cause a
-    wrong verdict. If the system has a `permute` function, that function must also be able to rename the pids in a key.
+    The "abstraction" search mode saves time by merging states that have equal keys. A poor choice of key slows the
+    search down, but cannot cause a wrong verdict.
+
+    The function is called as `abstraction_key(previous_key, state)`. The first argument is the key of the process's
+    previous state, or None at the start. If you use symmetry reduction, your `permute` function must accept keys too.
     """
 
     audit: bool = True
     """Whether to look for mistakes in the model after a complete exploration.
 
-    The audit lists the inputs and messages that never had an effect. It also verifies the symmetry that `permute`
-    declares, by trying the permutations of pids that the exploration skipped.
+    The audit lists the inputs and messages that never had an effect. If you use symmetry reduction (`permute`), the
+    audit also verifies that the processes really behave the same when they are renamed.
     """
 
     repeats_calls: bool = True
@@ -232,22 +235,28 @@ class System:
     """
 
     fair_inputs: bool = False
-    """Whether liveness checks assume weak fairness for each input, so that every input that stays enabled eventually
-    happens. By default, fairness is per process: a process eventually takes one of its enabled inputs."""
+    """Whether liveness checks assume weak fairness for each input, rather than for each process.
+
+    Suppose that two timeouts of a process both stay enabled. If True, each timeout eventually fires. If False, the
+    process may choose the same timeout every time.
+    """
 
     permute_outputs: Callable[[Any, tuple[int, ...]], Any] | None = None
-    """A function that renames the pids in a step's `outputs`, just as `permute` renames the pids in a state.
+    """An optional function that renames the pids in a step's `outputs`, to speed up the "abstraction" search mode.
 
-    The function is optional, and speeds up the "abstraction" search mode: when several steps are the same except for
-    their pids, the search can check a symmetric property on just one of those steps. The function may drop any part of
-    the outputs that no property reads.
+    `permute_outputs(outputs, permutation)` returns the outputs with each pid i replaced by `permutation[i]`. It can
+    leave out anything that your properties do not read.
+
+    The search uses the function to recognize steps that differ only in their pids. If all your properties of steps are
+    declared `symmetric`, it checks just one of those steps.
     """
 
     clock: Clock | None = None
-    """Assigns each state to a round (term, ballot or view), so that "abstraction" mode can explore one round at a time.
+    """Tells the checker which round (term, ballot or view) a process is in.
 
-    If you provide a clock, `abstraction_key` needs to include only the facts that later rounds rely on, such as a log
-    or an accepted value.
+    The "abstraction" search mode can then explore one round at a time. A clock requires a DUPLICATING network and an
+    `abstraction_key` function. That function should return the facts that later rounds rely on, such as a server's log.
+    It can leave out everything else.
     """
 
     @property

@@ -73,14 +73,16 @@ class Node(Generic[Machine]):
 
     Create a node with `start`, and use it in an `async with` block to stop it on exit.
 
-    You can send requests to any node, not just the leader. If a request fails without any effect, the call raises
-    RequestRefusedError. If a request is still in progress when `Timing.request_timeout` expires or the node stops,
-    the call raises OutcomeUnknownError, because the request may have taken effect.
+    You can submit commands and reads to any node, not just the leader. A request can fail in two ways:
 
-    Wherever a method asks for a member, you can pass either the member's name or its id.
+    - RequestRefusedError: the request had no effect.
+    - OutcomeUnknownError: the request may have taken effect. It was still in progress when `Timing.request_timeout`
+      expired or the node stopped.
+
+    Methods that change the membership or the leader accept either a member's name or its id.
 
     Attributes:
-        configuration: The node's configuration, including the members recorded on disk.
+        configuration: The settings that the node was started with, and the members recorded on disk.
         driver: The node's internals, exposed for simulations and tests. Not part of the public API.
     """
 
@@ -135,8 +137,8 @@ class Node(Generic[Machine]):
             listen: The URL to listen on, such as "http://0.0.0.0:2380". Defaults to this node's URL in `peers`.
             tls: This node's certificate and key. If `tls.trusted_ca` is set, peers must also present a certificate.
                 Without a CA, peers are not authenticated, so make sure that only trusted hosts can reach the port.
-            token: A name for the cluster, which must be the same on all initial members. Until a new cluster has chosen
-                its `cluster_id`, its nodes use the token to reject connections from other clusters.
+            token: A name for the cluster, which keeps nodes of other clusters from connecting by mistake while this
+                cluster is first forming. Use the same token on all initial members.
             timing: The heartbeat interval and the timeouts.
             limits: Batch and queue sizes, and how often to take snapshots.
             force_new_cluster: Make this node the only member, to recover from the permanent loss of a majority.
@@ -257,9 +259,11 @@ class Node(Generic[Machine]):
     async def wait_joined(self) -> None:
         """Wait until this newly added node has caught up and become a voter.
 
-        If you added the node with `add_member(learner=True)`, this method returns as soon as the node is ready for
-        promotion. This method never times out. It raises RequestRefusedError if the node stops, or if the node's state
-        machine diverges from the state that the majority agrees on.
+        A node that was added with `add_member(learner=True)` does not become a voter automatically. On such a node, the
+        call returns once the node has caught up.
+
+        The call never times out. It raises RequestRefusedError if the node stops, or if its state machine is found to
+        have diverged from the majority's.
         """
         self.driver.require_own_loop()
         me = self.configuration.me
@@ -336,17 +340,17 @@ class Node(Generic[Machine]):
 
         The read waits until every command that was committed before the call has been applied.
 
-        You can also use a read to learn the outcome of a command that timed out or was cancelled on this node. When the
-        read returns, that command either has been applied or never will be. The same holds for commands that were
-        submitted to this node before it last restarted.
+        A read also tells you the outcome of a `propose` call on this node that timed out, was cancelled, or was cut off
+        by a restart. If the command has not been applied by the time the read returns, it never will be.
 
         Args:
-            function: Called with the state machine, in the machine's thread. No command is applied while the function
-                runs. The function must not modify the machine. Any exception that it raises propagates to the caller.
+            function: The query to run, such as `lambda machine: machine.value`. It must not modify the state machine.
+                It runs in the same thread as `apply`, so no command is applied in the meantime. Any exception that it
+                raises propagates to the caller.
 
         Returns:
-            A deep copy of the function's result. If you pass no function, the call returns the state machine itself.
-            Use the machine only until your next `await`, because the node may modify or replace it while you wait.
+            A deep copy of the function's result, or the state machine itself if you pass no function. Do not use a
+            returned state machine after your next `await`, because the node may have modified or replaced it by then.
 
         Raises:
             RequestFailedError: No quorum responded in time, or the node has stopped.
@@ -493,11 +497,11 @@ class Node(Generic[Machine]):
             raise OutcomeUnknownError(Reason.TIMED_OUT) from None
 
     def set_hooks(self, answer: Callable[[int], float | None], on_sync: Callable[[float], None]) -> None:
-        """Install two callbacks: one answers questions from `ask_leader`, and the other observes each fsync.
+        """Install two callbacks: one to answer `ask_leader` calls, and one to monitor disk latency.
 
         Args:
-            answer: Called with the `question` that a node passed to `ask_leader`. It should return the answer, or None
-                if it cannot answer yet. After None, `ask_leader` retries.
+            answer: Called as `answer(question)` when any node calls `ask_leader(question)`. Return the answer, or None
+                to make `ask_leader` retry. During an election, the callback can run on a node that is not the leader.
             on_sync: Called with the duration of each fsync, in seconds.
         """
         self.driver.answer = answer
@@ -509,9 +513,9 @@ class Node(Generic[Machine]):
     def cluster_id(self) -> int:
         """The cluster's id, an unsigned 64-bit number that the first leader chooses at random.
 
-        The leader records the id in a log entry. Until this node has applied that entry, this property returns a
-        provisional id, which is computed from the names of the initial members and the `token` passed to `start`. A
-        cluster that was created by an earlier version of this library keeps the provisional id permanently.
+        Until this node learns that id, the property returns a provisional id, derived from the initial members' names
+        and the `token` passed to `start`. Clusters created before this library introduced random ids keep their
+        provisional id permanently.
         """
         members = self.configuration.members
         return members.unique_id or self.driver.replica.cluster_id or members.cluster_id
@@ -526,16 +530,16 @@ class Node(Generic[Machine]):
         return self.driver.state.id not in self.driver.membership_view.configuration.all_voters
 
     def client_urls(self, member: Member) -> tuple[str, ...]:
-        """Return the client URLs that a member has announced, or an empty tuple if it has announced none."""
+        """Return the URLs at which a `Member` serves clients, or an empty tuple if it has not announced any."""
         is_me = member.id == self.configuration.me.id
         return self.configuration.client_urls if is_me else self._transport.client_urls.get(member.number, ())
 
     async def add_member(self, *urls: str, learner: bool = False) -> Member:
-        """Add a member with the given peer URLs to the cluster, and return the new `Member`.
+        """Add a member to the cluster, and return the new `Member`. The other nodes will connect to it at `urls`.
 
-        Afterwards, start the new node with `join=True`. The member has no name until its first start, and becomes a
-        voter once it has caught up. If you pass `learner=True`, the member instead remains a learner until you call
-        `promote_member` or `change_voters`.
+        Afterwards, start the new node with `Node.start(..., join=True)`, which also gives the member its name. The
+        member begins as a non-voting learner, and becomes a voter automatically once it has caught up. Pass
+        `learner=True` to keep it a learner until you call `promote_member` or `change_voters`.
         """
         id = self.driver.random.randrange(1, 2**64)
         valid = valid_urls(*urls)

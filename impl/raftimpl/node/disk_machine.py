@@ -47,13 +47,13 @@ class DiskMachine(Protocol):
         """
 
     def snapshot(self) -> Iterator[bytes]:
-        """Yield a snapshot of the state, including its applied index, in pieces of about a megabyte.
+        """Yield a snapshot of the state, including the value of `applied_index`, in pieces of about a megabyte.
 
-        The snapshot must capture the state as it is when you yield the first piece, including the effects of all
-        earlier `apply` calls. At that moment, `applied_index` must return the index that was passed to the latest
-        `apply` call. The node keeps applying commands between pieces, but these commands must not affect the snapshot.
+        The node keeps calling `apply` between pieces, so read from a frozen view of the state, such as a database
+        transaction. When you yield the first piece, both this view and `applied_index` must reflect every command
+        applied so far. Later commands must not affect the snapshot.
 
-        Until the iterator has finished, the node calls neither `snapshot` nor `restore`. If this method raises an
+        While a snapshot is in progress, the node does not start another one or call `restore`. If this method raises an
         exception, the node logs a warning and tries again later.
         """
 

@@ -96,9 +96,8 @@ class RequestRefusedError(RequestFailedError):
 class OutcomeUnknownError(RequestFailedError):
     """The request may or may not have taken effect, and it may still take effect later.
 
-    The node does not resend the request, so it takes effect at most once. To learn the outcome of a command, call
-    `Node.read` on the same node: if the state that you read does not reflect the command, the command will never be
-    applied.
+    The request takes effect at most once. To learn the outcome of a command, call `Node.read` on the same node. If the
+    command has not been applied by the time the read returns, it never will be.
     """
 
 

@@ -9,12 +9,11 @@ class Timing(NamedTuple):
     Attributes:
         heartbeat_interval: The time between heartbeats. It should be several times shorter than `election_timeout`.
         election_timeout: The minimum election timeout. Each timeout is random, between one and two times this value.
-        request_timeout: How long a request may take. The default, as in etcd, is 5 seconds plus two election timeouts.
-        work_slice: How long the state machine may work on a long task before it yields to the event loop.
-        work_pause: How long the state machine pauses after each `work_slice`. The pause gives other requests time to
-            finish, because a request needs several iterations of the event loop.
-        batch_interval: The minimum time between two batches of commands that this node proposes. The node does not wait
-            if all of its earlier batches have been applied.
+        request_timeout: How long a request may take. A good value, as in etcd, is 5 seconds plus two election timeouts.
+        work_slice: How long the state machine may work on a long task, such as a backlog of commands, before it pauses.
+        work_pause: The length of that pause, during which the event loop serves other requests.
+        batch_interval: The minimum time between two log entries proposed by a busy node. Commands that arrive in the
+            meantime are batched into one entry. There is no delay if the node's earlier commands have all been applied.
     """
 
     heartbeat_interval: float = 0.1
@@ -28,25 +27,32 @@ class Timing(NamedTuple):
 class Limits(NamedTuple):
     """Size limits for a node's batches, queues and log.
 
-    - `batch_requests`, `batch_bytes`: the maximum size of a batch, which is the group of requests in one log entry.
+    Client requests:
+
+    - `batch_requests`, `batch_bytes`: the node batches commands into one log entry until it reaches either limit.
     - `proposed_batches`: how many batches this node may propose before it must wait for one to be applied.
-    - `append_entries`: the maximum number of entries in one AppendEntries message. Up to twice that many entries may be
-      in flight to each follower.
     - `waiting_requests`: how many writes may be queued. The same limit applies separately to reads.
     - `waiting_bytes`: the maximum total size of the queued writes.
-    - `inputs`: the maximum number of events, such as messages and timeouts, that the node handles as a group. The node
-      writes the changes from the whole group to disk with one fsync.
+    - `request_ids`: how many request ids the cluster remembers, to recognize retries. Use the same value on all nodes.
+
+    Replication:
+
+    - `append_entries`: the maximum number of entries in one AppendEntries message. Up to twice that many entries may be
+      in flight to each follower.
+    - `inputs`: how many incoming messages and other events the node may handle with a single fsync.
     - `input_bytes`: the maximum total size of queued messages from other servers.
-    - `unapplied_rounds`, `unapplied_bytes`: how much committed data may be waiting to be applied, measured in rounds
-      and in bytes. A round is a group of entries that were committed together. When either limit is reached, the node
-      stops accepting new entries.
+    - `unapplied_rounds`, `unapplied_bytes`: how far the state machine may lag behind the commit index before the node
+      stops accepting new entries. Entries that were committed together count as one round.
+
+    Log compaction:
+
     - `snapshot_entries`, `snapshot_bytes`: how much the log may grow before the node takes the next snapshot.
     - `catch_up_entries`, `catch_up_bytes`: how much of the log to keep after taking a snapshot, so that slow followers
       can catch up without a snapshot transfer.
-    - `retained_entries`, `retained_bytes`: how far a leader lets its log grow beyond the snapshot limits while a
-      connected follower is catching up, for example after the follower has received a snapshot. If the state machine's
-      size in bytes exceeds `retained_bytes`, the leader uses that size as the limit instead.
-    - `request_ids`: how many recent request ids the cluster remembers. Use the same value on all nodes.
+    - `retained_entries`, `retained_bytes`: how much extra log a leader may keep by postponing compaction while a
+      connected follower is still catching up.
+
+    For a large state machine, the node takes snapshots less often and retains more bytes than these limits specify.
     """
 
     batch_requests: int = 512

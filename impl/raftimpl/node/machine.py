@@ -39,13 +39,12 @@ class StateMachine(Protocol):
     To detect replicas that have diverged, the nodes check that each command returns the same result on every node. To
     customize this check, define any of the following in your class (or in a `DiskMachine` or a `SteppedMachine`):
 
-    - `state_hash()` lets the nodes compare their states as well as their results. Return a hash of the state, as bytes,
-      a string or an int. Equal states must have equal hashes, even in different processes. If the state is large, you
-      can instead yield its contents in pieces, and the node hashes them. The node keeps applying commands between
-      pieces, so all pieces must come from the state as it was when you yielded the first piece.
-    - `compared_result(result)` returns the part of a result that must be equal on all nodes.
-    - `comparison_version` is a string or a number. Nodes with different versions are not compared with each other, so
-      change the version whenever new code returns different results or computes a different state hash.
+    - `compared_result(result)`: return the part of a result to compare, such as an error's code without its message.
+    - `state_hash()`: return a hash of the state (bytes, a string or an int), so that the nodes compare their states
+      too. Equal states must have equal hashes, even in different processes. For a large state, you can instead yield
+      the state in pieces for the node to hash. Commands applied after the first piece must not affect later pieces.
+    - `comparison_version`: a string or a number. Change it when an upgrade of your code changes results or hashes.
+      Nodes with different versions are not compared with each other.
 
     Examples:
         >>> class Counter:
@@ -69,9 +68,9 @@ class StateMachine(Protocol):
         command, not on clocks, random numbers, files, or set iteration order. An exception stops the node, so to reject
         a command, return an error value instead.
 
-        The client receives a deep copy of the result. If a client retries a command with the same request id, it
-        receives the stored result of the first attempt. The node uses this method's return annotation to decode that
-        result.
+        The client receives a deep copy of the result. If the command has a request id, the node also serializes the
+        result, so that it can answer a retry without applying the command again. Annotate this method's return type
+        to tell the node how to deserialize the result.
         """
 
     def snapshot(self) -> bytes:
@@ -85,24 +84,25 @@ class StateMachine(Protocol):
 class SteppedMachine(Protocol):
     """A state machine that splits long operations into small steps, so that they do not block the event loop.
 
-    The key-value store of our etcd-compatible server is an example.
+    Implement this interface instead of `StateMachine` if a command can take a long time, such as deleting a million
+    keys. In addition to the required methods, your class can define:
 
-    If a client retries a command with the same request id, the node returns the stored result of the first attempt. Set
-    the optional `result_type` attribute to tell the node which type to decode that result into.
-
-    Nodes normally compare command results to detect replicas that have diverged. For a stepped machine, this check is
-    off by default, because the result of `apply_in_steps` may depend on whether a client is waiting for it
-    (`is_awaited`). To turn the check on, define `compared_result` (see `StateMachine`).
+    - `result_type`: the type of your commands' results. The node stores results in order to answer retried commands,
+      and needs the type to deserialize them.
+    - `compared_result(result)`: return the part of a result that must be equal on all nodes, whether or not a client is
+      waiting there. The nodes compare that part to detect replicas that have diverged. Without this method, results
+      are not compared.
     """
 
     command_type: Any
 
     skips_invalid_commands: bool
-    """Whether the node skips a committed log entry that contains a command of the wrong type.
+    """What the node does if it cannot decode a committed command: skip the command (True) or stop (False).
 
-    If true, the node skips the whole entry, including any valid commands in it. If false, the node stops.
+    A log entry can hold several commands. The node skips the whole entry, including any valid commands in it.
 
-    Skipping is safe only if all versions of your state machine accept the same commands.
+    Skipping is safe only if all versions of your state machine accept the same commands. Otherwise, an old node could
+    skip a command that an upgraded node applies.
     """
 
     @property
@@ -115,8 +115,10 @@ class SteppedMachine(Protocol):
     def apply_in_steps(self, command: Any, is_awaited: bool) -> Steps[Any]:
         """Apply a command in small steps. This is a generator version of `StateMachine.apply`.
 
-        Yield after each step. The node may serve reads between steps, and those reads must see the state as it was
-        before the command. If `is_awaited` is false, no client will receive the result.
+        Yield after each step, and return the command's result at the end. The node may serve reads between steps, and
+        those reads must see the state as it was before the command.
+
+        If `is_awaited` is false, no client will receive the result, so you can skip work that only a client needs.
         """
 
     def tidy_in_steps(self) -> Steps[None] | None:

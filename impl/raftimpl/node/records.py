@@ -22,15 +22,15 @@ class Member(NodeRecord, frozen=True):
         id: The unsigned 64-bit integer that identifies the member to clients.
         name: The member's name, or an empty string if the member has never started.
         peer_urls: The URLs at which other members reach this member.
-        is_learner: Whether the member is currently a learner (a non-voting member), as reported by `Node.members`.
-            In a `Member` that is stored on disk, this field is true only for a learner that must be promoted by hand,
-            not for one that will be promoted automatically.
+        is_learner: Whether the member is a learner, which receives the log but does not vote.
     """
 
     number: Annotated[int, msgspec.Meta(ge=0)]
     id: Annotated[int, msgspec.Meta(ge=0)]
     name: str
     peer_urls: tuple[str, ...]
+    # In stored records, this is true only for a learner that must be promoted by hand, not automatically.
+    # `MembershipView.listed` replaces it with the member's current role.
     is_learner: bool = False
 
 

@@ -52,13 +52,14 @@ class NodeStatus(NamedTuple):
         pending_commands: The number of commands proposed on this node that are waiting for a result.
         leader_changes: The number of new leaders that the node has seen since it started.
         term: The latest term that the node has seen.
-        is_ready: Whether the node can serve requests: it knows a live leader, and has recently completed a request.
+        is_ready: Whether the node can serve requests: it knows a live leader, and a read or write has recently
+            succeeded. The node makes periodic test reads, so it stays ready even without clients.
         peers: The other members, ordered by id.
-        error: A message about a serious problem, or None. The message is set if an error has stopped the node, or if
-            the node's state machine has diverged, or may have diverged, from the copies on the other nodes.
-        is_diverged: Whether this node's state differs from the majority's. A diverged node refuses requests.
-        warning: A message about a non-fatal problem, or None. The node warns if it fails to take a snapshot, if it
-            fails to hash its state, or if it is too far behind to accept new entries.
+        error: A message if an error has stopped the node, or if its state machine disagrees with other nodes' copies
+            and may be the faulty one. Otherwise None.
+        is_diverged: Whether this node's state machine is known to differ from the majority's. If so, the node refuses
+            requests.
+        warning: A message about a non-fatal problem, such as a failed snapshot or a slow state machine, or None.
     """
 
     role: str
@@ -81,7 +82,7 @@ class NodeStatus(NamedTuple):
 
     @property
     def has_leader(self) -> bool:
-        """An alias for `is_ready`: whether the node knows a live leader and has recently completed a request."""
+        """An alias for `is_ready`: whether the node knows a live leader and can serve requests."""
         return self.is_ready
 
 

@@ -20,7 +20,9 @@ from raftspec import properties
 
 
 class ScriptedCluster(AdapterCluster):
-    """A cluster that a script drives through an adapter. Nothing happens unless the script calls a method.
+    """A Raft cluster that your test script controls step by step. Nothing happens until you call a method.
+
+    The servers run inside an adapter, a small program that wraps the Raft library under test.
 
     Several methods take a `group`, which is a sequence of server names. If every name is a single character, you can
     pass a string: "123" means servers 1, 2 and 3.
@@ -28,15 +30,15 @@ class ScriptedCluster(AdapterCluster):
     If a step violates a property, the cluster records that in its `violation` attribute and keeps running, so the
     script can show the consequences of the bug. Later steps are not checked.
 
-    Methods raise InconclusiveError if the adapter cannot follow the script, StoppedError if the library fails, and
-    AdapterError if the adapter breaks the protocol.
+    Methods raise InconclusiveError if the requested step is impossible or unsupported, StoppedError if the library
+    fails, and AdapterError if the adapter sends an invalid response.
 
     Args:
         adapter: A running adapter. Creating the cluster starts a new run on this adapter, with empty disks.
         servers: The initial members.
         spares: Servers that can join later.
-        judged: Whether to check each step. Pass False if your test should confirm a bug without relying on the judge.
-        options: The library options to send in the "begin" request.
+        judged: Whether to check each step against the Raft specification. Pass False to rely on your own assertions.
+        options: Settings for the library, which the adapter receives at the start of the run.
 
     Attributes:
         notes: The messages recorded by `note`.
@@ -138,12 +140,19 @@ class ScriptedCluster(AdapterCluster):
         return macro_steps.campaign(self, server, group)
 
     def elect(self, server: str, group: Sequence[str]) -> None:
-        """Run `campaign`, and raise InconclusiveError if `server` does not win an election within `group`."""
+        """Make `server` the leader, using votes from the servers in `group`.
+
+        This is like `campaign`, but raises InconclusiveError if `server` does not win.
+        """
         if not self.campaign(server, group):
             raise InconclusiveError(f"server {server} is not elected after {macro_steps.ELECTION_ATTEMPTS} timeouts")
 
     def take_over(self, server: str, group: Sequence[str]) -> None:
-        """Drop all messages in flight, and elect `server` even if the servers in `group` still follow an old leader."""
+        """Replace the current leader with `server`, using votes from the servers in `group`.
+
+        All messages in flight are dropped first. Unlike `elect`, this method also works when followers refuse to vote
+        because they have recently heard from the old leader. Raises InconclusiveError if `server` does not win.
+        """
         self.waiting.clear()
         if self.campaign(server, group):
             return
@@ -206,9 +215,9 @@ def scripted(
         spares: The IDs of additional servers, which can join the cluster later.
         judged: Whether to check each step against the Raft specification. A safety violation is stored in
             `cluster.violation`. Deviations from the specification are stored in `cluster.validator.deviations`.
-        pending_writes: Whether disk writes complete asynchronously. If so, a write stays pending until
-            `cluster.settle` or a similar method completes it. These methods do not complete the writes of servers
-            that you add to `cluster.stalled`.
+        pending_writes: Whether disk writes are asynchronous. If so, writes stay pending until you let the cluster run,
+            for example with `cluster.settle`. To keep a server's writes pending even then, add the server to
+            `cluster.stalled`.
         timeout: How long to wait for each response from the adapter, in seconds.
 
     Yields:

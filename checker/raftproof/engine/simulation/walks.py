@@ -79,7 +79,7 @@ class Simulation:
     seed: int
     steps_per_walk: int
     walks: int
-    """The number of walks started."""
+    """The number of random walks that the simulation started."""
 
     ended_early: int
     """The number of random walks that ended early. A walk ends early if the state stops changing, or if the walk
@@ -145,14 +145,14 @@ def simulate(
 
     Args:
         system: The model.
-        properties: The properties to check. Only `always` and `sometimes` properties are supported.
+        properties: The properties to check. Only `always`, `always_step` and `sometimes` are supported.
         seed: The random seed. The same seed produces the same walks.
         steps: The maximum number of events in one walk.
         walks: The number of walks. Each starts in an initial state.
         faults: The maximum rates of network faults. Each walk picks its own rates, up to these limits.
-        rates: Maps each kind of input to a relative weight, which says how often the walks choose that kind. The
-            default weight is 1. An input's kind is normally its Python type, but a string is its own kind, and a
-            tuple has the kind of its first item. For example, the key "write" matches the input `("write", 3)`.
+        rates: Relative weights for choosing inputs, such as `{"write": 5, Timeout: 0.1}`. The default weight is 1. A
+            class matches inputs of exactly that type. The key "write" matches the input "write", and also tuples such
+            as `("write", 3)`.
         measure: A function that takes the last state of a walk and returns a dict from names to counts. These counts
             are added to the statistics in the result.
         max_seconds: The time limit for the walks. Shrinking a counterexample does not count towards this limit.

@@ -43,17 +43,21 @@ def judge_trace(
         network: The kind of network, which determines the message faults that are allowed. Defaults to the network that
             the trace declares, or else "duplicating".
         progress: Called regularly with the number of events checked and the elapsed seconds.
-        allow: The names of guards (preconditions of the specification's actions) that the trace may violate; see
-            docs/reference/guards.md. You can also name an action. The trace may then violate any of that action's
-            guards that the safety proof does not need.
-        strict: Whether to reject the trace as soon as it violates a guard that `allow` does not cover. Traces in the
-            etcd format are always checked strictly.
-        observe: Called after each line of the trace is checked. It receives the trace validator and the line.
+        allow: The deviations from the specification to tolerate, such as "campaign-as-learner";
+            docs/reference/guards.md lists the names. To tolerate all the harmless deviations in one action of the
+            specification, pass the action's name, such as "Timeout".
+        strict: Whether to reject the trace at its first deviation, unless `allow` tolerates that deviation. Traces in
+            the etcd format are always checked strictly.
+        observe: Called as `observe(validator, line)` after each line is checked. `validator` is the object that does
+            the checking, so you can inspect its state.
 
     Returns:
-        The judgement. Its verdict is "accept" if the specification allows every step, "reject" if a safety property is
-        violated, and "deviates" if a step violates a guard of the specification but no safety property is violated.
-        The verdict is "inconclusive" if the check could not be completed.
+        A judgement with one of these verdicts:
+
+        - "accept": every step follows the specification, or is tolerated by `allow`.
+        - "deviates": a step deviates from the specification, but no safety property is violated.
+        - "reject": a safety property is violated, or a strict check found a deviation.
+        - "inconclusive": the check could not be completed.
 
     Raises:
         FormatError: The file cannot be read, or a line is invalid.

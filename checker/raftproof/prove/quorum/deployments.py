@@ -52,10 +52,11 @@ class Deployment:
     """A cluster's servers, and the rules that define its quorums. By default, a quorum is a majority of the voters.
 
     Args:
-        zones: The servers in each zone. Use `read_zones` to build this mapping from a string. Use names such as "eu/a"
-            or "eu/a/r1" to nest regions, zones and racks. If you omit `zones`, the cluster consists of the servers
-            named in `weights`. If you omit both, it consists of the servers named in the rules.
-        rule: The rule for elections and commits.
+        zones: The servers in each zone, such as `{"east": ("a", "b"), "west": ("c",)}`; see also `read_zones`. To
+            describe regions or racks, use keys of the form "region/zone" or "region/zone/rack". If you omit `zones`,
+            the server names are taken from `weights`, or failing that, from the quorum rules.
+        rule: The quorum rule for elections and commits: a size such as "n // 2 + 1", where n is the total number of
+            votes, or an expression such as "majority(a, b, c)".
         election_rule: The rule for elections, instead of `rule`.
         commit_rule: The rule for commits, instead of `rule`.
         read_rule: The rule for quorum reads, in which a client asks a quorum of servers and takes the newest value.
@@ -199,8 +200,8 @@ class Deployment:
     def usable_quorums(self) -> dict[QuorumKind, QuorumSystem]:
         """The quorums with which the cluster can make progress.
 
-        A usable quorum must include a server that can become leader, which a witness cannot, because it stores no data.
-        If the cluster has no witnesses, the usable quorums are the same as `quorums`.
+        This is the same as `quorums`, unless the cluster has witnesses (voters that store no data). Because a witness
+        cannot lead, a quorum is then usable only if it includes a server that can become leader.
         """
         if not self.witnesses:
             return self.quorums

@@ -24,12 +24,13 @@ MAX_SUMMED_PARTS = 14
 
 
 class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
-    """A rule that decides by weighted voting which sets of servers are quorums.
+    """A rule that says which sets of servers are quorums, such as "a majority of a, b and c".
 
-    A quorum system consists of servers and nested quorum systems. Each of these parts has a number of votes, called its
-    weight. A set of servers is a quorum if it collects at least `threshold` votes. Each server in the set contributes
-    its own votes. A nested system contributes its votes if the set includes a quorum of that nested system. Every
-    superset of a quorum is also a quorum. Build a system with `at_least`, `majority_of`, `all_of` or `any_of`.
+    Build a quorum system with `at_least`, `majority_of`, `all_of` or `any_of`. Each server has a number of votes,
+    called its weight. A set of servers is a quorum if their votes add up to at least `threshold`.
+
+    Quorum systems can be nested, as in "a majority in two out of three data centers". Each data center then votes like
+    a single server: it votes yes if a quorum of its own servers does.
 
     Examples:
         >>> joint = all_of(majority_of("a", "b", "c"), majority_of("b", "c", "d"))
@@ -74,9 +75,11 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
     def given(self, servers: Collection[str], are_in: bool) -> "QuorumSystem":
         """Return a quorum system that describes which votes are still needed after `servers` have voted.
 
-        `are_in` is True if all of `servers` voted yes, and False if they all voted no. For example, suppose that this
-        system requires a majority of "a", "b" and "c". After "a" has voted yes, the returned system requires either "b"
-        or "c". The result is ALWAYS if a quorum has already been reached, and NEVER if a quorum has become impossible.
+        For example, if this system requires a majority of "a", "b" and "c", then `given({"a"}, True)` requires either
+        "b" or "c". Pass True as `are_in` if all of `servers` voted yes, or False if they all voted no.
+
+        If the vote is already decided, the result is one of two constants: `ALWAYS` if a quorum has been reached, or
+        `NEVER` if a quorum has become impossible.
         """
         threshold = self.threshold
         total = 0

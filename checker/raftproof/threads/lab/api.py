@@ -39,15 +39,15 @@ def judge_lab(
     Args:
         folder: The folder that contains raft.go, or the root of the course's repository.
         part: The last part of the lab to test: "A" (elections), "B" (log), "C" (persistence) or "D" (snapshots).
-        fields: Maps "term", "vote", "commit" or "log" to the name of that variable in the solution. This is needed only
-            if the solution uses unusual names.
-        effort: A multiplier for the test budget, which is measured in simulated work rather than seconds.
-        runs: A fixed number of runs, which overrides the budget.
+        fields: The names that the solution uses for Raft's state variables, such as `{"term": "epoch"}`. The possible
+            keys are "term", "vote", "commit" and "log". You need this only if the solution uses unusual names.
+        effort: A multiplier for the amount of testing. For example, `effort=2` tests twice as much as the default.
+        runs: The number of simulated runs. This overrides `effort`.
         seed: Seed for the first run; later runs use `seed + 1`, `seed + 2`, and so on.
         servers: The cluster size. By default, clusters of 3, 4 and 5 servers are tested.
         without: The kinds of faults to skip, such as "pauses". For the full list, see `judge_threads`.
         fail_fast: Stop after the first batch of runs that finds a violation.
-        max_seconds: The time limit. If it is reached without a finding, the verdict is inconclusive.
+        max_seconds: The time limit. If time runs out before a bug is found, the verdict is inconclusive.
         workers: The number of processes. By default, one for each core.
         progress: Called with a status line while the suite runs.
 
@@ -86,7 +86,7 @@ def replay_lab(
     fields: Mapping[str, str] | None = None,
     progress: Progress = lambda _: None,
 ) -> ThreadsJudgement:
-    """Replay a saved schedule on a solution of the MIT 6.824 / 6.5840 Raft lab.
+    """Replay a saved test run on a solution of the MIT 6.824 / 6.5840 Raft lab.
 
     If you have changed the Go code since the schedule was saved, the replay may differ from the original run. Adding or
     removing debug output does not affect the replay.

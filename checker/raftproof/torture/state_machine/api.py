@@ -97,12 +97,13 @@ def torture_machine(
     replicas must have returned equal results and must have equal attributes, down to the order of dict keys. If your
     state machine defines `state_hash`, their hashes must be equal too.
 
-    The test may take a snapshot after any command, restore a replica from the snapshot, and compare that replica with
-    the others. By default, the test also compares them with a replica that runs in a separate process.
+    To find incomplete snapshots, the test restores replicas from snapshots and compares them with the others. By
+    default, it also replays the commands in a separate process, to find code that depends on the date, the environment
+    or the iteration order of a set.
 
-    A `DiskMachine` uses real files, and the test may crash it between any two writes. When the `DiskMachine` restarts,
-    it reports the index of the last command that it applied. Its files must then reflect exactly the commands up to
-    that index.
+    If your state machine is a `DiskMachine`, which stores its state in its own files, the test also crashes it between
+    writes. After a restart, the machine reports the index of its last applied command, and its files must reflect
+    exactly the commands up to that index.
 
     Args:
         machine: The class of your `raftimpl.node.StateMachine` or `DiskMachine`.
@@ -111,9 +112,9 @@ def torture_machine(
         invariant: A function that is called with the state machine after each command. To report a violation, the
             function should fail an assertion or return False.
         left_out: The attributes that may differ between replicas, such as a cache. Name each one as "Class.attribute".
-        state: A function that takes a replica and returns its state. If you pass this function, the test compares the
-            returned states instead of the replicas' attributes. For a `DiskMachine`, you must pass it unless the
-            machine stores its state in SQLite and keeps the database connections in its attributes.
+        state: A function that takes a replica and returns the state to compare. By default, the test compares the
+            replicas' attributes. A `DiskMachine` needs this function, unless the machine stores its state in SQLite and
+            keeps the database connections in its attributes.
         runs: The number of runs. Each run applies about 200 commands.
         seed: Seed for the first run; later runs use `seed + 1`, `seed + 2`, and so on. The same seed produces the same
             commands and faults.
