@@ -13,7 +13,7 @@ from raftproof.verdict import Verdict
 from raftproof.wording import counted, printable, requirement_text
 
 UNSAFE_MEANS = (
-    "A deviation is unsafe if the safety proof relies on its guard, so a longer run may violate a property. "
+    "An unsafe deviation breaks a rule that the safety proof needs, so a longer run may violate a property. "
     "To accept an unsafe deviation, pass its exact name to --allow."
 )
 
@@ -128,7 +128,7 @@ def with_gaps(summary: str, gaps: Sequence[str]) -> str:
 
 @dataclass(frozen=True)
 class Judgement:
-    """The result of checking a trace, history or adapter.
+    """The result of checking an implementation: its servers' trace, its clients' history, or its running code.
 
     Read `verdict` for the outcome in one word, or call `str()` on the judgement for the full report.
 
@@ -142,7 +142,7 @@ class Judgement:
         inconclusive_reason: Why the verdict is inconclusive, or "" if it is not.
         details: Additional results, whose type depends on what was checked.
         seconds: How long the check took.
-        deviations: The deviations from the specification that violate no property.
+        deviations: The ways in which the implementation departed from the specification without violating a property.
         gaps: Caveats to an "accept" verdict, such as "no cas succeeded" if the history never exercised a successful
             compare-and-set. They appear in the report's first line, and do not change the verdict.
     """
@@ -183,8 +183,11 @@ class Judgement:
 
     @property
     def unsafe(self) -> tuple[Deviation, ...]:
-        """The deviations from the specification that are unsafe, because they break a rule that Raft's safety proof
-        relies on. A deviation is listed even if the caller chose to tolerate it with the `allow` option."""
+        """The unsafe deviations from the specification.
+
+        A deviation is unsafe if Raft's safety proof relies on the broken rule. Unsafe deviations are listed here even
+        if you tolerate them with the `allow` option.
+        """
         return tuple(deviation for deviation in self.deviations if deviation.is_unsafe)
 
     @property

@@ -279,7 +279,7 @@ TIMEOUT = Action(
     guard={
         "it does not lead": ~leader[n],
         "it is a voter": any_of(when_appended[()], is_voter[n, configuration(n)]),
-        "of the changes in its log, at most one does not count yet": for_all(
+        "its log has at most one change that is not yet in effect": for_all(
             [j], implies(all_of(j >= 1, j < last_change(n)), changed_at[log[n, j]] <= counted(n)), [log[n, j]]
         ),
     },
@@ -306,7 +306,7 @@ UPDATE_TERM = Action(
     "A server that sees a newer term adopts it, becomes a follower, and clears its vote.",
     "section 5.1; Figure 2, All Servers",
     (n, t),
-    guard={"the term is newer": t > current_term[n], "some server has started an election in it": reached[t]},
+    guard={"the term is newer": t > current_term[n], "some server has started an election in that term": reached[t]},
     update=(
         current_term[n].becomes(t),
         candidate[n].becomes(FALSE),
@@ -321,9 +321,9 @@ HANDLE_REQUEST_VOTE = Action(
     "section 5.2 and 5.4.1; Figure 2, RequestVote",
     (n, c, i, u),
     guard={
-        "the candidate asks in the server's term": request_vote[c, current_term[n], i, u],
+        "the request is for the server's current term": request_vote[c, current_term[n], i, u],
         "the candidate's log is at least as up to date as the server's": is_up_to_date(n, i, u),
-        "the server has not voted for another": any_of(~voted[n], voted_for[n] == c),
+        "the server has not voted for another candidate": any_of(~voted[n], voted_for[n] == c),
     },
     update=(
         voted[n].becomes(TRUE),
@@ -338,7 +338,7 @@ HANDLE_VOTE = Action(
     (n, v, t),
     guard={
         "the vote is for this server": vote[v, t, n],
-        "it was given in the server's term": t == current_term[n],
+        "the vote was cast in the server's current term": t == current_term[n],
         "the server is a candidate": candidate[n],
     },
     update=(votes_granted[n, v].becomes(TRUE),),
@@ -419,7 +419,7 @@ CLIENT_REQUEST = Action(
     (n, e),
     guard={
         "it leads": leader[n],
-        "the entry is of its term": term_of[e] == current_term[n],
+        "the entry is from the current term": term_of[e] == current_term[n],
         "the configuration stays": all_of(
             configuration_of[e] == configuration_at(n, last_index[n]), changed_at[e] == last_change(n)
         ),
@@ -457,7 +457,7 @@ STEP_DOWN = Action(
     (n, m),
     guard={
         "AppendEntries was sent": append_sent[m],
-        "the message is of the server's term": append_term[m] == current_term[n],
+        "the message is from the server's current term": append_term[m] == current_term[n],
         "the server is a candidate": candidate[n],
     },
     update=(candidate[n].becomes(FALSE),),
@@ -477,7 +477,7 @@ HANDLE_APPEND_ENTRIES = Action(
     (n, m, k),
     guard={
         "AppendEntries was sent": append_sent[m],
-        "the message is of the server's term": append_term[m] == current_term[n],
+        "the message is from the server's current term": append_term[m] == current_term[n],
         "the server is a follower": all_of(~leader[n], ~candidate[n]),
         "its log has the entry before the new ones": any_of(
             append_prev[m] == 0,
@@ -517,13 +517,13 @@ REFUSE_APPEND_ENTRIES = Action(
     (n, m, i),
     guard={
         "AppendEntries was sent": append_sent[m],
-        "by the leader of the server's term": append_term[m] == current_term[n],
+        "the sender leads the server's term": append_term[m] == current_term[n],
         "the server is a follower": all_of(~leader[n], ~candidate[n]),
         "its log lacks the entry before the new ones": all_of(
             append_prev[m] >= 1,
             any_of(append_prev[m] > last_index[n], ~(term_of[log[n, append_prev[m]]] == append_prev_term[m])),
         ),
-        "it deletes nothing, or from there on": any_of(
+        "it deletes only the conflicting suffix, if anything": any_of(
             i == last_index[n], all_of(append_prev[m] <= last_index[n], i + 1 == append_prev[m])
         ),
     },
@@ -537,9 +537,9 @@ ACKNOWLEDGE_COMMITTED = Action(
     (n, m, i),
     guard={
         "AppendEntries was sent": append_sent[m],
-        "by the leader of the server's term": append_term[m] == current_term[n],
+        "the sender leads the server's term": append_term[m] == current_term[n],
         "the server is a follower": all_of(~leader[n], ~candidate[n]),
-        "it knows as much to be committed": all_of(i >= 0, i <= commit_index[n]),
+        "it knows that those entries are committed": all_of(i >= 0, i <= commit_index[n]),
     },
     update=(
         acknowledgement[n, current_term[n], i].becomes(TRUE),
@@ -554,7 +554,7 @@ HANDLE_ACKNOWLEDGEMENT = Action(
     guard={
         "it leads": leader[n],
         "the follower has acknowledged this index": acknowledgement[p, u, i],
-        "the acknowledgement is of the leader's term": u == current_term[n],
+        "the acknowledgement is from the leader's current term": u == current_term[n],
         "the match index advances": i > match_index[n, p],
     },
     update=(match_index[n, p].becomes(i),),
@@ -568,7 +568,7 @@ ADVANCE_COMMIT_INDEX = Action(
         "it leads": leader[n],
         "the commit index advances": i > commit_index[n],
         "the leader has the entry": i <= last_index[n],
-        "the entry is of the leader's own term": term_of[log[n, i]] == current_term[n],
+        "the entry is from the leader's current term": term_of[log[n, i]] == current_term[n],
         "every server of a quorum has it": for_all(
             [p], implies(member[p, q], any_of(p == n, match_index[n, p] >= i)), [member[p, q]]
         ),
@@ -599,7 +599,7 @@ TELL_COMMITTED = Action(
     "A server announces the index and term of a committed entry, for example in a heartbeat or vote.",
     "etcd/raft, where heartbeats carry a commit index only; raft-rs, where votes do",
     (n, i),
-    guard={"it knows so": all_of(i >= 1, i <= commit_index[n])},
+    guard={"it knows that the entry is committed": all_of(i >= 1, i <= commit_index[n])},
     update=(
         told[i, term_of[log[n, i]], current_term[n]].becomes(TRUE),
         told_commit_term[i, term_of[log[n, i]], current_term[n]].becomes(commit_term[n]),
@@ -613,8 +613,8 @@ LEARN_COMMITTED = Action(
     "section 5.3, Log Matching: it has all that were committed with the entry",
     (n, i, u, t),
     guard={
-        "a server has told so": told[i, u, t],
-        "its term was not later": t <= current_term[n],
+        "a server has announced the commit": told[i, u, t],
+        "the announcement is not from a later term": t <= current_term[n],
         "this server does not lead": ~leader[n],
         "the commit index advances": i > commit_index[n],
         "it has the entry": all_of(i <= last_index[n], term_of[log[n, i]] == u),
@@ -650,7 +650,9 @@ CHOOSE_READ_INDEX = Action(
         "it leads": leader[n],
         "the read has started": requested[x],
         "the index is at least its commit index": i >= commit_index[n],
-        "the entry there is of its term": all_of(i >= 1, i <= last_index[n], term_of[log[n, i]] == current_term[n]),
+        "the entry at that index is from the current term": all_of(
+            i >= 1, i <= last_index[n], term_of[log[n, i]] == current_term[n]
+        ),
     },
     update=(read_index[x, current_term[n], j].becomes(TRUE, where=j >= i),),
 )
@@ -696,7 +698,7 @@ RESTART = Action(
     (n, commit, i),
     guard={
         "the new commit index is at most the old one": all_of(commit >= 0, commit <= commit_index[n]),
-        "it has applied at most the entries up to there": all_of(i >= 0, i <= commit),
+        "it has applied nothing beyond the new commit index": all_of(i >= 0, i <= commit),
     },
     update=(
         candidate[n].becomes(FALSE),
@@ -715,7 +717,7 @@ LOSE_ENTRIES = Action(
     guard={
         "it leads": leader[n],
         "it loses the entries after this index": all_of(last >= 0, last < last_index[n]),
-        "they are of its term": term_of[log[n, last + 1]] == current_term[n],
+        "the lost entries are from its current term": term_of[log[n, last + 1]] == current_term[n],
         "it has committed none of them": commit_index[n] <= last,
     },
     update=(leader[n].becomes(FALSE), last_index[n].becomes(last), acknowledged[n, current_term[n]].becomes(last)),
@@ -737,10 +739,10 @@ CHANGE_CONFIGURATION = Action(
     (n, e),
     guard={
         "it leads": leader[n],
-        "the entry is of its term": term_of[e] == current_term[n],
+        "the entry is from the current term": term_of[e] == current_term[n],
         "the entry changes the configuration": changed_at[e] == last_index[n] + 1,
-        "in one step": may_follow[configuration(n), configuration_of[e]],
-        "the change before it is settled": last_change(n) <= settled(n),
+        "the new configuration may directly follow the old one": may_follow[configuration(n), configuration_of[e]],
+        "the previous change is settled": last_change(n) <= settled(n),
         "where changes count at once, an entry of the leader's term is committed": any_of(
             ~when_appended[()], all_of(commit_index[n] >= 1, term_of[log[n, commit_index[n]]] == current_term[n])
         ),

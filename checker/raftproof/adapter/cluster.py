@@ -113,7 +113,7 @@ class AdapterCluster:
     """
 
     keeps_going = False
-    """Whether events are still possible after a violation. Their steps are not judged."""
+    """Whether the cluster keeps executing events after a violation. Those later events are not checked."""
 
     def __init__(self, adapter: Adapter, setup: ClusterSetup, checks: Checks = "specification") -> None:
         response = begin_run(adapter, setup)
@@ -168,7 +168,7 @@ class AdapterCluster:
 
     @property
     def next_number(self) -> int:
-        """The number for the next event. It exceeds all earlier numbers, even after replaying a shrunk schedule."""
+        """The sequence number for the next event, which is greater than the numbers of all earlier events."""
         return 1 + (self.executed[-1].event.number if self.executed else BEGIN)
 
     @property
@@ -188,7 +188,7 @@ class AdapterCluster:
         return sorted(leaders, key=lambda server: -states[server].term) if len(leaders) > 1 else leaders
 
     def configurations(self, log: Sequence[TracedEntry], since: int = 0) -> list[TraceConfiguration]:
-        """Return the configuration in effect at log index `since`, followed by all later configurations."""
+        """Return the membership configurations of `log` in order, starting with the one in effect at index `since`."""
         found = [TraceConfiguration(frozenset(self.setup.members))]
         for index, entry in enumerate(log, 1):
             if entry.configuration is not None:
@@ -201,21 +201,27 @@ class AdapterCluster:
         return [server for server, writes in self.pending.items() if writes]
 
     def has_unapplied_entries(self, server: str) -> bool:
-        """Return whether a server has committed entries that it will only apply on an "apply" request."""
+        """Return whether `server` has committed entries that it has not yet applied to its state machine.
+
+        Always False unless the `lagging_apply` option is on.
+        """
         return self.setup.options.lagging_apply and self.applied[server] < self.states[server].commit
 
     def supports(self, do: str) -> bool:
-        """Return whether this run can use requests of the kind `do`, such as "compact"."""
+        """Return whether the adapter supports a request in this run. `do` is the request's name, such as "compact"."""
         return do not in self.unsupported and do not in self._undeclared
 
     # Events
 
     def execute_at(self, do: EventKind, server: str, **fields: Any) -> bool:
-        """Execute an event that involves no message. `fields` are passed to `ClusterEvent`."""
+        """Execute an event on one server, as in `execute_at("crash", "1")`, and return whether it ran.
+
+        Keyword arguments set further fields of the `ClusterEvent`. To deliver a message, use `deliver` instead.
+        """
         return self.execute(ClusterEvent(self.next_number, do, server, **fields))
 
     def deliver(self, message: Message) -> bool:
-        """Deliver a message that is in flight, was set aside earlier, or has already been delivered once."""
+        """Deliver a message to its receiver. You may deliver any message that was sent, even a second time."""
         return self.execute(self.messages.delivery(message, self.next_number))
 
     def reboot(self, server: str) -> None:
@@ -224,10 +230,16 @@ class AdapterCluster:
         self.execute_at("restart", server)
 
     def execute(self, event: ClusterEvent, extra: Mapping[str, Any] | None = None) -> bool:
-        """Execute an event if possible, and return whether it ran. `extra` adds fields to the event's request.
+        """Ask the adapter to execute an event, such as a timeout. Return False if the event is not possible now.
 
-        Raises AdapterError if the response is invalid, and NoResponseError if there is none; both are also recorded as
-        the `violation`. Raises InconclusiveError if the validator cannot continue.
+        Args:
+            event: The event to execute.
+            extra: Additional fields to send to the adapter along with the event.
+
+        Raises:
+            AdapterError: The adapter sent an invalid response. This also sets the cluster's `violation`.
+            NoResponseError: The adapter did not respond. This also sets the cluster's `violation`.
+            InconclusiveError: The run can no longer be checked against the specification.
         """
         message = self.messages.find(event) if event.do == "deliver" else None
         if not self._is_possible(event, message):
@@ -387,12 +399,12 @@ def mismatch(event: ClusterEvent, steps: Sequence[TraceStep], delivered: Message
         if step.event not in ALLOWED_STEPS.get(do, SPONTANEOUS):
             return f'unexpected step "{step.event}"'
         if step.read is not None and step.read != event.value:
-            return "the read is not the requested one"
+            return "the step reports a different read from the one requested"
         if step.message is not None and delivered is not None:
             received += 1
             if received > 1 or (step.message != delivered and without_id(step.message) != without_id(delivered)):
-                return "the received message is not the delivered one"
+                return "the step reports a different message from the one delivered"
     needed = "start" if do == "restart" else do
     if (do == "restart" or do in WRITE_EVENTS) and [step.event for step in steps].count(needed) != 1:  # type: ignore[arg-type]
-        return f'expected a step "{needed}", and only one'
+        return f'expected exactly one "{needed}" step'
     return ""

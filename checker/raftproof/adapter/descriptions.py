@@ -60,7 +60,7 @@ def describe_input(event: ClusterEvent, message: Message | None, peer_prefix: st
     elif event.do == "transfer":
         text += f" {member}"
     if event.hears_leader:
-        text += ", while it hears a leader"
+        text += ", just after hearing from a leader"
     if event.crash_after is not None:
         text += f", and crashes after {counted(event.crash_after, 'effect')}"
     return text
@@ -80,7 +80,7 @@ def effects_of(step: TraceStep, before: TraceState | None) -> Iterator[str]:
     if step.log and step.log.entries:
         yield f"{'appends' if step.pending else 'stores'} {new_entries_text(step.log)}"
     elif step.log:
-        yield f"ends its log at index {step.log.keep}"
+        yield f"truncates its log after index {step.log.keep}"
     if step.disk:
         yield f"on disk: {disk_text(step.disk)}"
     members = step.state.configuration

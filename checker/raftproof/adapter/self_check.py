@@ -107,7 +107,7 @@ class QuestionScripts:
         try:
             cluster = self.committed()
         except FAILURES as error:
-            raise InconclusiveError("it needs a cluster that commits an entry") from error
+            raise InconclusiveError("this question needs a cluster that commits an entry") from error
         leader = cluster.running_leaders()[0]
         return WorkingCluster(cluster, leader, [server for server in cluster.servers if server != leader])
 
@@ -153,13 +153,15 @@ class QuestionScripts:
             term = max(term, cluster.states[follower].term)
 
     def new_leader(self) -> None:
-        expect(replaces_leader(*self.working()), "the followers of an isolated leader elect no new one")
+        expect(
+            replaces_leader(*self.working()), "the followers do not elect a new leader when the old leader is isolated"
+        )
 
     def truncation(self) -> None:
         cluster, leader, followers = self.working()
         proposal(cluster, leader)
-        expect(replaces_leader(cluster, leader, followers), "it needs a second leader", InconclusiveError)
-        cluster.expect_recovery("after a change of the leader")
+        expect(replaces_leader(cluster, leader, followers), "this question needs a leader change", InconclusiveError)
+        cluster.expect_recovery("after a leader change")
 
     def wrong_role(self) -> None:
         cluster, leader, followers = self.working()
@@ -176,7 +178,7 @@ class QuestionScripts:
         expect(cluster.network is Network.DUPLICATING, f"the network is {cluster.network}", NotApplicableError)
         message = proposal(cluster, leader).message
         cluster.deliver(message)
-        expect(cluster.executed[-1].steps, "the first delivery has no step", InconclusiveError)
+        expect(cluster.executed[-1].steps, "the adapter reports no step for the first delivery", InconclusiveError)
         cluster.deliver(message)
         expect(cluster.executed[-1].steps, f"no step for the second delivery of {message}")
 
@@ -249,7 +251,7 @@ class QuestionScripts:
             expect(is_unchanged, 'the declared "options" change with the values in begin')
         defaults = tuple((name, values[0]) for name, values in declared.items())
         for drawn, otherwise in (
-            ((), "an option of an earlier run stays in effect"),
+            ((), "an option from an earlier run stays in effect"),
             (defaults, "a run with the first value of each option differs from a run without options"),
         ):
             expect(list(map(step_in_words, self.committed_with(drawn).steps)) == usual, otherwise)
@@ -274,7 +276,7 @@ class QuestionScripts:
             cluster.steps_of(do, leader)
             complete(deliver_until_quiet(cluster, cluster.servers))
         for server, applied in cluster.applied.items():
-            expect(applied == before[server], f"{server} applies entry {applied} without the request apply")
+            expect(applied == before[server], f"{server} applies entry {applied} without an apply request")
         expect(cluster.has_unapplied_entries(leader), "the commit index does not advance until apply")
 
     def spare(self) -> None:
@@ -382,7 +384,7 @@ QUESTIONS = (
     Question(
         QuestionScripts.one_timer,
         "Does a timeout fire only its own timer, once?",
-        "advance the clock only to the deadline of that timer; ignore a follower's heartbeat if there is one clock",
+        "advance the clock only to the deadline of that timer; if timers share a clock, ignore heartbeat at followers",
     ),
     Question(
         QuestionScripts.new_leader,
@@ -402,7 +404,7 @@ QUESTIONS = (
     Question(
         QuestionScripts.duplicate,
         "Does a repeated message arrive?",
-        "keep messages after their delivery and report each receive, or name the network unordered",
+        "keep messages after their delivery and report each receive, or declare an unordered network",
     ),
     Question(
         QuestionScripts.durable,
@@ -417,7 +419,7 @@ QUESTIONS = (
     Question(
         QuestionScripts.unsynced,
         "Does a crash within a step forget unsynced data?",
-        "drop all writes and messages after the first K, also for K = 0; the disk must be a copy of the data",
+        "drop all writes and messages after the first K, even if K = 0; the disk must be a copy of the data",
     ),
     Question(
         QuestionScripts.pending,

@@ -56,23 +56,23 @@ class SampledPart(NamedTuple):
 class AdapterJudgement(SuiteJudgement[Reproduction]):
     """The result of testing a Raft library with `judge_adapter`.
 
-    A deviation is a step in which the library departs from the specification. If your baseline file lists a deviation
-    as accepted, that deviation is left out of `findings`.
+    Read `verdict` for the outcome, and `findings` for the problems that were found. `findings` includes deviations
+    (steps that the Raft specification forbids), unless you accepted them with `baseline` or `allow`.
 
     Attributes:
         command: The command that starts the adapter.
-        questions: The results of the self-check, which tests the adapter before the judge tests the library.
-        explorations: The explorations that ran, including incomplete ones.
+        questions: The results of the self-check, which tests the adapter itself.
+        explorations: Summaries of the exhaustive searches, including any that did not finish.
         sampled: Summaries of the scripted runs and the random runs.
-        sent_inputs: How often the judge sent each kind of input in the scripted and random runs. The counts include the
-            inputs that the judge sent afterwards, to check that the cluster recovers.
+        sent_inputs: How often each kind of input was sent to the library during the scripted runs, the random runs and
+            their recovery checks.
         unseen_inputs: The kinds of input that were not tested, and why. A kind of input is untested if the judge never
             sent it, or if the adapter or the library refused it every time.
         code_coverage: A coverage report, which lists the library's functions and branches that never ran. None if the
             judge only replayed a saved schedule or only ran the self-check.
-        queue_steps: Step counts for a library that writes to disk asynchronously. Our safety proof covers only some
-            uses of asynchronous writes. `queue_steps[True]` counts the steps that are covered, and `queue_steps[False]`
-            counts the steps that are not.
+        queue_steps: For a library with asynchronous disk writes, the number of steps inside (key True) and outside (key
+            False) the scope of raftproof's safety proof. For example, the proof does not apply while a server's vote is
+            still waiting to be written.
         deviation_counts: The number of steps with each kind of deviation, including accepted deviations.
         baseline: The entries of your baseline file, which lists the deviations that you accept.
         adapter_errors: The ways in which the adapter itself broke the adapter protocol.
@@ -96,9 +96,13 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
 
     @property
     def verdict(self) -> Verdict:
-        """The overall verdict on the library.
+        """The overall verdict on the library, which is the first of these that applies.
 
-        The judge reports a violation if the library breaks a safety property or panics, or if the cluster gets stuck.
+        - "reject": the library violated a safety property or panicked, or the cluster got stuck.
+        - "inconclusive": the tests could not decide.
+        - "deviates": the library departed from the specification in a way that you did not allow.
+        - "vacuous": the search that you selected with `explore` never reached the situation it was meant to test.
+        - "accept": none of the above.
         """
         verdict = super().verdict
         return "vacuous" if verdict == "accept" and self.is_vacuous else verdict
@@ -238,7 +242,10 @@ def doubts(suite: AdapterSuite, judgement: AdapterJudgement) -> Iterator[str]:
         yield f"{usual[0].part}: {usual[0].left_out}"
     is_tested = judgement.explorations or any(result.runs and not result.left_out for result in suite.results)
     if not is_tested and suite.plan.methods != ("self-check",):
-        yield next((f"{result.part}: {result.left_out}" for result in suite.results), "the adapter can run no part")
+        yield next(
+            (f"{result.part}: {result.left_out}" for result in suite.results),
+            "the adapter cannot run any part of the suite",
+        )
 
 
 def lacking_requests(unsupported: Collection[str]) -> Iterator[str]:
@@ -277,7 +284,7 @@ def left_out(suite: AdapterSuite) -> Iterator[SkippedPart]:
     unexplored = [each.name for each in suite.explorations if each.name not in explored]
     if unexplored and not suite.early_end:
         advice = "raise --effort, or use --exploration NAME"
-        yield SkippedPart("explorations beyond the budget", f"{', '.join(unexplored)} ({advice})")
+        yield SkippedPart("explorations that did not fit into the test budget", f"{', '.join(unexplored)} ({advice})")
     if any(isinstance(result.part, RandomPart) for result in suite.results) and (missing := never_happened(suite)):
         yield SkippedPart("events that never happened", ", ".join(missing))
     yield ALWAYS_LEFT_OUT
@@ -288,7 +295,9 @@ def left_out_by_options(suite: AdapterSuite) -> Iterator[SkippedPart]:
     if suite.early_end:
         yield SkippedPart("the rest of the suite", suite.early_end)
     if plan.single is not None:
-        yield SkippedPart("scripts, random runs and all other explorations", "only one exploration was selected")
+        yield SkippedPart(
+            "the default suite (scripted scenarios, random runs, and other bounds)", "only one exploration was selected"
+        )
     elif skipped := [method for method in METHODS if method not in plan.methods]:
         yield SkippedPart(f"the test phases that --only skipped ({listed(skipped)})")
     if plan.servers is not None:

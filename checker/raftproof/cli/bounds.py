@@ -64,14 +64,15 @@ BOUND_OPTIONS = {
         "Let a server crash in the middle of a step, such as between writing to disk and sending a message."
     ),
     "saved_commits": CRASHES.flag(
-        "Let a crashed server restart with any of its earlier commit indexes, as if it had saved that index to disk."
+        "Let a server remember its commit index across a crash. The saved value may be out of date: a server that "
+        "crashes with commit index 2 may restart with 0, 1 or 2."
     ),
     "lost_entries": CRASHES.flag(
         "Let a leader crash when it has sent entries to its followers but has not yet written them to its own disk."
     ),
     "batch": SETTINGS.option("N", "Maximum number of entries in one AppendEntries."),
     "batch_bytes": SETTINGS.option(
-        "N", "Maximum total size, in bytes, of the commands in one AppendEntries. Each command counts as 2 bytes."
+        "N", "Maximum total size, in bytes, of the commands in one AppendEntries. Each simulated command is 2 bytes."
     ),
     "election_rule": SETTINGS.option(
         "RULE",

@@ -26,7 +26,7 @@ class Command(NamedTuple):
 
 USES = {
     "Start here": (
-        Command("demo", "demo.demo", "See check, prove and judge at work, in under a minute"),
+        Command("demo", "demo.demo", "Try the check, prove and judge commands in under a minute"),
         Command("docs", "docs.docs", "Print the documentation"),
     ),
     "Check Raft, your changes to its rules, or your own model": (
@@ -38,7 +38,7 @@ USES = {
         Command(
             "fault-tolerance",
             "fault_tolerance.command.fault_tolerance",
-            "See whether writes survive broken links and failed servers",
+            "See whether writes continue when links or servers fail",
         ),
     ),
     "Prove Raft for clusters of every size": (
@@ -106,12 +106,12 @@ EVERYDAY_OPTIONS = {
 GROUPS = {
     "judge": """Find out whether another implementation behaves like Raft.
 
-    Choose the command by what you have. Use `history` for the requests and responses of clients, as Jepsen records
-    them, and `trace` for a log of the servers' steps. To test the code itself, write a small adapter and use `adapter`.
-    Use `threads` for Go code with goroutines and sleeps, and `lab` for a solution to the MIT Raft lab.
+    To check a recording, use `history` for clients' requests and responses, as Jepsen records them, or `trace` for a
+    log of the servers' steps. To test the code itself, use `adapter` with a small wrapper around your library,
+    `threads` for Go code with goroutines and sleeps, or `lab` for a solution to the MIT Raft lab.
 
     Exit codes:
-      0  accept: everything that was read is allowed
+      0  accept: every checked event is allowed
       1  reject: the report shows the first impossible event, and the rule that it breaks
       2  invalid options, or an unreadable file
       3  inconclusive: a limit was reached, or the recording contains too little data
@@ -124,7 +124,8 @@ GROUPS = {
     """,
     "data": """Inspect the data directories of stopped servers, or salvage a damaged one.
 
-    Both commands work for `raftproof serve` and for nodes of the library. Neither changes the directory that it reads.
+    A directory can come from `raftproof serve` or from your own program that uses `raftimpl.node`. These commands never
+    change the directory that they read.
     """,
 }
 """The help of each group of commands, in the form of a command's docstring."""

@@ -55,13 +55,13 @@ FAULT_TOLERANCE = ("2k+1 servers survive k failures", "2k servers survive k-1 fa
 SUBJECTS = {
     "check": "every behaviour of our Raft code on a faulty network",
     "prove": "the quorum rules and the specification, for every cluster size",
-    "judge": "a faulty Raft, whose leader commits entries of earlier terms",
+    "judge": "a faulty Raft, which commits old entries by counting replicas",
 }
 
 NEXT_COMMANDS = """\
-Next (in a clone, after `source .venv/bin/activate`):
+Try next (in a clone, first run `source .venv/bin/activate`):
   raftproof check   the whole suite, with all features and liveness
-  raftproof prove   also the proofs that the Python code is safe and live"""
+  raftproof prove   all proofs, including those about the Python code"""
 
 INDENT = "  "
 

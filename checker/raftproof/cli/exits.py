@@ -28,7 +28,7 @@ EXIT_CODES = {
 """The exit code for each verdict."""
 
 MEANINGS = {
-    SUCCESS: "holds, proved or accept; after random runs, no violation was found",
+    SUCCESS: "holds, proved or accept, or random runs found no violation",
     VIOLATED: "violated, refuted or reject",
     USAGE_ERROR: "invalid options, configuration or file",
     INCONCLUSIVE: "inconclusive: a limit was reached, or you pressed Ctrl-C",

@@ -51,8 +51,8 @@ class Docstring(NamedTuple):
 def program_help() -> str:
     tables = {use: command_rows(commands) for use, commands in USES.items()}
     tables["Options"] = [
-        HelpRow("-h", "Print a short help, also after a command"),
-        HelpRow("--help", "Print the full help, also after a command"),
+        HelpRow("-h", "Print short help for the program, or for a command"),
+        HelpRow("--help", "Print full help for the program, or for a command"),
         HelpRow("--version", "Print the version"),
     ]
     exit_codes = {"Exit codes": [HelpRow(str(code), meaning) for code, meaning in MEANINGS.items()]}
@@ -96,7 +96,11 @@ def short_command_help(name: str, text: str, parameters: Sequence[Any]) -> str:
     rows = [*argument_rows(parameters), *map(option_row, everyday)]
     title = "Options" if everyday == options else "Everyday options"
     tables = layout({title if everyday else "Arguments": rows}) if rows else []
-    more = "--help says more." if everyday == options else f"--help says more, and lists all {len(options)} options."
+    more = (
+        "--help says more."
+        if everyday == options
+        else f"--help gives more detail, and lists all {len(options)} options."
+    )
     for count in range(MAX_SHORT_EXAMPLES, 0, -1):
         examples = section_texts({EXAMPLES: docstring.sections[EXAMPLES][:count]})
         short = paragraphs(usage(name, parameters), docstring.prose[0], *tables, *examples, more)

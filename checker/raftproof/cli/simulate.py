@@ -68,8 +68,8 @@ def simulate(
     lost, duplicated or reordered messages. A walk that violates a property is shrunk to a few steps, which you can
     rerun with `raftproof replay`. The same seed gives the same walks.
 
-    Bounds such as --writes apply to each walk separately. The default bounds on terms and on most events grow with
-    --steps, so they are not shown below.
+    Bounds such as --writes apply to each walk separately. By default, the more --steps a walk has, the more terms,
+    writes, crashes and similar events it may contain.
 
     If you pass a MODEL file, the walks explore that model instead of Raft. Random walks do not check liveness or
     deadlock.

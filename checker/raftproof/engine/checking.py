@@ -67,14 +67,17 @@ def check(
         properties: The properties to check. Their names must differ.
         mode: The search algorithm. By default, it is chosen automatically (see `raftproof.engine.modes`), and
             `Result.mode` tells you which algorithm reached the verdict.
-            The "variables" mode works only for `shared_variables` models, and is their default.
-            The "reference" mode is a breadth-first search in plain Python, without symmetry reduction.
-            The "bfs" mode is a breadth-first search in compiled code, on all cores. Like the "reference" mode, it finds
-            shortest counterexamples and can check every kind of property.
-            The "subsumption" mode skips a state if the search has already found the same state with additional messages
-            in the network. On a DUPLICATING network, skipping such states cannot hide a safety violation.
-            The "abstraction" mode merges states that have the same `System.abstraction_key`, and scales to the largest
-            models. If a merged state violates a property, a "subsumption" search checks whether the violation is real.
+
+            - "bfs": a compiled breadth-first search on all cores. It finds shortest counterexamples, and can check
+              every kind of property.
+            - "reference": like "bfs", but in plain Python and without symmetry reduction.
+            - "subsumption": a faster search for safety properties on a DUPLICATING network. If two states differ only
+              in that one has extra messages in flight, exploring that one covers both.
+            - "abstraction": scales to the largest models, by merging states that have the same
+              `System.abstraction_key`. Merging can cause false alarms, so a violation is confirmed before it is
+              reported.
+            - "variables": the default for `shared_variables` models. Other models cannot use it.
+
             A model with several initial states needs the "variables" or the "reference" mode.
         symmetry: Whether to treat states that differ only in process names as one state. This has no effect unless the
             system defines `permute`.
@@ -295,7 +298,7 @@ def _check_liveness(engine: Engine) -> None:
     try:
         behaviours = engine if isinstance(engine, Behaviours) else EventGraph(engine.semantics, engine.budget)
     except LimitError as error:
-        text = f"{error}, in the graph for liveness and deadlock, which has no symmetry"
+        text = f"{error}, while checking liveness or deadlock, which cannot use symmetry reduction"
         raise LimitError(replace(error.limit, text=text)) from error
     for checked in properties:
         engine.counterexample = behaviours.violation(checked)

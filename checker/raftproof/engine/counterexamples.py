@@ -14,7 +14,7 @@ from raftproof.engine.semantics import Semantics, Successor, describe, location_
 from raftproof.model import START, Network, Property, PropertyKind
 from raftproof.model.properties import RAISED
 
-NEVER_TRUE = "the goal is true in no reachable state: is it misspelt?"
+NEVER_TRUE = "the goal is false in every reachable state: is it misspelt?"
 
 
 class FirstViolation(NamedTuple):

@@ -32,7 +32,7 @@ class TooManyStatesError(UsageError):
 
     def __init__(self, states: int, most: int) -> None:
         super().__init__(
-            f"the graph may have {most:,} states, but there are more, {states:,} so far: allow more with max_states"
+            f"the graph exceeds the limit of {most:,} states ({states:,} found so far): allow more with max_states"
         )
         self.states = states
 
@@ -55,25 +55,23 @@ def state_graph(
     - `initial`: whether the state is an initial state.
     - `cut_off`: whether the state violates the `constraint` passed to `shared_variables`. The search does not
       continue from such a state.
-    - `violates`: the names of the violated `properties`, plus "No Exception" if an enabled step raises an exception.
-      Only state invariants (`always`) are checked, and a violation does not stop the exploration.
+    - `violates`: the names of the invariants that the state violates. If a step from this state raises an exception,
+      the state also violates the built-in property "No Exception". Violations do not stop the search.
 
-    Each edge stands for a transition, and stores the event in its `event` attribute. Edges are numbered from 0 in the
-    order of their source nodes, and this number is the edge's networkx key. There is no edge for an event that changes
-    nothing, or for a step that raises an exception. If no step raises an exception, the graph has as many nodes and
-    edges as `check(system, [], mode="bfs")` reports states and transitions.
+    Each edge stands for a transition. Its `event` attribute says what happened, such as the delivery of a message. Its
+    networkx key is a serial number, counted from 0 across the whole graph. Events that change nothing or raise an
+    exception have no edge.
 
-    If `symmetry` is true and the system defines `permute`, the result is the quotient graph: states that differ only
-    by a permutation of the processes share one node. The node stores the first such state that the search found. So if
-    you execute an edge's event, you may get a permutation of the target node's state rather than that exact state.
+    With symmetry reduction, states that differ only in process names share one node, which stores the first of them
+    that was found. An edge's event may therefore lead to a renamed version of the state in its target node.
 
-    The graph itself has the attributes `symmetry` (whether this is the quotient graph), `all_states` (the number of
-    states before symmetry reduction) and `network` (the kind of network, as a string).
+    The graph itself has the attributes `symmetry` (whether symmetry reduction was used), `all_states` (the number of
+    states before that reduction) and `network` (the kind of network, as a string).
 
     Args:
         system: The model.
-        properties: The properties whose violations are recorded in each node's `violates` attribute.
-        symmetry: Whether to return the quotient graph, if the system defines `permute`.
+        properties: The invariants (see `always`) to check in each state. Other kinds of property are ignored.
+        symmetry: Whether to use symmetry reduction. This has no effect unless the system defines `permute`.
         max_states: The maximum number of nodes, or None for no limit.
         progress: Called with a `SearchProgress` a few times per second.
 

@@ -23,7 +23,7 @@ Permutation = tuple[int, ...]
 """The process with pid i gets the pid permutation[i]."""
 
 REMEDY = (
-    "but permute declares the processes interchangeable: give the system no permute, or explore with symmetry=False"
+    "but permute declares the processes interchangeable: remove permute from the system, or explore with symmetry=False"
 )
 
 MAX_PERMUTATIONS = 1 << 16

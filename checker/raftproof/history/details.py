@@ -26,7 +26,7 @@ MAX_OPERATIONS = 20
 
 NOT_MINIMAL = "the contradiction is certain, but the search for a smaller one stopped at its limit"
 
-NO_ORDER = "no order of the operations that respects real time explains this outcome"
+NO_ORDER = "no order of the operations that is consistent with real time explains this result"
 
 
 def search_violation(explanation: HistoryExplanation, model: Model, advice: str) -> Violation:
@@ -157,7 +157,7 @@ class ContradictionDetails:
         if self.is_first:
             tried = "the writes and their reads cannot be ordered"
             if self.configurations is not None:
-                tried = f"the search failed after {counted(self.configurations, 'configuration')}"
+                tried = f"no valid order exists ({counted(self.configurations, 'configuration')} searched)"
             yield f"The history is linearizable before the rejected event. With that event, {tried}."
         earlier = ["..."] if self.longest_order_length > len(self.longest_order) else []
         title = f"Longest valid order before the event ({counted(self.longest_order_length, 'operation')})"
@@ -180,7 +180,7 @@ class HistoryDetails(Details):
         inconclusive_groups: The groups whose search has reached a limit.
         configurations: Those of all searches together.
         unknown: The operations whose outcome is unknown.
-        unfinished: Those of them without a completion.
+        unfinished: The operations with an unknown outcome that never completed.
         failed: The operations that had no effect.
         refused: The operations that failed for a reason that shows the state.
         stale_reads: The reads that may return any earlier state.
@@ -239,11 +239,11 @@ class HistoryDetails(Details):
         elif self.groups > 1:
             largest = counted(self.largest_group, "operation")
             yield f"Checked separately: {self.groups} groups of keys, with at most {largest} each"
-        unfinished = f", {self.unfinished} of them without a completion" if self.unfinished else ""
+        unfinished = f", {self.unfinished} of which never completed" if self.unfinished else ""
         yield f"Unknown outcome: {self.unknown}{unfinished}"
         yield f"Failed (no effect): {self.failed}"
         unless_zero = {
-            "Refusals that reveal the state, and were checked like results": self.refused,
+            "Failed operations that were checked, because they reveal the state": self.refused,
             "Reads that may return any earlier state": self.stale_reads,
             "Watches": self.watches,
             "Watch events": self.watch_events,

@@ -60,7 +60,7 @@ AIMS = {
     FINAL_READS: "its final reads only",
 }
 
-UNKNOWN_OUTCOMES = "operations of unknown outcome took effect at any time after their invocation, or never"
+UNKNOWN_OUTCOMES = "an operation with an unknown outcome may take effect at any time after its invocation, or never"
 
 
 def judge_history(
@@ -83,8 +83,8 @@ def judge_history(
         source: The history to check: a file (optionally gzipped, or "-" for stdin), a Jepsen test directory, a report
             directory from etcd's robustness tests, or an iterable of events.
         format: The name of one of the `FORMATS`. By default, the format is detected from the first line.
-        model: The name of one of the `MODELS`, or a user-defined `Model`. Each format has a default model. If the
-            default model does not support the history's operations, the checker looks for a model that does.
+        model: How the store should behave: a name from `MODELS`, such as "register", or your own `Model`. By default,
+            the checker picks a model that suits the history's format and operations.
         consistency: The consistency level to check, which must be listed in the model's `consistencies`. The default
             is the first level in that list.
         initial: The initial value of the store, or of each key.
@@ -99,8 +99,8 @@ def judge_history(
 
     Returns:
         A judgement with the verdict "accept", "reject" or "inconclusive", and the reasons for it. The verdict is
-        inconclusive if a limit is reached or if the history contains no evidence, for example because every operation
-        timed out. For an accepted history, `gaps` lists what the verdict does not cover.
+        inconclusive if a limit is reached or if there is nothing to check, for example because every operation timed
+        out. The judgement's `gaps` attribute lists any caveats to an "accept", such as "no cas succeeded".
 
     Raises:
         FormatError: The history cannot be read, is invalid, or contains operations that the model does not support.
@@ -230,7 +230,9 @@ class HistoryJudge:
         if judgement.is_accepted and blank.model.needs_search and judgement.consistency == LINEARIZABLE:
             judgement = self._check_linearizability(judgement, parts, shrink)
         if judgement.is_accepted and blank.history.watches:
-            return replace(judgement, gaps=("the watches were not checked, which needs the linearizable etcd model",))
+            return replace(
+                judgement, gaps=("the watches were not checked, because that requires the linearizable etcd model",)
+            )
         return judgement
 
     def _check_anomalies(self, judgement: HistoryJudgement, parts: Sequence[HistoryPart]) -> HistoryJudgement:

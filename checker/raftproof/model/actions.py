@@ -125,7 +125,7 @@ def valid(name: str, state: Value, answer: Any) -> Sequence[Value]:
                 f"the action {name} returned {after}: expected the next state, or None if it is not enabled"
             )
         if isinstance(after, Iterator | range | MappingView) or not is_hashable(after):
-            problem = "which is no state" if is_hashable(after) else UNHASHABLE
+            problem = "which is not a state" if is_hashable(after) else UNHASHABLE
             raise ModelError(f"the action {name} returned {after!r}, {problem}; for several states, yield each")
     return successors
 
@@ -135,7 +135,7 @@ def listed(states: Iterable[Value], source: str) -> list[Value]:
     for state in states:
         found.append(state)
         if len(found) > MAX_ALTERNATIVES:
-            raise ModelError(f"{source} has more than {MAX_ALTERNATIVES:,} states: expected an end")
+            raise ModelError(f"{source} has more than {MAX_ALTERNATIVES:,} states: expected a finite number")
     return found
 
 
@@ -156,18 +156,19 @@ def shared_variables(
             For several initial states, pass a list, set, range or generator. A tuple or frozenset counts as one state.
         actions: Maps each action's name to a function that takes a state and returns the next state, or None if the
             action is not enabled. A nondeterministic action yields each possible next state.
-        fairness: The fairness to assume when checking liveness. With "weak" (WF), an action eventually happens if it
-            stays enabled. With "strong" (SF), an action eventually happens if it is enabled infinitely often. With
-            "none", an action need never happen. Pass a single string to give every action the same fairness, or a
-            dict that maps action names to these strings. Actions that are missing from the dict get "none". A key of
-            the dict may also be a tuple of action names, which stands for the disjunction of those actions. For
-            example, `{tuple(actions): "weak"}` means `WF(Next)`. Fairness does not apply to the choices within a
-            nondeterministic action: the action may choose the same alternative every time.
-        constraint: A function that takes a state and returns whether to explore that state's successors. Like TLC's
-            CONSTRAINT, it can make an infinite model finite. A state that violates the constraint is still checked
-            against the invariants, but is not reported as a deadlock. Liveness is checked only for behaviours that
-            always satisfy the constraint. If none of those behaviours is fair, the verdict is "vacuous". You cannot
-            combine a constraint with a `recoverable` property.
+        fairness: Which actions must eventually happen, for liveness checks:
+
+            - "weak" (WF): every action that stays enabled.
+            - "strong" (SF): every action that is enabled infinitely often.
+            - "none": no action.
+            - A dict, such as `{"Send": "weak"}`, sets the fairness of each action. Unlisted actions get "none". A tuple
+              groups actions: `{("Send", "Receive"): "weak"}` means `WF(Send or Receive)`.
+
+            Even with fairness, a nondeterministic action may make the same choice every time.
+        constraint: A predicate that bounds the model, like TLC's CONSTRAINT: for example, `lambda count: count < 3`.
+            When the search reaches a state outside the bound, it checks the invariants there and goes no further. This
+            does not count as a deadlock. Liveness is checked only for behaviours that stay within the bound; if none of
+            them is fair, the verdict is "vacuous". You cannot combine a constraint with a `recoverable` property.
 
     Returns:
         The system, for `check`, `simulate` or `explorer`.

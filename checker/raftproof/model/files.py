@@ -56,7 +56,7 @@ def load_model(argument: str, settings: Sequence[str] = ()) -> ModelFile:
         raise FormatError(file, 0, "expected a list of properties, such as PROPERTIES = [always(name, predicate)]")
     for each in properties:
         if each.over == "pair" and len(system.processes) < 2:
-            raise FormatError(file, 0, f"{each.name} is over pairs, but there is only one process: it says nothing")
+            raise FormatError(file, 0, f"{each.name} is about pairs of processes, but the model has only one process")
     return ModelFile(Path(file), system, tuple(properties), argument, tuple(settings))
 
 

@@ -98,7 +98,8 @@ class MessageBase(
         """Return the message's type and fields, without the sender and the receiver."""
         fields = {"term": self.term} | msgspec.structs.asdict(self)
         if isinstance(self, AppendEntries):
-            fields["entries"] = [entry.term for entry in self.entries]
+            terms = [entry.term for entry in self.entries]
+            fields["entries"] = f"of terms {terms}" if terms else terms
         hidden = {"sender", "to", "id"} | {name for name, value in fields.items() if value in (None, "")}
         if fields.get("commit") == fields.get("commit_term") == 0:  # most votes do not have these fields
             hidden |= {"commit", "commit_term"}

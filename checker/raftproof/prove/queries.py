@@ -14,7 +14,7 @@ from raftproof.verdict import Verdict
 RESOURCES_PER_QUERY = 10_000_000
 """The limit of a query in Z3's resource units, about ten seconds of work."""
 
-REASONS = dict.fromkeys(("canceled", "max. resource limit exceeded"), "it gave up after its limit of work")
+REASONS = dict.fromkeys(("canceled", "max. resource limit exceeded"), "it reached its resource limit")
 """Explanations of Z3's reasons for giving up; other reasons are shown unchanged."""
 
 

@@ -20,7 +20,7 @@ INPUT_TEXTS: dict[type, str] = {
     core.ElectionTimeout: "has an election timeout",
     core.HeartbeatTimeout: "has a heartbeat timeout",
     core.ReadRequest: "is asked by a client for linearizable read {0.request_id}",
-    core.CheckQuorum: "has heard from no quorum for an election timeout",
+    core.CheckQuorum: "has not heard from a quorum for an election timeout",
     core.Compact: "compacts its log up to index {0.last_included_index}",
     core.TransferLeadership: "is asked to transfer leadership to s{0.target}",
     Crash: "crashes and restarts from its disk",
@@ -34,6 +34,9 @@ CHANGE_TEXTS = {
     core.Membership.LEARNER: "is asked to make {} a learner",
     core.Membership.REMOVED: "is asked to remove {}",
 }
+
+PER_SERVER_FIELDS = {"next_index", "match_index", "flow"}
+"""Tuples with one item for each server. Without the servers' names, they would look like logs."""
 
 SERVER_FIELDS = ("voted_for", "leader_id")
 
@@ -187,4 +190,8 @@ class RaftLabels:
 
     def field(self, name: str, value: Any) -> str:
         """Format the value of one field of a server's state as text."""
+        if name in PER_SERVER_FIELDS and isinstance(value, tuple):
+            return f"[{' '.join(f'{self.process(pid)}={self.value(item)}' for pid, item in enumerate(value))}]"
+        if name == "votes_granted" and isinstance(value, frozenset):
+            return "{" + ", ".join(map(self.process, sorted(value))) + "}"
         return self.process(value) if name in SERVER_FIELDS and value is not None else self.value(value)

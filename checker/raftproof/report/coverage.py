@@ -26,7 +26,7 @@ FEATURE_NAMES = {
     "forwarding": "forwarded requests",
     "learners": "learners",
     "joint": "joint consensus",
-    "crash_points": "crashes within a step",
+    "crash_points": "crashes in the middle of a step",
 }
 """The feature that each bound turns on. The most important come first, because a short report names only a few."""
 
@@ -60,12 +60,12 @@ def coverage_lines(coverage: Coverage, other_advice: str) -> Iterator[str]:
     """Yield the rules and branches that never ran, grouped by the options that would reach them."""
     rules = f"{coverage.rules_run} of {coverage.rules} Raft rules ran"
     statements = f"{coverage.statements_run} of {coverage.statements} statements"
-    rest = ".\nThese rules and branches (rule:line) never ran:" if coverage.gaps else ", and every branch"
-    yield from row("coverage", f"{rules}, {statements}{rest}")
+    rest = ".\nCode that never ran, as function or function:line:" if coverage.gaps else ", and every branch"
+    yield from row("coverage", f"{rules} ({statements}){rest}")
     for options in sorted({gap.options for gap in coverage.gaps}, key=lambda options: (not options, options)):
         gaps = [gap for gap in coverage.gaps if gap.options == options]
         names = [gap.rule if gap.is_whole_rule else f"{gap.rule}:{gap.line}" for gap in gaps]
-        yield from wrapped(options or other_advice, "    try ")
+        yield from wrapped(f"Try {options or other_advice} to reach:", "    ")
         yield from wrapped_list(names, ",", " " * 6)
 
 
@@ -76,7 +76,7 @@ def situation_lines(counts: Sequence[SituationCount]) -> Iterator[str]:
         yield from row("" if position else "reached", text)
         shown = list(holes[:MAX_HOLES])
         if len(holes) > MAX_HOLES:
-            shown.append(f"and {len(holes) - MAX_HOLES} more (--json has all)")
+            shown.append(f"and {len(holes) - MAX_HOLES} more (--json lists them all)")
         yield from wrapped_list(shown, ";", " " * 14)
 
 

@@ -7,6 +7,8 @@ from raftproof.report.narration.records import NarratedStep, Narration, Note, Sh
 from raftproof.wording import counted
 from raftproof.wrapping import MAX_COLUMNS, text_columns, wrapped, wrapped_list
 
+LOG_LEGEND = "log entries are shown as term:command"
+
 DETAIL_INDENT = " " * 7
 
 
@@ -34,7 +36,7 @@ def violation_text(violated: str, narration: Narration, details: bool = False, i
     lines += step_lines(narration, details)
     servers = list(_server_lines(narration))
     if servers:
-        lines += ["", "At the end:", *servers, ""]
+        lines += ["", f"At the end ({LOG_LEGEND}):", *servers, ""]
     if narration.steps and not is_lasso and narration.explanation:
         lines += wrapped(narration.explanation, f"Step {length}: ")
     else:
@@ -49,7 +51,7 @@ def _stuck_lines(narration: Narration, details: bool) -> Iterator[str]:
     yield from wrapped(narration.title + (":" if narration.steps else "."))
     if narration.steps:
         yield from step_lines(narration, details)
-        yield from ["", f"After step {len(narration.steps)}:", *_server_lines(narration)]
+        yield from ["", f"After step {len(narration.steps)} ({LOG_LEGEND}):", *_server_lines(narration)]
     for line in (narration.explanation, *narration.stuck_run):
         if not line.startswith(" "):
             yield ""
@@ -71,7 +73,7 @@ def step_lines(narration: Narration, details: bool = False) -> Iterator[str]:
             yield from wrapped(sentence, prefix)
             if details or step.notes:
                 if not step.text.startswith(step.input):
-                    yield from wrapped(step.input, DETAIL_INDENT, DETAIL_INDENT + "  ")
+                    yield from wrapped(f"because it {step.input}", DETAIL_INDENT, DETAIL_INDENT + "  ")
                 yield from wrapped_list(step.changes, ";", DETAIL_INDENT)
         for effect in step.effects:
             yield from wrapped(effect, DETAIL_INDENT, DETAIL_INDENT + "  ")

@@ -25,7 +25,7 @@ MAX_LINE_LENGTH = 56
 """Characters that fit into TEXT_WIDTH. SVG cannot wrap text, and the reader's font is not known."""
 
 FONT = "-apple-system,BlinkMacSystemFont,'Segoe UI',Helvetica,Arial,sans-serif"
-LOGS_CAPTION = "The logs at the end. A number is the term of an entry. Filled: committed."
+LOGS_CAPTION = "The final logs. Each box shows an entry's term; filled boxes are committed."
 
 
 def svg(narration: Narration, theme: Theme | None = None) -> str:

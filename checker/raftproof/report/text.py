@@ -69,7 +69,7 @@ def verdict_text(result: Result | Simulation, condition: str = "") -> str:
     if result.counterexample:
         explanation = violation_words(result.counterexample)
     elif isinstance(result, Simulation) and result.verdict != "deviates":
-        explanation = f"no violation found in {counted(result.walks, 'walk')}; a simulation proves nothing"
+        explanation = f"no violation found in {counted(result.walks, 'walk')}, which is not a proof"
         if result.verdict == "inconclusive":
             reason = "the simulation was cut short" if result.limit else "no step was possible"
             explanation = f"{reason}; {explanation}"
@@ -134,7 +134,7 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str], verbose
     yield from _statistics_lines(result) if verbose else row("explored", _summary_text(result))
     if result.stuck:
         nothing = "no action changes the state" if result.mode == "variables" else "no process can take a step"
-        yield from row("terminal", f"{counted(result.stuck, 'state')}, in which {nothing}")
+        yield from row("runs end", f"in {counted(result.stuck, 'state')} where {nothing}")
     yield from row("unused", _unused_text(result.unused or (), MAX_UNUSED_LINES if verbose else 2))
     recoverable = "recoverable, even if all messages are lost" if result.loses_messages else "recoverable"
     is_listed = verbose or len(result.fairness) <= MAX_FAIRNESS_LENGTH
@@ -147,7 +147,7 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str], verbose
     if result.counterexample and (not result.complete or undecided > 1):
         yield from _violated_lines(result.properties, titles, verbose)
     elif undecided > MAX_UNDECIDED_LINES:
-        yield from row("undecided", f"{undecided} properties; no violation had been found yet")
+        yield from row("undecided", f"{undecided} properties; no violation found so far")
     else:
         yield from _property_lines(result.properties, titles, _status_text, verbose)
 
@@ -160,11 +160,15 @@ def _summary_text(result: Result) -> str:
 
 def _statistics_lines(result: Result) -> Iterator[str]:
     if result.cases > 1:
-        yield from row("split", f"into {result.cases:,} cases; states and steps are sums, memory is the maximum")
+        yield from row(
+            "split", f"into {result.cases:,} cases; states and steps are totals, and memory is the peak of any case"
+        )
     yield from row("explored", _explored_text(result))
     if result.mode != "variables":
         steps = counted(result.local_transitions, "distinct step")
-        yield from row("executed", f"{steps}, from {counted(result.local_states, 'distinct process state')}")
+        yield from row(
+            "executed", f"{steps} of individual processes, from {counted(result.local_states, 'local state')}"
+        )
     yield from row("took", f"{result.seconds:.1f} s, {_memory_text(result)}")
 
 
@@ -245,8 +249,10 @@ def _abridged_properties(
         group = [checked for checked in properties if checked.verdict == verdict]
         # The name of a situation is a sentence, which needs quotes in a list.
         names = [f'"{checked.name}"' if checked.kind is PropertyKind.SOMETIMES else checked.name for checked in group]
-        if verdict in ("holds", "met", "not violated"):
+        if verdict in ("holds", "met"):
             lines += abridged(names, prefix)
+        elif verdict == "not violated":
+            lines += abridged(names, f"{prefix}not violated: ")
         elif verdict == "never met":
             lines += abridged(names, f"{prefix}not reached: ")
         else:
@@ -265,7 +271,7 @@ def _violated_lines(properties: Sequence[Checked], titles: Mapping[PropertyKind,
     if verbose or any(checked.kind is not PropertyKind.ALWAYS for checked in violated):
         yield from _property_lines(violated, titles, lambda _: ": violated", verbose)
     if len(properties) > len(violated):
-        yield from row("undecided", "the other properties, because the search ended at this violation")
+        yield from row("undecided", "all other properties (the search stops at the first violation)")
 
 
 def _simulation_lines(found: Simulation, bounds: str, verbose: bool) -> Iterator[str]:
@@ -300,7 +306,7 @@ def _simulation_lines(found: Simulation, bounds: str, verbose: bool) -> Iterator
 def _event_lines(found: Simulation, verbose: bool) -> Iterator[str]:
     if not verbose:
         totals = [f"{name}: {statistic.total:,}" for name, statistic in found.statistics.items()]
-        yield from wrapped_list(totals, ",", row_prefix("happened"))
+        yield from wrapped_list(totals, ",", row_prefix("in total"))
     elif found.statistics:
         yield "  happened"
         for name, statistic in found.statistics.items():

@@ -122,7 +122,7 @@ def judge_program(
         suite.run(tasks)
     left_out = list(program.left_out)
     if "snapshots" in lacking and "snapshots" not in (*without, *(part.name for part in left_out)):
-        left_out.append(SkippedPart("snapshots", "the simulation does not offer them"))
+        left_out.append(SkippedPart("snapshots", "the simulation does not support them"))
     if without:
         left_out.append(SkippedPart(listed(sorted(without)), "excluded by the options"))
     if servers is not None:

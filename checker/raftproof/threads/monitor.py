@@ -236,7 +236,7 @@ class RunMonitor:
             yield unsafe(properties.SNAPSHOTS_MATCH_THEIR_ENTRIES, reason, position)
         elif 0 < event.index < server.applied:
             server.is_rewound = True
-            reason = f"{name} has applied entry {server.applied}, and restores a snapshot up to entry {event.index}"
+            reason = f"{name} has applied entry {server.applied}, but reverts to a snapshot up to entry {event.index}"
             yield unsafe(properties.SNAPSHOTS_ONLY_ADVANCE, reason, server.applied_at, position)
         elif event.index > server.applied:
             server.applied, server.applied_at = event.index, position

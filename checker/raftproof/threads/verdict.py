@@ -18,7 +18,7 @@ AGAINST = "the properties of Raft that are visible at its interface"
 
 ASSUMPTIONS = (
     "messages may be lost, delayed and reordered, but never arrive twice",
-    f"a majority recovers within {RECOVERY_TIME // SECOND} s of virtual time",
+    f"once faults stop, a correct Raft recovers within {RECOVERY_TIME // SECOND} s of virtual time",
 )
 
 ALWAYS_LEFT_OUT = SkippedPart(
@@ -32,7 +32,7 @@ class ThreadsJudgement(SuiteJudgement[RunReproduction]):
 
     Attributes:
         sampled: The number of runs in each part of the test suite.
-        occurrences: For each symptom (a way in which a run failed), the number of runs that showed it.
+        occurrences: For each kind of failure, the number of runs that failed in that way.
         simulated_seconds: The total virtual time of all runs.
         repeated_runs: The number of runs that were executed twice to check that they are reproducible.
         log: If a run was replayed, the log of all its events, together with the output of the program under test.

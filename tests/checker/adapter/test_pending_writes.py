@@ -203,7 +203,7 @@ def test_a_trace_with_pending_writes_can_be_judged_as_a_file(tmp_path: Path) -> 
     file.write_text("\n".join(json.dumps(msgspec.to_builtins(each)) for each in (cluster.header, *cluster.steps)))
     judgement = judge_trace(file)
     assert [each.guard for each in judgement.deviations] == ["vote-before-the-write"]
-    assert "Checked against the proved queue model" in str(judgement)
+    assert "Checked against the proved model of pending writes" in str(judgement)
 
 
 def test_a_write_cannot_complete_twice_or_fail_on_the_disk() -> None:

@@ -274,10 +274,10 @@ BAD_ANSWERS = {
     "another server": (first_step("timeout", server="nobody"), "a step of nobody, expected"),
     "starts unasked": (first_step("timeout", event="start"), 'invalid response to timeout: unexpected step "start"'),
     "proposes unasked": (first_step("timeout", event="propose"), 'unexpected step "propose"'),
-    "no restart": (answering("restart", {"steps": []}), 'expected a step "start"'),
+    "no restart": (answering("restart", {"steps": []}), 'expected exactly one "start" step'),
     "no ids": (without_ids, "a sent message has no id"),
     "the same ids": (same_ids, "duplicate message id 0"),
-    "another message": (other_message, "the received message is not the delivered one"),
+    "another message": (other_message, "the step reports a different message from the one delivered"),
     "wrong sender": (first_step("timeout", sends=[{**OTHER, "id": 1, "from": "9"}]), "sends a message from 9"),
 }
 

@@ -254,7 +254,7 @@ def test_a_counterexample_file_that_is_none(
             [*BFS[:-1], "subsumption", "--graph", "x.dot"],
             "--graph needs --mode bfs, which visits every state and transition",
         ),
-        (["check", "--graph", "x.dot"], "--graph is for one exploration, not for the suite"),
+        (["check", "--graph", "x.dot"], "--graph applies to a single exploration, not to the suite"),
         ([*BFS[:-1], "reference", "--graph", "x.dot"], "this is reference mode"),
         ([*BFS, "--graph", "/proc/none/x.dot"], "cannot write /proc/none/x.dot"),
         ([*BFS, "--graph", "/dev/null/x.dot"], "cannot write /dev/null/x.dot"),
@@ -360,7 +360,7 @@ def test_a_state_graph_that_is_too_large_is_refused_before_a_long_run(
         code, out, err = run([*BFS, "--graph", str(tmp_path / "states.dot")], capsys)
     assert (code, out) == (2, "")
     assert re.fullmatch(
-        r"raftproof: the graph may have 2,000 states, but there are more, [\d,]+ so far: "
+        r"raftproof: the graph exceeds the limit of 2,000 states \([\d,]+ found so far\): "
         r"allow more with --graph-max-states, or choose smaller bounds\n",
         err,
     )
@@ -430,7 +430,7 @@ def test_mutants_fails_when_another_action_is_refused(
 def test_mutants_names_the_bugs_that_the_specification_cannot_see(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(["mutants", "count-old-refusals"], capsys)
     assert code == 0
-    assert "The specification allows all its steps (next_index is not in the specification" in out
+    assert "The specification cannot catch this bug, because it does not model next_index" in out
 
 
 def test_an_internal_error_is_70_and_shows_where(
@@ -519,7 +519,7 @@ def test_progress_of_a_simulation(monkeypatch: pytest.MonkeyPatch, capsys: pytes
 def test_a_simulation_without_time_is_inconclusive(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(["simulate", "--max-seconds", "0"], capsys)
     assert code == 3
-    assert "\nINCONCLUSIVE: the simulation was cut short; no violation found in 1 walk;" in out
+    assert "\nINCONCLUSIVE: the simulation was cut short; no violation found in 1 walk," in out
 
 
 def test_a_simulated_violation_says_how_to_see_it_again(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -94,7 +94,7 @@ def test_an_accepted_suite_fits_the_screen(monkeypatch: pytest.MonkeyPatch) -> N
     assert_fits_the_screen(text)
     words = " ".join(text.split())
     assert "Sampled: 3,000 runs with 1-7 servers" in words
-    assert "7 steps beyond the proved queue model" in words
+    assert "7 steps that the proof does not cover" in words
     assert "Not covered: - script 0 - script 1 - script 2 - 28 other items, which --verbose lists" in words
     assert "- 1 kind of input that this run did not exercise" in words
     assert "script 29" in report_text(adapter_report(judgement))

@@ -48,7 +48,11 @@ def ask(options: str, capsys: Capture) -> tuple[int, str]:
 @pytest.mark.parametrize(
     ("options", "code", "phrases"),
     [
-        ("--cut 0-2", 0, ["AVAILABLE: writes are not interrupted, with or without", "served by s0 and s1", "Exact:"]),
+        (
+            "--cut 0-2",
+            0,
+            ["AVAILABLE: writes are not interrupted, with or without", "usable servers s0 and s1", "Exact:"],
+        ),
         (
             "--cut 0-1 --cut 0-2",
             0,
@@ -57,7 +61,11 @@ def ask(options: str, capsys: Capture) -> tuple[int, str]:
         ("--down 1 --leader 1 --stale 0 --pre-vote", 0, ["AVAILABLE: with PreVote, writes resume", "final leader s2 "]),
         ("--servers 1 --pause 0:0.1/1", 0, ["AVAILABLE: writes continue, but may wait"]),
         ("--down 1,2", 1, ["UNAVAILABLE: writes never resume", "No server has two-way links to a quorum"]),
-        ("--servers 5 --links 1-0,1-2,1-3 --pre-vote", 0, ["AVAILABLE", "reaches s1, writes do not resume", "Sampled"]),
+        (
+            "--servers 5 --links 1-0,1-2,1-3 --pre-vote",
+            0,
+            ["AVAILABLE", "reaches s1, writes do not resume", "The verdict is based on random runs"],
+        ),
         ("--servers 4 --links 1-2,1-3 --stale 1 --pre-vote", 1, ["UNAVAILABLE", "Raft itself", "If no log is stale"]),
         ("--servers 4 --links 1-2,1-3,0>2 --pre-vote", 1, ["UNAVAILABLE", "a write at s0 reaches only some"]),
         ("--down 0 --pause 1:3/10 --no-pre-vote", 1, ["UNAVAILABLE", "again and again", "The pauses cause"]),

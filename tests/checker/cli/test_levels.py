@@ -179,7 +179,7 @@ def test_a_violation_in_a_small_level_ends_the_check(capsys: Capture) -> None:
 def test_a_violation_beyond_a_level_is_not_attributed_to_that_level(capsys: Capture) -> None:
     code, out, _ = run(["check", "--servers=3", "--crashes=0", "--mutant=vote-for-whoever-asks-first"], capsys)
     assert code == 1
-    assert "1 term, 0 writes, 0 crashes: deviates, violated in other bounds" in out
+    assert "1 term, 0 writes, 0 crashes: deviates, and is violated with other bounds" in out
 
 
 def test_a_deviation_is_still_reported_after_a_limit(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:

@@ -81,10 +81,10 @@ def test_json_in_a_file_leaves_the_text(tmp_path: Path, capsys: pytest.CaptureFi
         (
             ["--rule", "(2*n)//3 + 1"],
             0,
-            ["PROVED", "tolerates (n - 1) // 3 failures", "tolerates fewer is n = 3"],
+            ["PROVED", "tolerates (n - 1) // 3 failures", "worse than a majority at n = 3"],
         ),
-        (["--rule", "n // 2"], 1, ["REFUTED", "with 1 server, {} and {}", "has 2 servers: {s0} and {s1}"]),
-        (["--rule", "(n + 1) // 2"], 1, ["REFUTED", "with 2 servers, {s0} and {s1} are disjoint"]),
+        (["--rule", "n // 2"], 1, ["REFUTED", "1 server, the quorums {} and {}", "has 2 servers: {s0} and {s1}"]),
+        (["--rule", "(n + 1) // 2"], 1, ["REFUTED", "2 servers, the quorums {s0} and {s1} are disjoint"]),
         (["--rule", "n + 1"], 4, ["VACUOUS", "no leader can be elected"]),
         (["--rule", "n // 2 + 2"], 0, ["PROVED", "For n = 1, 2, there is no quorum", "n >= 3 has a quorum"]),
         (
@@ -93,7 +93,11 @@ def test_json_in_a_file_leaves_the_text(tmp_path: Path, capsys: pytest.CaptureFi
             ["PROVED for fixed members only", "1 (8 may fail)", "Any election quorum and"],
         ),
         (["--election-rule", "1", "--commit-rule", "n"], 1, ["REFUTED", "✗ Any two election quorums share a server"]),
-        (["--commit-rule", "(n+1)//2"], 1, ["REFUTED", "{s0} and {s1} (after s1 has joined) are disjoint"]),
+        (
+            ["--commit-rule", "(n+1)//2"],
+            1,
+            ["REFUTED", "when s1 joins a cluster of 1 server, the quorums {s0} and {s1}"],
+        ),
         (["--commit-rule", "n // 2"], 1, ["REFUTED", "✓ Any two election quorums share a server"]),
         (["--weights", "3,1,1,1"], 1, ["REFUTED: 4 servers tolerate no failures", "no (lose s0)"]),
         (["--weights", "2, 2,1", "--rule", "n // 2"], 1, ["REFUTED", "{s0} and {s1} are disjoint"]),
@@ -116,7 +120,7 @@ def test_an_unknown_from_z3_exits_as_inconclusive(
     monkeypatch.setattr(queries, "RESOURCES_PER_QUERY", 20_000)
     code, out, _ = run(["quorum", "--rule", "n // 2 + 1 - (n*n*n + 2*n) % 3"], capsys)
     assert code == 3
-    assert out.startswith("INCONCLUSIVE: quorums of n // 2 + 1 - (n*n*n + 2*n) % 3 overlap for n <= 1,000")
+    assert out.startswith("INCONCLUSIVE: quorums of size n // 2 + 1 - (n*n*n + 2*n) % 3 overlap for n <= 1,000")
     code, found = document(["quorum", "--rule", "n // 2 + 1 - (n*n*n + 2*n) % 3"], capsys)
     assert (code, found["verdict"], found["checked_up_to"]) == (3, "inconclusive", 1000)
 
@@ -133,12 +137,12 @@ def test_an_unknown_from_z3_exits_as_inconclusive(
         (["no-panic"], "No Panic has no proof of its own: the closest one is raftproof prove code"),
         (["linearizability"], "the closest one is raftproof prove linearizable-reads"),
         (["leader-stability"], "Leader Stability has no proof of its own: raftproof judge"),
-        (["no-smaller-quorum-is-safe", "--mutant", "forget-log"], "--mutant is for the proof of code"),
+        (["no-smaller-quorum-is-safe", "--mutant", "forget-log"], "--mutant applies only to prove code"),
         (["election-safety", "--commit-rule", "n"], "are for prove code"),
-        (["election-safety", "--write-certificate", "x"], "--write-certificate is for the proof of raft alone"),
+        (["election-safety", "--write-certificate", "x"], "--write-certificate applies only to prove raft"),
         (["all", "--weights", "1,2"], "unknown option '--weights'"),
-        (["raft", "--mutant", "forget-log"], "--mutant is for the proof of code or liveness alone"),
-        (["code", "--certificate", "x"], "--certificate is for the proof of raft alone"),
+        (["raft", "--mutant", "forget-log"], "--mutant applies only to prove code and prove liveness"),
+        (["code", "--certificate", "x"], "--certificate applies only to prove raft"),
         (["code", "--mutant", "forget-lug"], "unknown mutant 'forget-lug'"),
         (["code", "--rules", "nowhere:Rules"], "cannot load --rules"),
         (["liveness", "--commit-rule", "n"], "are for prove code"),
@@ -179,7 +183,7 @@ def test_refuted_code(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Non
     found = json.loads(file.read_text(encoding="utf-8"))["refutation"]
     assert f"safety.py:{found['line']}: in ForgetSnapshot.start\n    return super().start(" in out
     assert f"Violates:  {found['condition']}" in out
-    assert "may be unreachable" in out
+    assert "may never reach its starting state" in " ".join(out.split())
     verdict = "REFUTED: a step that runs ForgetSnapshot.start violates the theorem about starting a server."
     assert out.splitlines()[-1] == verdict
 
@@ -194,7 +198,7 @@ def test_code_that_deviates(capsys: pytest.CaptureFixture[str]) -> None:
 
 def test_quorums_that_do_not_overlap_are_refuted_before_the_code(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(["code", "--commit-rule", "(n+1)//2"], capsys)
-    assert (code, "(after s1 has joined) are disjoint" in " ".join(out.split())) == (1, True)
+    assert (code, "when s1 joins a cluster of 1 server" in " ".join(out.split())) == (1, True)
 
 
 def test_a_refuted_law(capsys: pytest.CaptureFixture[str]) -> None:
@@ -202,7 +206,7 @@ def test_a_refuted_law(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(["liveness", "--rules", rules, "--workers", "1"], capsys)
     assert code == 1
     assert ": in RestartsWithALeader.start\n    return replace(" in out
-    assert "This step was replayed on CPython" in out
+    assert "The step below was confirmed by running the code" in out
     assert "may still make progress" in out
     assert f"  raftproof check --rules {rules}\n" in out
     verdict = "REFUTED: a step that runs RestartsWithALeader.start violates the theorem 'Step lemmas for Restart'."

@@ -19,7 +19,7 @@ COLUMNS = "any(all(a,d,g), all(b,e,h), all(c,f,i))"
 QUESTIONS = {
     "Commit with half of an even cluster? (rabbitmq/ra #500)": [
         ("--commit-rule (n+1)//2 --fixed-members", 0, ["PROVED for fixed members only"]),
-        ("--commit-rule (n+1)//2", 1, ["also fails for n = 3, 5,", "also fails for n = 4, 6,"]),
+        ("--commit-rule (n+1)//2", 1, ["also happens for n = 3, 5,", "also happens for n = 4, 6,"]),
     ],
     "Five servers in two sites? (etcd-io/website #779)": [
         ("--zones 3,2 --survive zone", 1, ["✗ Without z0, the cluster has no quorum and may lose data"]),
@@ -52,7 +52,7 @@ QUESTIONS = {
         ("--zones 1,1,1 --replace s0 --down s1 --no-joint", 1, ["Consider --replace s1 first"]),
         ("--zones 2,2,1 --down s0 --to 1,2,1", 0, ["1. remove s0"]),
         ("--servers 5 --down s0 --to 3", 0, ["1. remove s0", "2. remove s4"]),
-        ("--servers 5 --down s0 --replace s4", 0, ["keeps a server that is down"]),
+        ("--servers 5 --down s0 --replace s4", 0, ["s0 is down, but stays in the cluster"]),
         ("--servers 3 --down s0,s1 --replace s0", 1, ["guides/recover"]),
         ("--zones eu/a=1,eu/b=1,us/a=1 --replace s0 --no-joint", 1, ["--temporary other/other"]),
         ("--zones 2,2,1 --down s4", 0, ["while s4 is down, 5 servers tolerate 1 more failure"]),
@@ -60,7 +60,7 @@ QUESTIONS = {
         ("--zones 2,2,1 --down z0 --replace s0 --replace s1", 0, ["1. remove s0", "2. remove s1"]),
     ],
     "Will etcd accept the plan?": [
-        ("--servers 5 --replace s0 --down s0,s1", 0, ["PROVED for etcd 3.5.30", "older etcd would refuse every safe"]),
+        ("--servers 5 --replace s0 --down s0,s1", 0, ["PROVED for etcd 3.5.30", "of etcd would refuse every safe"]),
         ("--servers 5 --replace s0 --down s0", 0, ["PROVED: ", "refuses to add s5 while s0 is down"]),
         ("--servers 4 --learner s3 --replace s0", 0, ["other than etcd", "every safe plan", "learner besides s3"]),
         ("--servers 3 --down s0 --to 4 --learner s3", 0, ["other than etcd", "etcd refuses to add s3 while s0"]),
@@ -89,11 +89,11 @@ QUESTIONS = {
     ],
     "2-2 and a witness? (dragonboat #106)": [("--zones 2,2,1 --witness s4", 0, ["a zone yes yes no (lose z0)"])],
     "Is 2f+1 a Byzantine quorum? (celo-blockchain #253)": [
-        ("--rule 2*((n-1)//3)+1 --byzantine (n-1)//3", 1, ["also fails for n = 3, 5, 6"]),
-        ("--rule '2*((n-1)//3)+1 if n>3 else n' --byzantine (n-1)//3", 1, ["with 5 servers", "which may be faulty"]),
+        ("--rule 2*((n-1)//3)+1 --byzantine (n-1)//3", 1, ["also happens for n = 3, 5, 6"]),
+        ("--rule '2*((n-1)//3)+1 if n>3 else n' --byzantine (n-1)//3", 1, ["of 5 servers", "which may be faulty"]),
         ("--rule (2*n+2)//3 --byzantine (n-1)//3", 0, ["overlap in a correct server in clusters of every size"]),
     ],
-    "Is (n+1)/2 a majority? (docker/docs #10290)": [("--rule (n+1)//2", 1, ["with 2 servers, {s0} and {s1}"])],
+    "Is (n+1)/2 a majority? (docker/docs #10290)": [("--rule (n+1)//2", 1, ["2 servers, the quorums {s0} and {s1}"])],
     "Aurora": [("--zones 2,2,2 --read-rule 3 --write-rule 4", 0, ["a zone and a server yes no (lose z0, s2) yes"])],
     "ZooKeeper's three groups of three": [
         (f"--zones 3,3,3 --rule 'majority({REGIONS})' --survive zone+server", 0, ["PROVED"]),
@@ -111,7 +111,7 @@ QUESTIONS = {
             ["✗ Any two election quorums", "✓ Any election quorum and any commit quorum"],
         ),
     ],
-    "Fast Paxos": [("--fast-rule (3*n+3)//4", 0, ["PROVED"]), ("--fast-rule 2*n//3+1", 1, ["with 7 servers"])],
+    "Fast Paxos": [("--fast-rule (3*n+3)//4", 0, ["PROVED"]), ("--fast-rule 2*n//3+1", 1, ["of 7 servers"])],
     "Others": [
         ("--smallest --survive zone+server --max-zones 3", 0, ["has 9 servers (per zone: 3,3,3)"]),
         ("--smallest --survive zone --max-zones 2", 1, ["impossible with any number of servers"]),
@@ -248,9 +248,9 @@ def test_the_verdict_counts_the_failures(options: str, verdict: str, capsys: pyt
         ("--rule 'at_least(a, b)'", "invalid 'a' in the rule"),
         ("--rule 'any(\"a b\")'", "invalid name 'a b'"),
         (f"--rule '{'any(' * 30}a{')' * 30}'", "at most 20 levels"),
-        ("--rule 'any(a, b)' --survive zone", "the deployment has none"),
+        ("--rule 'any(a, b)' --survive zone", "the deployment has no zones"),
         ("--zones 2,1 --survive planet", "invalid loss 'planet'"),
-        ("--zones 2,1 --survive rack", "about racks, but the deployment has none"),
+        ("--zones 2,1 --survive rack", "the deployment has no racks"),
         ("--smallest --survive region", "expected zones and servers"),
         ("--zones eu/a=1,us=1", "the same form for all names"),
         ("--zones eu/a=2,eu/b=1 --to x=3", "of domains before and after"),
@@ -282,7 +282,7 @@ def test_the_verdict_counts_the_failures(options: str, verdict: str, capsys: pyt
         ("--zones east=a,b,west=c", "b has no zone"),
         ("--zones '2 2'", "invalid zone '2 2'"),
         ("--zones 3 --promote s0", "given as --learner"),
-        ("--zones 2,1 --to 2,1", "expected other voters"),
+        ("--zones 2,1 --to 2,1", "expected different voters"),
         ("--zones a+b,c --to a,b+c", "b cannot change its zone"),
         ("--zones 2,1 --replace s7", "unknown server 's7'"),
         ("--zones 2,1 --replace s0 --to 1,1", "cannot be combined"),

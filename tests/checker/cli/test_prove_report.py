@@ -135,7 +135,9 @@ def test_cold_uses_no_stored_proofs(provers: FakeProvers, capsys: Capture) -> No
 # Ctrl-C
 
 
-@pytest.mark.parametrize("theorem", ["Two zones are never enough", "Log Matching", "Questions", "Fault tolerance"])
+@pytest.mark.parametrize(
+    "theorem", ["Two zones are never enough to survive a zone outage", "Log Matching", "Questions", "Fault tolerance"]
+)
 def test_ctrl_c_keeps_the_finished_theorems(
     theorem: str, provers: FakeProvers, tmp_path: Path, capsys: Capture
 ) -> None:

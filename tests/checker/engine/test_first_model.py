@@ -88,7 +88,7 @@ def test_an_exception_in_a_step_has_its_file_and_line(mode: Mode) -> None:
 @pytest.mark.parametrize("mode", ["bfs", "reference"])
 def test_a_misspelt_goal(mode: Mode) -> None:
     result = check(alone(Mine()), [recoverable("Done", lambda state: state == "dnoe")], mode=mode)
-    assert describe(result).endswith("At the start: the goal is true in no reachable state: is it misspelt?")
+    assert describe(result).endswith("At the start: the goal is false in every reachable state: is it misspelt?")
 
 
 class CountSteps:
@@ -115,7 +115,7 @@ def test_only_the_changed_items_of_a_mapping_are_shown() -> None:
 @pytest.mark.parametrize("mode", ["subsumption", "bfs", "reference"])
 def test_stuck_states_are_counted(mode: Mode) -> None:
     result = check(alone(Mine(lambda state, input: Step(state or input), inputs=(1, 2, 3))), [], mode=mode)
-    assert "3 states, in which no process can take a step" in describe(result)
+    assert "3 states where no process can take a step" in describe(result)
 
 
 @pytest.mark.parametrize("mode", ["bfs", "reference"])

@@ -205,7 +205,9 @@ def test_too_many_states_are_refused_not_cut_off(symmetry: bool) -> None:
     system = raft_system(Bounds(servers=2, terms=1))
     states = check(system, [], mode="bfs", symmetry=symmetry).states
     assert len(state_graph(system, symmetry=symmetry, max_states=states)) == states
-    text = rf"^the graph may have {states - 1} states, but there are more, {states} so far: allow more with max_states$"
+    text = (
+        rf"^the graph exceeds the limit of {states - 1} states \({states} found so far\): allow more with max_states$"
+    )
     with pytest.raises(TooManyStatesError, match=text) as raised:
         state_graph(system, symmetry=symmetry, max_states=states - 1)
     assert (raised.value.states, isinstance(raised.value, UsageError)) == (states, True)
@@ -215,7 +217,7 @@ def test_too_many_states_are_refused_not_cut_off(symmetry: bool) -> None:
 def test_the_limit_can_be_left_out() -> None:
     system = System([Walker(101)] * 2)
     assert len(state_graph(system, max_states=None)) == 101 * 101
-    with pytest.raises(TooManyStatesError, match=r"may have 10,000 states, but there are more, 10,0.. so far"):
+    with pytest.raises(TooManyStatesError, match=r"limit of 10,000 states \(10,0.. found so far"):
         state_graph(system)
 
 

@@ -75,11 +75,11 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a timeout that skips a term": (
         follower(), ElectionTimeout(), candidate(2), to_all(RequestVote(2, 0, 0)),
-        'UpdateTerm is violated: the guard "some server has started an election in it" is false',
+        'UpdateTerm is violated: the guard "some server has started an election in that term" is false',
     ),
     "a timeout that votes for another": (
         follower(), ElectionTimeout(), replace(candidate(), voted_for=1), (),
-        'UpdateTerm is violated: the guard "some server has started an election in it" is false',
+        'UpdateTerm is violated: the guard "some server has started an election in that term" is false',
     ),
     "a request that shows a longer log": (
         follower(), ElectionTimeout(), candidate(), to_all(RequestVote(1, 1, 1)),
@@ -96,7 +96,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "a message that is ignored": (follower(), from_1(RequestVote(1, 0, 0)), follower(), (), None),
     "a vote for another candidate": (
         follower(1, voted_for=2), from_1(RequestVote(1, 0, 0)), follower(1, voted_for=1), (Send(1, VOTE),),
-        'HandleRequestVote is violated: the guard "the server has not voted for another" is false',
+        'HandleRequestVote is violated: the guard "the server has not voted for another candidate" is false',
     ),
     "a vote for a stale log": (
         follower(1, (NO_OP,)), from_1(RequestVote(2, 0, 0)), follower(2, (NO_OP,), voted_for=1),
@@ -115,7 +115,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a vote in the past": (
         follower(2), from_1(RequestVote(1, 0, 0)), follower(2, voted_for=1), (Send(1, VOTE),),
-        'HandleRequestVote is violated: the guard "the candidate asks in the server\'s term" is false',
+        'HandleRequestVote is violated: the guard "the request is for the server\'s current term" is false',
     ),
     "a vote that is taken back": (
         follower(1, voted_for=1), HeartbeatTimeout(), follower(1), (),
@@ -187,7 +187,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "an entry of another term": (
         leader(1, (NO_OP,), (1, 0, 0)), ClientRequest(b"w1"), leader(1, (NO_OP, OF_TERM_2), (2, 0, 0)), (),
-        'ClientRequest is violated: the guard "the entry is of its term" is false',
+        'ClientRequest is violated: the guard "the entry is from the current term" is false',
     ),
     "a follower's own entry": (
         follower(1), ClientRequest(b"w1"), follower(1, (W1,)), (),
@@ -247,7 +247,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "an entry of an earlier term that a quorum has": (
         leader(2, (NO_OP,), (1, 0, 0)), from_1(AppendEntriesResponse(2, True, 1)), leader(2, (NO_OP,), (1, 1, 0), 1),
-        (), 'AdvanceCommitIndex is violated: the guard "the entry is of the leader\'s own term" is false',
+        (), 'AdvanceCommitIndex is violated: the guard "the entry is from the leader\'s current term" is false',
     ),
     "a leader that commits what it has not": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0), 2), (),
@@ -307,7 +307,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "an acknowledgement of more than the message has": (
         follower(1, (NO_OP, W1)), from_1(AppendEntries(1, 0, 0, (NO_OP,))), follower(1, (NO_OP, W1)),
         (Send(1, AppendEntriesResponse(1, True, 2)),),
-        'AcknowledgeCommitted is violated: the guard "it knows as much to be committed" is false',
+        'AcknowledgeCommitted is violated: the guard "it knows that those entries are committed" is false',
     ),
     "an acknowledgement that nobody asked for": (
         follower(1, (NO_OP,)), HeartbeatTimeout(), follower(1, (NO_OP,)), (Send(1, ACK),),

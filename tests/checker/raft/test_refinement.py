@@ -277,7 +277,7 @@ def forgets_its_vote(before: ModelNode, input: Any, step: Step) -> Step:
 BROKEN: dict[str, tuple[type[Raft] | Change, Bounds, str, str]] = {
     "acknowledges its own last index": (
         AcknowledgesItsOwnLog, Bounds(terms=1, writes=1), "AcknowledgeCommitted",
-        'AcknowledgeCommitted is violated: the guard "it knows as much to be committed" is false',
+        'AcknowledgeCommitted is violated: the guard "it knows that those entries are committed" is false',
     ),
     "appends entries twice": (
         AppendsTwice, Bounds(terms=1, writes=0), "HandleAppendEntries",
@@ -291,7 +291,7 @@ BROKEN: dict[str, tuple[type[Raft] | Change, Bounds, str, str]] = {
     ),
     "votes for everybody": (
         VotesForAll, Bounds(terms=1, writes=0), "HandleRequestVote",
-        'HandleRequestVote is violated: the guard "the server has not voted for another" is false',
+        'HandleRequestVote is violated: the guard "the server has not voted for another candidate" is false',
     ),
     "commits alone": (
         CommitsAlone, Bounds(terms=1, writes=0), "AdvanceCommitIndex",
@@ -299,7 +299,7 @@ BROKEN: dict[str, tuple[type[Raft] | Change, Bounds, str, str]] = {
     ),
     "appends an entry of the next term": (
         AppendsForTheNextTerm, Bounds(terms=1, writes=0), "ClientRequest",
-        'ClientRequest is violated: the guard "the entry is of its term" is false',
+        'ClientRequest is violated: the guard "the entry is from the current term" is false',
     ),
     "remembers what was committed": (
         RemembersCommits, Bounds(terms=1, writes=0, crashes=1), "Restart",
@@ -323,7 +323,7 @@ BROKEN: dict[str, tuple[type[Raft] | Change, Bounds, str, str]] = {
     ),
     "forgets its vote for itself": (
         forgets_its_vote, Bounds(terms=2, writes=0), "UpdateTerm",
-        'UpdateTerm is violated: the guard "some server has started an election in it" is false',
+        'UpdateTerm is violated: the guard "some server has started an election in that term" is false',
     ),
 }  # fmt: skip
 """More bugs, no table of known ones has them: rules, or steps changed after the fact."""

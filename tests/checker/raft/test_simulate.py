@@ -145,7 +145,7 @@ def test_budgets_grow_with_the_steps_and_make_bounds() -> None:
 def test_the_reports_name_unreached_situations(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["simulate", "--seed", "1", "--steps", "3", "--walks", "2", "--verbose"]) == 0
     out = capsys.readouterr().out
-    assert out.endswith("NOT VIOLATED: no violation found in 2 walks; a simulation proves nothing.\n")
+    assert out.endswith("NOT VIOLATED: no violation found in 2 walks, which is not a proof.\n")
     assert "✗ A linearizable read is answered: not reached" in out
     assert "    - Election Safety\n" in out
     assert "6 steps in all" in out

@@ -25,7 +25,7 @@ def test_a_way_is_found_and_no_way_is_audited() -> None:
     assert [step.text for step in page.narration.steps] == [
         "starts an election for term 1",
         "votes for 2 in term 1",
-        "becomes leader of term 1 by the vote of 1",
+        "becomes leader of term 1 after a vote from 1",
     ]
     assert page.options
     none = find(explorer, "", "two leaders")

@@ -143,5 +143,5 @@ def test_timeout_now_has_its_own_words() -> None:
 def test_the_lines_of_the_suite_fit() -> None:
     result = check(raft_system(Bounds(servers=1, terms=1, writes=0)), [])
     for exploration in SUITE:
-        expected = "each step off it" if exploration.tour else exploration.restricted().bounds.in_brief()
+        expected = "all one-step detours" if exploration.tour else exploration.restricted().bounds.in_brief()
         assert expected in unwrapped(exploration_line(exploration, result))

@@ -44,8 +44,8 @@ def report_of(events: list[RunEvent]) -> FindingsReport:
 def test_the_tutorial_shows_this_finding() -> None:
     text = report_text(report_of(recorded_events()))
     tutorial = (ROOT / "docs/tutorials/lab.md").read_text()
-    assert text[text.index("   Only the calls") : text.index("   At the end")] in tutorial
-    assert " ".join(text[text.index("   rule") : text.index("   Only the calls")].split()) in " ".join(tutorial.split())
+    assert text[text.index("   Only the RPCs") : text.index("   At the end")] in tutorial
+    assert " ".join(text[text.index("   rule") : text.index("   Only the RPCs")].split()) in " ".join(tutorial.split())
 
 
 def test_the_files_have_the_cause_and_the_schedule(tmp_path: Path) -> None:

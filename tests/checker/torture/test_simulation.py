@@ -164,7 +164,7 @@ def test_the_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None
     assert main(["torture", "--simulated", "--seed", "1", "--runs", "1", "--keep", str(tmp_path), "--verbose"]) == 0
     shown = capsys.readouterr().out
     assert shown.startswith("NOT VIOLATED: 3 servers, simulated, 1 run")
-    assert "linearizable, revisions included" in shown
+    assert "linearizable, including its revision numbers" in shown
     assert list(tmp_path.iterdir()) == []
 
 

@@ -13,7 +13,7 @@ A file is a text with comments (#), commands (> ...) and, below each command, it
     change S T KIND          a client asks S to make T a voter or a learner, or to let it be removed
     exchange S A R           a client asks S to add the voters A and remove R, by joint consensus: s3,s4 s0,s1
     transfer S T             S, if it leads, is asked to transfer leadership to T
-    quorum-timeout S         S, if it leads, has heard from no quorum for an election timeout
+    quorum-timeout S         S, if it leads, has not heard from a quorum for an election timeout
     deliver A B              the oldest message from A to B arrives
     repeat A B               the same, but it stays in flight
     overtake A B             the newest message from A to B arrives, before all others

@@ -103,7 +103,7 @@ def match_index_goes_back(cluster: ScriptedCluster) -> None:
 
 SCHEDULES = {
     commit_index_goes_back: "the commit index is 1, but 0 is reported",
-    old_term_is_committed: 'the guard "the entry is of the leader\'s own term" is false',
+    old_term_is_committed: 'the guard "the entry is from the leader\'s current term" is false',
     match_index_goes_back: "the match index of 3 goes back from 1 to 0",
 }
 

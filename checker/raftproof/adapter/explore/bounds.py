@@ -48,7 +48,7 @@ def require_capable(capabilities: Capabilities, bounds: Bounds) -> None:
     if FAULTS.index(bounds.network) > FAULTS.index(capabilities.network):
         network = capabilities.network.value
         raise UsageError(
-            f"{capabilities.library} needs another network than {bounds.network}: give --network {network}"
+            f"{capabilities.library} does not support --network {bounds.network}: give --network {network}"
         )
     for bound in OF_OUR_CORE:
         if getattr(bounds, bound) != getattr(Bounds(), bound):

@@ -171,7 +171,7 @@ class Library:
             self.states[state.server, state.hash] = state
             self.on_new_state(state)
         elif view != state.view:
-            finding = "But their steps report other terms, votes, roles, logs or commit indexes."
+            finding = "But the two histories end with different terms, votes, roles, logs or commit indexes."
             raise too_coarse(state.server, state.history, (*before.history, move), [finding])
         return Outcome(state, reply.report)
 

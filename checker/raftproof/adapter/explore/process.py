@@ -126,7 +126,7 @@ class EndlessStateError(Exception):
     """A server gets ever new hashes by steps without a visible effect. `states` are those around the last of them."""
 
     def __init__(self, *states: LibraryState) -> None:
-        super().__init__("the state of a server grows without end")
+        super().__init__("a server's state grows without bound")
         self.states = states
 
 

@@ -193,7 +193,7 @@ class LibraryExploration:
         if cluster.violation is None and not (unsafe and found.error):
             lines = [f"The exploration found a violation of {found.error or found.violated}."]
             lines.append(
-                'But the same requests violate nothing in a whole cluster, which should take the same steps as "run".'
+                'But the same requests cause no violation in a whole cluster, so the "run" request is unreliable.'
             )
             raise UnsoundHashError("a counterexample cannot be reproduced", lines)
         self.runs.append(run)

@@ -128,14 +128,14 @@ class Renaming:
     def _compute_node(self, node: LibraryNode, permutation: Permutation) -> LibraryNode:
         permuted: Any = self._again(node.parent, permutation).state
         if node_of(permuted) != permute_node(node_of(node), permutation):
-            raise AsymmetryError(f"{node} reports another state under other names")
+            raise AsymmetryError(f"{node} reports a different state when the servers are renamed")
         return permuted  # type: ignore[no-any-return]
 
     def _compute_message(self, message: LibraryMessage, permutation: Permutation) -> Any:
         receiver = permutation[self._names.index(message.shown.to)]
         sent = [each for to, each in self._again(message.parent, permutation).sends if to == receiver]
         if message.position >= len(sent):
-            raise AsymmetryError(f"{message} is not sent under other names")
+            raise AsymmetryError(f"{message} is not sent when the servers are renamed")
         return sent[message.position]
 
     def _again(self, parent: ParentPointer, permutation: Permutation) -> Step:
@@ -144,9 +144,9 @@ class Renaming:
         try:
             step = self._steps.step(self._node(parent.before, permutation), self.permute(parent.input, permutation))
         except ViolationError as error:
-            raise AsymmetryError(f"{parent.before} fails only under other names") from error
+            raise AsymmetryError(f"{parent.before} fails only when the servers are renamed") from error
         if not isinstance(step, Step):
-            raise AsymmetryError(f"{parent.before} has other steps under other names")
+            raise AsymmetryError(f"{parent.before} takes different steps when the servers are renamed")
         return step
 
 

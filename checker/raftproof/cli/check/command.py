@@ -59,15 +59,16 @@ CUT = o.NETWORK.option("SERVER-SERVER,...", "Drop all messages between these pai
 MODE = SEARCH.option(
     "MODE",
     "Choose the search algorithm. `bfs` visits every state and finds the shortest counterexamples. `reference` is BFS "
-    "in plain Python. `variables` is BFS for models with shared variables. `subsumption` skips a state if a visited "
-    "state differs only by having more messages in flight. `abstraction` merges states that have the same abstraction "
-    "key. `subsumption` and `abstraction` need a duplicating network. [default: the fastest mode that applies]",
+    "in plain Python. `variables` is BFS for models with shared variables. Two more modes save work, but need "
+    "--network duplicating. `subsumption` skips a state if it has already seen the servers in that state with the same "
+    "messages in flight, or more. `abstraction` explores similar states as one group, such as those with the same "
+    "terms, logs and votes. [default: the fastest mode that applies]",
 )
 SYMMETRY = SEARCH.flag("Treat states that differ only in the servers' names as one state.")
 MAX_STATES = o.LIMITS.option(
     "N",
-    "Stop after this many states. The limit applies separately to each exploration in the suite, and to each "
-    "sub-search of a split search (see --cases).",
+    "Stop after this many states. If the check consists of several searches, as with the built-in suite or --cases, "
+    "each search may visit this many.",
 )
 MAX_MEMORY = o.LIMITS.option(
     "SIZE",
@@ -135,22 +136,21 @@ def check(
 ) -> int:
     """Check Raft's properties in every behaviour of small clusters.
 
-    If you set no bounds, the command runs a built-in suite of explorations, which takes a few minutes on all cores.
-    Together, the explorations execute every rule of the implementation and cover every pair of features. They also send
-    every kind of input to servers in every role.
+    By default, the command explores a built-in suite of cluster configurations, which takes a few minutes on all cores.
+    The suite executes every rule of the implementation, combines every pair of features (such as PreVote and crashes),
+    and sends every kind of input to servers in every role.
 
     If you set a bound, such as --servers, the command explores a single cluster instead of the suite. It tries every
     order of timeouts, client requests, crashes, and message deliveries, losses and duplications. To check liveness or
     availability as well, name the property with --property.
 
-    The command checks that cluster in several levels, with larger bounds at each level. If you leave --terms, --writes
-    or --crashes unset, that bound starts small and grows to its default. When a limit or Ctrl-C stops the check early,
-    the report names the bounds of the last complete level. --max-seconds and --max-states apply to all levels together.
+    The check starts small and repeats with more terms, writes and crashes, until it reaches the defaults of --terms,
+    --writes and --crashes. Bounds that you set stay fixed. If a limit or Ctrl-C stops the check early, the report names
+    the largest bounds that were fully checked. --max-seconds and --max-states apply to all repetitions together.
 
-    The default search explores one term at a time. It can forbid crashes, but cannot limit their number: --crashes 0
-    allows none, and --crashes 1 allows any number. The same goes for heartbeats, compactions, leadership transfers and
-    quorum timeouts. Options such as --reads, --forwarding, --candidates and --cut switch to a different search, which
-    enforces the exact numbers.
+    The default search does not count crashes: --crashes 0 allows none, but --crashes 1 allows any number. The same goes
+    for heartbeats, compactions, leadership transfers and quorum timeouts. Options such as --reads, --forwarding,
+    --candidates and --cut switch to a different search, which enforces the exact numbers.
 
     If a server takes a step that the specification forbids, the search continues, to find out whether that step can
     lead to a property violation. This part of the search may exceed the bounds that you set.
@@ -163,7 +163,7 @@ def check(
       1  violated: the report shows a counterexample
       2  invalid options
       3  inconclusive: a limit was reached, or you pressed Ctrl-C
-      4  vacuous: an expected situation never occurred, or the changed rules never made a difference
+      4  vacuous: an expected situation never occurred, or --rules or --mutant had no effect on any step
       5  deviates: the specification forbids a step, but no violation was found
 
     Examples:
@@ -207,7 +207,7 @@ def check(
     if (named := named_bounds(context)) and not list_only:
         refuse_given({"--exploration": exploration}, "cannot be combined with bounds: an exploration has its own")
         return check_bounds(bounds, named, options, graph_options)
-    refuse_given(of_one, "is for one exploration, not for the suite: give a bound, such as --servers 3")
+    refuse_given(of_one, "applies to a single exploration, not to the suite: give a bound, such as --servers 3")
     return check_suite(options, exploration or (), list_only)
 
 
@@ -359,7 +359,7 @@ def save_graph(
             graph = state_graph(system, properties, symmetry=symmetry, max_states=options.max_states, progress=progress)
     except TooManyStatesError as error:
         raise UsageError(
-            f"the graph may have {counted(options.max_states, 'state')}, but there are more, {error.states:,} so far: "
+            f"the graph exceeds the limit of {counted(options.max_states, 'state')} ({error.states:,} found so far): "
             "allow more with --graph-max-states, or choose smaller bounds"
         ) from error
     write_file(options.file, GRAPH_WRITERS[options.file.suffix.lower()](graph, labels))

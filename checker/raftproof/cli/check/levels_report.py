@@ -28,7 +28,7 @@ def requested_words(problem: RaftCheck) -> str:
 def levels_title(plan: Sequence[RaftCheck]) -> str:
     lines = wrapped_list(f"{requested_words(plan[-1])}.".split(", "), ",", "Checking ")
     if len(plan) > 1:
-        lines += wrapped(f"Smaller bounds are checked first, in {len(plan)} levels:")
+        lines += wrapped(f"The check starts small, and reaches these bounds in {len(plan)} levels:")
     return "\n".join(lines)
 
 
@@ -48,7 +48,7 @@ def level_line(level: LevelResult) -> str:
     result = level.result
     outcome = {"vacuous": "no violation, but vacuous", "inconclusive": "stopped"}.get(result.verdict, result.verdict)
     if result.counterexample and result.bounds != level.bounds.to_dict():
-        outcome = "deviates, violated in other bounds"  # the search leaves the bounds after a deviation
+        outcome = "deviates, and is violated with other bounds"  # the search leaves the bounds after a deviation
     checked = [each.name for each in result.properties]
     if result.verdict == "holds" and level.bounds.cut and lifted_restrictions(level.bounds, checked):
         outcome = "holds if the cut links heal"

@@ -56,7 +56,7 @@ NOT_COVERED = "Not covered: "
 
 BEYOND_SUITE = ("larger bounds", "many features at once")
 
-BEYOND_RECOVERY = ("lossy links or clock drift in Recovery",)
+BEYOND_RECOVERY = ("recovery under lossy links or clock drift",)
 """Recovery's faults cut a link completely or not at all, and all its clocks tick at the same rate."""
 
 
@@ -166,7 +166,7 @@ def condition_of(result: Result | Simulation, lifted: dict[str, Any] | None) -> 
         return "provided that the cut links heal"
     # The verdict of a suite with tours does not claim every behaviour anyway.
     if isinstance(result, Result) and result.counts and not result.has_tour:
-        return "but Recovery was partly sampled"
+        return "but some fault scenarios were only sampled"
     return ""
 
 
@@ -175,7 +175,7 @@ def coverage_rows(
 ) -> list[str]:
     if not verbose:
         return coverage_summary(coverage, situations)
-    advice = "larger bounds, or no bounds to run the suite" if bounds else "larger bounds"
+    advice = "larger bounds, or the whole suite" if bounds else "larger bounds"
     return [*coverage_lines(coverage, advice), *situation_lines(situations)]
 
 
@@ -201,8 +201,10 @@ def not_covered_lines(parts: Sequence[str], verbose: bool) -> list[str]:
 
 
 def recovery_summary(counts: SurveyCounts) -> str:
-    exact = f"{counted(counts.exact_cases, 'case')} decided exactly, " if counts.exact_cases else ""
-    return f"lasting faults: {exact}{counted(counts.sampled_cases, 'case')} only sampled"
+    if not counts.exact_cases:
+        return f"{counted(counts.sampled_cases, 'fault scenario')} checked by random runs"
+    exact = counted(counts.exact_cases, "fault scenario")
+    return f"{exact} checked exhaustively, {counts.sampled_cases:,} more by random runs"
 
 
 def recovery_text(counts: SurveyCounts) -> str:

@@ -4,6 +4,7 @@ import shlex
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from raftproof.cli.check.report import recovery_summary
 from raftproof.engine import Result
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
@@ -30,7 +31,7 @@ def suite_as_commands(suite: Sequence[Exploration]) -> str:
         also = "".join(f", also --property {shlex.quote(name)}" for name in exploration.also)
         lines.append(f"# {exploration.name}{also}")
         if exploration.fallback:
-            lines.append(f"# if it cannot go term by term: {exploration.fallback.as_options()}")
+            lines.append(f"# fallback if the term-by-term search gives up: {exploration.fallback.as_options()}")
         by_name = shlex.join(["--exploration", exploration.name])
         lines.append(f"raftproof check {by_name if exploration.tour else exploration.bounds.as_options()}")
     return "\n".join(lines)
@@ -47,7 +48,7 @@ class SuitePrinter:
         self._marks_in_line = 0
 
     def start(self) -> None:
-        legend = " (* restricts who may campaign, or cuts links)" if self._has_line_for_each else ""
+        legend = " (* = preselected candidates or cut links)" if self._has_line_for_each else ""
         self._write("\n".join(wrapped(f"Exploring {counted(len(self._suite), 'small cluster')}{legend}:")) + "\n")
 
     def add(self, exploration: Exploration, result: Result | None) -> None:
@@ -81,14 +82,14 @@ def suite_rows(suite: Sequence[Exploration], results: SuiteResults, variant: str
         restricted = sum(bool(part.bounds.candidates or part.bounds.cut) for part in exhaustive)
         sentences.append(f"{counted(len(exhaustive), 'exploration')} of at most {servers} and {terms} (see --list)")
         if restricted:
-            sentences.append(f"{restricted} of them with fixed candidates or cut links")
+            sentences.append(f"{restricted} of them with preselected candidates or cut links")
     if tours := len(finished) - len(exhaustive):
-        sentences.append(f"{counted(tours, 'tour')}: one scripted run each, and every step off it")
+        sentences.append(f"{counted(tours, 'tour')} (scripted runs, plus all one-step detours)")
     if variant:
         sentences.append(describe_variant(variant))
     rows = row("bounds", ";\n".join(sentences))
     if any(lifted_restrictions(part.bounds, part.also) for part in exhaustive):
-        rows += row("note", "for liveness, the cut links heal and any server may campaign")
+        rows += row("note", "in liveness checks, cut links heal and any server may campaign")
     if not results.overall.complete:
         held = [part.name for part, result in finished if without_difference_property(result).verdict == "holds"]
         rows += wrapped_list(held, ",", row_prefix("hold"))
@@ -101,9 +102,7 @@ def exploration_line(exploration: Exploration, result: Result | None) -> str:
         return f"  ? {exploration.name:{NAME_WIDTH}}  its workers died"
     lines = [verdict_line(exploration, result)]
     if result.counts and not result.counterexample:
-        counts = SurveyCounts(**result.counts)
-        exact = f"{counts.exact_cases:,} decided exactly, " if counts.exact_cases else ""
-        lines.append(f"      lasting faults: {exact}{counts.sampled_cases:,} sampled")
+        lines += wrapped(recovery_summary(SurveyCounts(**result.counts)), "      ")
     if result.clock_failure and not result.counterexample:
         lines += wrapped(f"The term-by-term search could not decide: {result.clock_failure}", "      ")
     return "\n".join(lines)
@@ -118,7 +117,7 @@ def verdict_line(exploration: Exploration, result: Result) -> str:
     elif verdict != "holds":
         mark, text = "?", f"{verdict}: {result.limit or 'an expected situation never occurred'}"
     elif exploration.tour:
-        mark, text = "✓", f"one run of {counted(result.depth, 'step')}, and each step off it"
+        mark, text = "✓", f"one run of {counted(result.depth, 'step')}, plus all one-step detours"
     else:
         explored = exploration if result.by_rounds else exploration.restricted()
         mark, text = "✓", explored.bounds.in_brief(result.by_rounds)

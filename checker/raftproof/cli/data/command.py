@@ -24,8 +24,7 @@ NAME = SERVER.option("NAME", "The server's name. You need this option only if th
 def inspect(
     directories: Annotated[list[Path], DIRECTORIES], json: o.JsonOption = None, verbose: o.VerboseOption = False
 ) -> int:
-    """Check data directories for damage, and show which entries `raftproof data salvage` would keep and which would be
-    lost.
+    """Check data directories for damage, and show which log entries `raftproof data salvage` would keep or lose.
 
     Nothing is modified. If you give the directories of all servers, the report says which directory has the most
     up-to-date log. For a key-value store, the report also shows the revision and the number of keys that a salvage

@@ -191,9 +191,7 @@ def directory_text(report: DirectoryReport, verbose: bool) -> str:
 def warnings_about(report: DirectoryReport) -> list[str]:
     warnings = []
     if report.may_have_replaced_entries:
-        warnings.append(
-            "lost records may have overwritten the last readable entries, but a salvage still applies those"
-        )
+        warnings.append("a salvage applies the last readable entries, although lost records may have replaced them")
     if report.has_machine_files and not report.is_complete:
         warnings.append(MACHINE_ADVICE)
     if report.is_diverged:

@@ -34,7 +34,7 @@ PAGE = o.OptionGroup("Page")
 
 FILE = typer.Argument(
     metavar="[FILE]",
-    help="A saved counterexample, a schedule saved by `judge adapter`, a trace, or a model's .py file.",
+    help="A saved counterexample, a run saved by `judge adapter`, a trace, or a model's .py file.",
 )
 ADAPTER = o.SUBJECT.option(
     "COMMAND", "Explore another Raft library through its adapter; see `raftproof docs guides/adapter`."
@@ -69,12 +69,12 @@ def explorer(
     properties hold. You can also let the cluster run by itself, take servers down, cut links, and search for steps that
     lead to a given state.
 
-    While you step by hand, there is no limit on terms, writes, crashes or heartbeats, unless you set one with an option
-    such as --terms. The defaults of --terms, --writes, --crashes and --heartbeats apply only to the explorer's
-    automatic search. Other events are off until you enable them, for example with --reads.
+    While you step by hand, terms, writes, crashes and heartbeats are unlimited, unless you pass an option such as
+    --terms. The default limits shown below apply when the explorer searches for a state. Other events, such as reads,
+    are off until you enable them with an option such as --reads.
 
-    In a saved counterexample, you can go back and try other steps. To do the same in a schedule saved by `judge
-    adapter`, also pass --adapter. In a trace, you can only view the recorded steps.
+    If you open a saved counterexample, you can go back to any step and try a different one. If `judge adapter` saved
+    the file, you need --adapter for this. A trace (a log of the servers' steps) is view-only.
 
     Examples:
       raftproof explorer

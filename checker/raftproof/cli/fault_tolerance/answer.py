@@ -46,13 +46,13 @@ CAUSES: dict[OutageCause, str] = {
     "changed rules": "The changed rules cause the outage: the unchanged Raft recovers from the same fault.",
     "no quorum": "No server has two-way links to a quorum, so no leader can be elected or commit a write. "
     "A link or a server must be repaired.",
-    "stale logs": "This is a limit of Raft itself, known as a constrained election. Only {leaders} can reach a "
-    "quorum, but too many of those voters have a newer log, so they refuse their votes (section 5.4.1). Only a "
+    "stale logs": "This is a limitation of Raft itself, known as a constrained election. Only {leaders} can reach a "
+    "quorum, but too many servers in that quorum have a newer log, so they refuse to vote (section 5.4.1). Only a "
     "leader could bring the stale log up to date.",
     "pauses": "The pauses cause the outage: the same cluster recovers without them. Choose an election timeout that "
     "is well above the longest pause.",
     "disruption": "Although {leaders} can reach a quorum, servers that cannot win keep disrupting the elections or "
-    "the leader. This is a limit of Raft itself, which needs a fully connected quorum to guarantee progress.",
+    "the leader. This is a limitation of Raft itself, which needs a fully connected quorum to guarantee progress.",
     "unexpected": "A fully connected quorum should recover, so this points to a bug in the rules or the timers.",
 }
 
@@ -217,8 +217,8 @@ def forecast_cells(forecast: Forecast) -> dict[str, str]:
         "mean outage": duration(forecast.mean, forecast.margin),
         f"{PERCENTILE}th percentile": duration(forecast.percentile),
         "final leader": any_of(forecast.serving),
-        "clients served by": "\n".join(conditional if len(conditional) > 1 else leaders_by_group),
-        "later outages": f"in {counted(relapses, 'run')}" if relapses else "none" if forecast.times else "",
+        "usable servers": "\n".join(conditional if len(conditional) > 1 else leaders_by_group),
+        "repeated outages": f"in {counted(relapses, 'run')}" if relapses else "none" if forecast.times else "",
         "runs that recover": f"{len(forecast.times):,} of {len(forecast.runs):,}",
         "verdict based on": "random runs" if forecast.exact_mean is None else "exact analysis",
     }
@@ -247,7 +247,7 @@ def alternative_lines(answer: FaultAnswer) -> Iterator[str]:
             starts = [other.scenario for other in setting.differing if other.outcome == outcome]
             for condition in conditions_of(starts, answer.scenario):
                 settings_by_clause[f"If {condition}, {words}"].append(SETTING_NAMES[setting.pre_vote])
-    effort = f"{RUNS_PER_ALTERNATIVE} runs of each case"
+    effort = f"based on {RUNS_PER_ALTERNATIVE} random runs per case"
     if settings_by_clause:
         yield f"The outcome depends on the state when the fault begins ({effort}):"
     elif all(setting.alternatives and setting.forecast.outcome != "may not resume" for setting in answer.settings):
@@ -276,7 +276,7 @@ def has_changed_timers(answer: FaultAnswer) -> bool:
 def caveat_lines(answer: FaultAnswer) -> Iterator[str]:
     """Yield the limits of this particular answer, which even the short report prints in full."""
     if has_changed_timers(answer) and answer.verdict != "violated":
-        yield "Servers take turns in this model. To see whether these timers resolve split votes, run raftproof check."
+        yield "This model has no simultaneous timeouts. To test these timers with split votes, run raftproof check."
     if answer.scenario.fault.pausing:
         yield "Waiting for a paused leader or quorum does not count as an outage."
     if answer.limit and answer.verdict == "violated":
@@ -303,7 +303,8 @@ def method_lines(answer: FaultAnswer) -> Iterator[str]:
         reason = f"more than {MAX_EXACT_SERVERS} servers are up" if is_large else "there are too many states"
         if has_changed_timers(answer) and not is_large:
             reason += ", or the changed timers allow no exact answer"
-        yield f"Sampled, because {reason}. Each run waits at most {HORIZON_TIMEOUTS} election timeouts."
+        yield f"The verdict is based on random runs, because {reason}."
+        yield f"Each run waits at most {HORIZON_TIMEOUTS} election timeouts."
     if scenario.leader in scenario.live:
         yield f"A client writes to s{scenario.leader} just after the fault begins."
     yield f"Times in seconds assume the default election timeout of {TIMEOUT_S:g} s."

@@ -84,16 +84,16 @@ def fault_tolerance(
     print how many server failures each cluster size survives.
 
     If you give a fault with --cut, --links, --down or --pause, the command runs the Raft implementation and its timers
-    under that fault. The answer is exact if at most three servers are up. For larger clusters, it is estimated from
-    random runs.
+    under that fault. The answer is usually exact if at most three servers are up. Otherwise, it is estimated from
+    random runs, and the report says so.
 
     If you specify no fault, the command explores all states of a cluster within small bounds. In each state, it stops
     some servers permanently and tests whether the others can still commit a write. The result is a table of how many
     failures each cluster size survives. For a deployment with zones, use `raftproof prove quorum`.
 
     Exit codes:
-      0  writes continue or resume; or the table matches the specification
-      1  writes may not resume, or keep stopping; or the table contradicts the specification
+      0  writes continue or resume (with no fault given: each cluster survives the expected failures)
+      1  writes keep stopping or might never resume (with no fault given: the table has an unexpected result)
       2  invalid options
       3  inconclusive: a limit was reached, or Ctrl-C
 

@@ -92,7 +92,7 @@ def fault_tolerance_text(table: FailureTable, sizes: Sequence[int], variant: str
         lines += ["", *(detail_lines(table) if verbose else coverage_lines(table))]
     for row, cell, example in wrong_cells(table):
         lines += ["", *example_lines(row, cell, example)]
-    lines += ["", *wrapped("For other sizes, and for zones, use `raftproof prove quorum`.")]
+    lines += ["", *wrapped("For other sizes, or for availability zones, use `raftproof prove quorum`.")]
     return keep_verdict_on_screen("\n".join(lines))
 
 
@@ -109,7 +109,7 @@ def coverage_lines(table: FailureTable) -> Iterator[str]:
         excluded = "failures of a majority"
     terms = counted(more_terms(first), "new term")
     yield from wrapped(
-        f"Not covered: restarts, {excluded}, how long a recovery takes, and recoveries in which the survivors need "
+        f"Not covered: restarts, {excluded}, how long a recovery takes, and recoveries that need "
         f"more than {terms}. For details, add --verbose."
     )
 

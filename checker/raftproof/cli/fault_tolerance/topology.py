@@ -26,7 +26,7 @@ ARROW_LENGTH = 12
 def server_notes(scenario: FaultScenario, server: int) -> list[str]:
     fault = scenario.fault
     groups = {
-        "first leader": {scenario.leader},
+        "initial leader": {scenario.leader},
         "down": fault.down,
         "stale log": scenario.stale,
         "pauses": fault.pausing,
@@ -60,9 +60,9 @@ def topology_text(scenario: FaultScenario) -> str:
         signs = [LINK_SIGNS[scenario.has_link(row, column), scenario.has_link(column, row)] for column in servers]
         signs[row] = " . "
         lines.append(f"  s{row}  {'  '.join(signs)}   {', '.join(server_notes(scenario, row))}".rstrip())
-    legend = ["<-> works", "x is cut"]
+    legend = ["<-> = working", "x = cut"]
     if any("-->" in line for line in lines):
-        legend += ["--> works only from row to column", "<-- works only from column to row"]
+        legend += ["--> = working only from row to column", "<-- works only from column to row"]
     if scenario.fault.pausing:
         length, period = scenario.fault.pause
         lines.append(f"  The pauses take {length:g} of every {period:g} election timeouts.")

@@ -38,22 +38,27 @@ COMMAND = typer.Argument(
     help="The command that starts the adapter; see `raftproof new adapter` and `raftproof docs guides/adapter`.",
 )
 RULES = SUITE.option(
-    "MODULE:CLASS", "Test this subclass of Raft, such as my_rules:MyRaft, instead of an adapter COMMAND."
+    "MODULE:CLASS", "Test your Python subclass of Raft, such as my_rules:MyRaft, instead of an adapter."
 )
 EFFORT = SUITE.option(
     "FACTOR",
     "Multiply the amount of testing by FACTOR, such as 0.1 or 10. The amount is measured in requests to the "
     "adapter, not in seconds.",
 )
-ONLY = SUITE.option("METHOD", f"Run only this test method (repeatable): {', '.join(METHODS)}.")
+ONLY = SUITE.option(
+    "METHOD",
+    f"Run only this test method (repeatable): {', '.join(METHODS)}. `self-check` tests the adapter itself, and "
+    "`scripts` plays classic Raft scenarios. `random` and `ticks` inject random faults; `ticks` also runs the "
+    "library's own timers. `explorations` searches the states of small clusters.",
+)
 SERVERS = SUITE.option(
     "N", "Test only clusters that start with N servers. [default: 1 to 7, or 3 if you set a bound such as --terms]"
 )
 SEED = SUITE.option("N", "The random seed. With the same seed, raftproof sends the same requests to the adapter.")
 BASELINE = JUDGING.option(
     "FILE",
-    "A file that lists known deviations from the specification, which the judge then accepts. Property violations are "
-    "never accepted.",
+    "Accept the known deviations from the specification that this file lists. Create the file with --write-baseline. "
+    "Property violations are never accepted.",
 )
 WRITE_BASELINE = JUDGING.option(
     "FILE",
@@ -67,8 +72,8 @@ COVERAGE = o.OUTPUT.option(
 )
 EXPLORATION = SINGLE.option(
     "NAME",
-    "Run only this exploration from the suite, and continue until it has visited every state. To see the names of the "
-    "explorations, run the suite with --verbose.",
+    "Run only this exploration, a search of every state of one small cluster. To see the names that you can use, run "
+    "the command with --verbose and without this option.",
 )
 MAX_STATES = SINGLE.option("N", "Stop the exploration after this many states.")
 CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other, such as 1-2.")
@@ -115,9 +120,9 @@ def adapter(
     stdin. raftproof first checks the adapter itself. Then raftproof runs classic Raft scenarios and random schedules of
     events. If the adapter can hash the state of a server, raftproof also explores small clusters exhaustively.
 
-    raftproof also tests whether the cluster recovers when the faults stop. Each recovery test starts from an unusual
-    state that an earlier run reached, and keeps at least a majority of the servers running. These servers must elect a
-    leader and commit an entry, and each of them must catch up with the leader's log.
+    The cluster must also recover when the faults stop. To test this, raftproof returns to unusual states from earlier
+    runs, and lets at least a majority of the servers run without faults. These servers must elect a leader, commit an
+    entry, and catch up with the leader's log.
 
     Each finding comes with its cause and a minimized schedule. The report also says what was explored completely, what
     was sampled, and what was not covered. With a fast adapter, the command takes about three minutes on two cores. If
@@ -128,7 +133,7 @@ def adapter(
       1  reject: a property is violated, the library fails, or a majority does not recover
       2  invalid options, or an adapter that breaks the protocol
       3  inconclusive: Ctrl-C, a limit, or an adapter that fails its self-check
-      4  vacuous: within the bounds, a situation that should occur never did
+      4  vacuous: the exploration that you chose never reached a situation it should test
       5  deviates: some steps are not in the specification, but no property is violated
 
     Examples:

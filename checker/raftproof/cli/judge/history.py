@@ -46,18 +46,18 @@ MODEL = STORE.option(
 )
 CONSISTENCY = STORE.option(
     "LEVEL",
-    "The consistency level to check, usually linearizable or sequential. For a counter, queue, set or bank, "
-    "`invariants` runs weaker checks, similar to Jepsen's. For a counter or set, `final-reads` checks only the final "
-    "reads, as Maelstrom does. The levels for transactions are "
-    f"{', '.join(ISOLATION_LEVELS)}. [default: the strongest level that the --model supports]",
+    "The consistency level to check, usually linearizable or sequential. Counters, queues, sets and banks also have "
+    "the weaker level `invariants`, which checks simple rules, for example that a bank's total never changes. "
+    "Counters and sets also have `final-reads`, which checks only the reads marked as final, as Maelstrom does. For "
+    f"transactions, choose from {', '.join(ISOLATION_LEVELS)}. [default: the strongest level that the --model "
+    "supports]",
 )
 INITIAL = STORE.option(
     "VALUE", "The initial value of the store, or of every key. Use the same notation as for values in the history file."
 )
 CONFIGURATIONS = o.LIMITS.option(
     "N",
-    "Stop when the search holds this many configurations in memory. A configuration is one possible ordering of "
-    "the operations so far.",
+    "Give up after trying N partial orderings of the operations. The verdict is then inconclusive.",
 )
 PICTURE = o.OUTPUT.option(
     "FILE", "Draw the operations in an .svg or .html file. The HTML file also contains the report.", "--picture"
@@ -67,8 +67,7 @@ JUNIT = o.OUTPUT.option("FILE", "Write JUnit XML, with a test for each history."
 NOT_COVERED = "any behaviour of the store that this history does not record"
 
 SEVERAL_NOT_COVERED = (
-    "Not covered: any behaviour that these histories do not record. "
-    "For the model, the assumptions and the gaps of each history, add --verbose."
+    "Not covered: any behaviour that these histories do not record. For details on each history, add --verbose."
 )
 
 MAX_LISTED_FILES = 8
@@ -98,15 +97,16 @@ def history(
 ) -> int:
     """Check whether a recorded history of client operations is linearizable or serializable.
 
-    If the history is rejected, the report lists the operations that contradict each other. If you pass several files,
-    the report has one line per file and a summary. The exit code is 0 if all files are accepted. Otherwise, each file
-    gets one of the codes below, and the command exits with the lowest nonzero one.
+    If the history is rejected, the report lists the operations that contradict each other.
+
+    If you pass several files, the report has one line per file and a summary. The command then exits with the lowest
+    nonzero code of any file, or with 0 if all files are accepted.
 
     Exit codes:
       0  accept
       1  reject
       2  invalid options or history
-      3  inconclusive: Ctrl-C, a limit, or a history that contains no evidence
+      3  inconclusive: Ctrl-C, a limit, or too little to check (say, every operation failed)
 
     Examples:
       raftproof judge history history.edn

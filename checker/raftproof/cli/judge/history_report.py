@@ -62,7 +62,7 @@ def summary_line(reports: Sequence[FileReport]) -> str:
     listed = ", ".join(f"{counts[verdict]} {verdict}" for verdict in WORST_FIRST if verdict in counts)
     if with_gaps := sum(report.has_gaps for report in reports):
         listed += f" ({with_gaps} with gaps)"  # only accepts have gaps, and they are listed last
-    advice = "\nTo see a counterexample, judge one file alone." if "reject" in counts else ""
+    advice = "\nTo see a counterexample, run the command on a single file." if "reject" in counts else ""
     return f"{len(reports)} histories: {listed}{advice}"
 
 

@@ -19,8 +19,8 @@ AllowOption = Annotated[
     list[str] | None,
     JUDGING.option(
         "GUARD",
-        "Accept steps that break this guard (repeatable). A guard is a precondition of an action in the specification; "
-        "the report prints the name of each broken guard. You can also name an action, such as Timeout. That waives "
-        "all of the action's guards, except those that the safety proof needs.",
+        "Accept steps that break this guard (repeatable). A guard is a precondition of an action in the Raft "
+        "specification; copy its name from the report. To waive all harmless guards of an action at once, name the "
+        "action, such as Timeout. A guard is harmless if the safety proof does not need it.",
     ),
 ]

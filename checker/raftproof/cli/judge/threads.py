@@ -65,12 +65,10 @@ WithoutOption = Annotated[
     list[str] | None,
     SUITE.option(
         "KIND",
-        f"Leave out this kind of fault or input (repeatable): {', '.join(INGREDIENTS)}. "
-        "`writes` are client commands, `crashes` stop and restart a server, and `snapshots` make a server take a "
-        "snapshot. `pauses` suspend one goroutine at a lock, a channel or a sleep. `late-requests` delay RPC requests "
-        "by up to 2 s. `held-replies` make delays and pauses last much longer, so that a reply can arrive several "
-        "terms late. `transfers` are leadership transfers. Three faults cannot be turned off: partitions, lost "
-        "messages, and reply delays of up to 2 s.",
+        f"Leave out this kind of fault or input (repeatable): {', '.join(INGREDIENTS)}. Here, `writes` are client "
+        "commands, `pauses` are stalls of one goroutine, and `transfers` are leadership transfers. `late-requests` "
+        "are RPC requests that arrive up to 2 s late. `held-replies` are delays and stalls so long that a reply can "
+        "arrive several terms late. You cannot turn off partitions, lost messages, or reply delays of up to 2 s.",
     ),
 ]
 LogOption = Annotated[

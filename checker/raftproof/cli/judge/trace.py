@@ -41,13 +41,13 @@ def trace(
 ) -> int:
     """Check a cluster's recorded trace against the Raft specification.
 
-    Every event should match an action of the specification; raftproof infers any state that the trace omits. A trace
-    that violates a safety property, for example with two leaders in one term, is rejected. The report names the
-    event, the property, and the server's state before the event.
+    raftproof matches each recorded event to an action of the specification, and infers any state that the trace omits.
+    The trace is rejected if it violates a safety property, for example by having two leaders in one term. The report
+    then shows the event, the property, and the server's state before the event.
 
-    A deviation is a step that violates no safety property, but breaks a guard (the precondition of an action in the
-    specification). The report lists each deviation, and marks it "unsafe" if the safety proof relies on the broken
-    guard. Traces in the etcd format are judged more strictly: the first deviation rejects the trace.
+    A server can also break a rule of the specification without violating a safety property. The report lists such steps
+    as deviations. A deviation is marked "unsafe" if Raft's safety proof relies on the broken rule. Traces in the etcd
+    format are judged more strictly: they are rejected at the first deviation.
 
     Exit codes:
       0  accept

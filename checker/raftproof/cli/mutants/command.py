@@ -41,10 +41,9 @@ def mutants(
 ) -> int:
     """Test the checker itself: it must find each known Raft bug, and accept each harmless change.
 
-    A mutant is Raft with one changed rule. For each harmful mutant, the checker must find a violation of the expected
-    property. It must also find a step that the specification forbids, unless the mutant changes something that the
-    specification does not describe. --list shows each mutant's expected property, and says so if the specification
-    allows all of the mutant's steps.
+    A mutant is Raft with one changed rule. If the change is a bug, the checker must detect it in two ways: as a
+    violation of the expected property, such as Election Safety, and as a step that the specification forbids. For bugs
+    outside the specification's scope, the property violation is enough. --list shows what is expected of each mutant.
 
     If you pass --rules, each mutant changes your subclass instead of our Raft. If you check a single mutant, --verbose
     prints its counterexample.

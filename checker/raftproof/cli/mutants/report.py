@@ -21,9 +21,9 @@ INDENT = "    "
 def mutant_list(mutants: Sequence[Mutant]) -> str:
     paragraphs = []
     for mutant in mutants:
-        effect = f"Violates {mutant.violates}" if mutant.violates else "Harmless"
+        effect = f'Violates the property "{mutant.violates}"' if mutant.violates else "Harmless: violates no property"
         if mutant.action:
-            effect += f", and the specification's action {mutant.action}"
+            effect += f", and deviates from the specification's {mutant.action} action"
         facts = [mutant.description, f"{effect}.", *invisibility_note(mutant), f"Source: {mutant.source}"]
         paragraphs.append("\n".join([mutant.name, *wrapped("\n".join(facts), INDENT)]))
     return "\n\n".join(paragraphs)
@@ -31,7 +31,7 @@ def mutant_list(mutants: Sequence[Mutant]) -> str:
 
 def invisibility_note(mutant: Mutant) -> Iterator[str]:
     if mutant.invisible:
-        yield f"The specification allows all its steps ({mutant.invisible})."
+        yield f"The specification cannot catch this bug, because {mutant.invisible}."
 
 
 def result_summary(row: CheckedMutant) -> str:

@@ -141,16 +141,16 @@ def prove(
     defines its own timers, the result is inconclusive.
 
     `prove PROPERTY` proves a single theorem, such as election-safety, and lists the lemmas that it depends on. If you
-    pass --rules or --mutant, the command also tries to prove that the theorem carries over to the changed code. For a
-    safety property, the code must follow the specification. For a liveness property, each step of the code must meet
-    the conditions that the liveness proof relies on.
+    change the code with --rules or --mutant, the command also tries to prove that the theorem still applies. A safety
+    theorem applies if the code follows the specification. A liveness theorem applies if every step meets the
+    assumptions of the liveness proof.
 
     Exit codes:
       0  proved
       1  refuted: the report shows a counterexample
       2  invalid options
-      3  inconclusive: Z3 gave up, the Python is unsupported, a step depends on a custom field, or Ctrl-C
-      5  deviates: a step leaves the specification, so the proof does not cover these rules
+      3  inconclusive: Z3 gave up, the code uses unsupported Python or depends on a field that you added, or Ctrl-C
+      5  deviates: the code takes a step that the specification forbids, so the proof does not apply
 
     Examples:
       raftproof prove election-safety
@@ -202,10 +202,12 @@ def refuse_ignored(
     reads_rules = subject in ("all", "code", "liveness") or about == "liveness" or (about == "raft" and has_variant)
     for option, value in {"--rules": rules, "--mutant": mutant, "--seed": seed, "--compare": compare or None}.items():
         if value is not None and not reads_rules:
-            raise UsageError(f"{option} is for the proof of code or liveness alone: raftproof prove code {option} ...")
+            raise UsageError(
+                f"{option} applies only to prove code and prove liveness: raftproof prove code {option} ..."
+            )
     for option, path in {"--certificate": certificate, "--write-certificate": write_certificate}.items():
         if path is not None and subject not in ("all", "raft"):
-            raise UsageError(f"{option} is for the proof of raft alone: raftproof prove raft {option} ...")
+            raise UsageError(f"{option} applies only to prove raft: raftproof prove raft {option} ...")
 
 
 def plan_subject(

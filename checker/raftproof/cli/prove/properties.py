@@ -196,7 +196,7 @@ class PropertyReporter(Reporter):
         lines: list[str] = []
         shown = 0
         for lemma in lemmas:
-            name = f"{lemma.name} (at each {lemma.action} step)" if lemma.action else lemma.name
+            name = f"{lemma.name} (a lemma for the action {lemma.action})" if lemma.action else lemma.name
             lemma_lines = wrapped(
                 f"{name}: {lemma.meaning or 'An intermediate step.'}", f"{SYMBOLS['proved']} ", INDENT
             )
@@ -215,7 +215,7 @@ class PropertyReporter(Reporter):
     def scope_lines(self) -> list[str]:
         if self._property.subject == "raft" and not self.run.variant:
             return wrapped(
-                "This proof is about the specification, in which servers crash but are not Byzantine. To prove that "
+                "This proof is about the specification, where servers may crash but are not Byzantine. To prove that "
                 "the Python code follows it, run raftproof prove code."
             )
         if self._property.subject == "liveness" and not self.verbose:

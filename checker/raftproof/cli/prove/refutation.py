@@ -29,7 +29,7 @@ def advice_lines(subject: str, found: Refutation, check_options: list[str]) -> l
     elif found.is_deviation:
         advice = "Rules that deviate from Raft may still be safe for another reason. To search for a violated property:"
     else:
-        advice = "To search for an execution of a whole cluster that goes wrong:"
+        advice = "To search for a run in which a whole cluster fails:"
     lines = [*wrapped(advice), "  " + shlex.join(["raftproof", "check", *check_options])]
     if custom := [f"{name}={value!r}" for name, value in found.replay.options.items() if name not in OPTIONS]:
         lines += wrapped(f"That command uses the defaults of your options, whereas this step has {', '.join(custom)}.")
@@ -49,7 +49,9 @@ def refutation_lines(found: Refutation) -> Iterator[str]:
     yield f"    {linecache.getline(found.place.file, found.place.line).strip()}"
     yield from labelled("Violates", condition_text(found.condition))
     yield ""
-    yield from wrapped("This step was replayed on CPython. Its state satisfies the invariant, but may be unreachable.")
+    yield from wrapped(
+        "The step below was confirmed by running the code, but a real cluster may never reach its starting state."
+    )
     yield from labelled("Options", ", ".join(f"{name}={value}" for name, value in replay.options.items()))
     yield from labelled("State", brief(replay.before))
     label = "Disk" if isinstance(replay.given, core.DurableState) else "Input"

@@ -122,7 +122,9 @@ class Reporter:
         """Describe a finished theorem. Without --verbose, only a theorem that is not proved needs lines of its own."""
         if outcome.verdict == "proved" and not self.verbose:
             return []
-        text = f"{outcome.name}: {outcome.meaning}"
+        # A statement on its own would read as a success.
+        title = outcome.name if outcome.verdict == "proved" else f"{outcome.name} (not proved)"
+        text = f"{title}: {outcome.meaning}"
         if self.verbose:
             queries = f"{counted(outcome.queries, 'query', 'queries')}, " if outcome.queries else ""
             text += f" ({queries}{outcome.seconds:.2f} s)"
@@ -186,7 +188,7 @@ class Reporter:
             theorems = listed([theorem_phrase(name) for name in names])
             failure = f"a step that runs {self.refutation.place.function} violates {theorems}"
         if self.verdict == "deviates":
-            return f"DEVIATES: {failure}. The proof does not cover these rules."
+            return f"DEVIATES: {failure}. The changed rules are not proved."
         return f"REFUTED: {failure}."
 
     def open_theorems_text(self) -> str:
@@ -231,7 +233,9 @@ class Reporter:
             lines += wrapped(f"The code of {self.rules} has {counted(facts['paths'], 'path')}.")
         if facts["compared_paths"] and self.verdict == "proved":
             examples = f"{facts['compared_paths']:,}"
-            lines += wrapped(f"CPython agrees on an example of {examples} of them; the others are proved impossible.")
+            lines += wrapped(
+                f"CPython confirmed {examples} of these paths on a sample input; the others are proved unreachable."
+            )
         return lines
 
     def document(self) -> dict[str, Any]:

@@ -68,8 +68,8 @@ ZONES = SERVERS.option(
 )
 WEIGHTS = SERVERS.option(
     "W,W,...",
-    "The number of votes that each server has. If you use weights, n in a quorum formula means the total number "
-    "of votes.",
+    "The number of votes that each server has. In a quorum formula such as n//2+1, n then counts votes instead of "
+    "servers.",
 )
 WITNESS = SERVERS.option("SERVER", "Make this server a witness, which votes but stores no data (repeatable).")
 LEARNER = SERVERS.option("SERVER", "Make this server a learner, which does not vote (repeatable).")
@@ -78,8 +78,9 @@ DOWN = FAILURES.option(
 )
 SURVIVE = FAILURES.option(
     "LOSS",
-    "A loss that the cluster must survive (repeatable). Write a number to lose that many servers, or `rack`, `zone` or "
-    "`region` to lose any one of those. Combine losses with +, as in zone+server.",
+    "A failure the cluster must survive (repeatable). For example, `2` means that any two servers fail, `zone` that "
+    "any one zone fails, and `zone+server` that a zone and one more server fail. `rack` and `region` work like "
+    "`zone`.",
 )
 SERVER_FAILURE = FAILURES.option(
     "P",
@@ -98,8 +99,8 @@ REPLACE = CHANGE.option(
 )
 TO = CHANGE.option(
     "ZONES",
-    "Plan how to move to this new deployment. The syntax is the same as for --zones or --servers. If a zone shrinks, "
-    "the plan removes that zone's failed servers first.",
+    "Plan how to move to this new deployment. Write it as for --zones or --servers, such as 2,2,1. If a zone ends up "
+    "with fewer servers, its failed servers are the first to be removed.",
 )
 TO_RULE = CHANGE.option("RULE", "Plan how to switch to this quorum rule, for both elections and commits.")
 PROMOTE = CHANGE.option("SERVER", "Plan to make this learner a voter (repeatable).")
@@ -108,8 +109,9 @@ NO_JOINT = CHANGE.flag(
 )
 TEMPORARY = CHANGE.option(
     "ZONES",
-    "When planning the membership changes for --replace or --to, allow one temporary server in each of these zones. "
-    "You may name zones that are not in the deployment. Write 'none' to forbid temporary servers. [default: all zones]",
+    "Zones where --replace or --to may add a temporary server. Some changes are safe only with an extra server, "
+    "which is removed again afterwards. Each zone that you list, existing or new, can hold one such server. Write "
+    "'none' to forbid temporary servers. [default: all zones]",
 )
 PICTURE = o.OUTPUT.option(
     "FILE",
@@ -173,25 +175,26 @@ def prove_quorum(
     This command only reasons about which servers form a quorum, and does not run a cluster. To run the implementation
     with failed servers, use `raftproof fault-tolerance`.
 
-    To describe regions or racks in --zones, write each name as REGION/ZONE or REGION/ZONE/RACK, as in eu/a=2,us/a=1.
+    --zones gives the number of servers in each zone. To add regions or racks, use names of the form REGION/ZONE or
+    REGION/ZONE/RACK. For example, eu/a=2,us/a=1 puts two servers in zone a of region eu, and one in zone a of us.
 
     --servers, --zones and --down also read the JSON output of etcdctl and kubectl, from files or standard input (-).
 
-    A quorum RULE is either a formula for the quorum size or an expression that names servers. A formula computes the
-    quorum size from n, the number of voters, and may use + - * // %, min, max, and 'a if n > 3 else b'. If you give
-    only a formula, the command proves that it is safe for every n, or shows the smallest counterexample. The proof also
-    covers membership changes in which one server joins or leaves.
+    To try quorums other than majorities, pass a RULE, as in --rule '(2*n)//3 + 1'. This formula computes the quorum
+    size from n, the number of voters. Formulas may use + - * // %, min, max, and 'a if n > 3 else b'. If you describe
+    no deployment, the command proves that the formula is safe for every n, or shows the smallest counterexample. The
+    proof also covers membership changes in which one server joins or leaves.
 
-    To say exactly which servers form a quorum, write the RULE as an expression. Combine the names of servers and zones
-    with majority(...), all(...), any(...) and at_least(K, ...), which can be nested. To give the server s0 two votes,
-    write 2*s0. If a rule makes Raft unsafe, the report includes a command that you can run to see the violation.
+    Instead of a size, a RULE can say exactly which servers form a quorum. Combine the names of servers and zones with
+    majority(...), all(...), any(...) and at_least(K, ...), which can be nested. To give the server s0 two votes, write
+    2*s0. If a rule makes Raft unsafe, the report includes a command that you can run to see the violation.
 
     If you give no options, the command proves theorems about the implementation's quorum functions. For example, it
     proves that any two quorums share a server, that 2k+1 servers survive k failures, and that you need at least three
     zones to survive the loss of any one zone.
 
     Exit codes:
-      0  proved: quorums overlap, and every required loss is survived
+      0  proved: quorums overlap, and the deployment survives the failures that you asked about
       1  refuted: the report shows a counterexample
       2  invalid options or input files
       3  inconclusive: the search gave up, or Ctrl-C

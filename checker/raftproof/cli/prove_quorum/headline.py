@@ -63,6 +63,8 @@ def describe_tolerance(result: DeploymentResult, required: int = 0) -> str:
     member = "voter" if deployment.learners else "server"
     subject = counted(voters, member)
     text = f"{subject} tolerate{'s' if voters == 1 else ''} {counted(tolerated, noun) if tolerated else f'no {noun}s'}"
+    if is_limited_by_durability(result):
+        text += " without data loss"
     if required and tolerated:
         text += f", not {required}"
     elif voters % 2 == 0 and is_like_etcd(deployment) and not is_degraded:
@@ -70,6 +72,12 @@ def describe_tolerance(result: DeploymentResult, required: int = 0) -> str:
     if is_degraded:
         text = f"while {down_text(deployment)}, {text}"
     return text + describe_quorum(deployment)
+
+
+def is_limited_by_durability(result: DeploymentResult) -> bool:
+    """Return whether data can be lost before a quorum is, as happens with witnesses."""
+    limits = [ability for ability, failures in result.resilience.items() if failures == result.tolerated_failures]
+    return limits == ["durability"]
 
 
 def describe_quorum(deployment: Deployment) -> str:
@@ -92,7 +100,7 @@ def describe_limit(result: DeploymentResult) -> str:
             terms = [
                 level if loss.of(level) == 1 else f"{loss.of(level)}{level}s" for level in LEVELS if loss.of(level)
             ]
-            advice = f"To require that it does, pass --survive {'+'.join(terms)}."
+            advice = f"To make this a requirement, pass --survive {'+'.join(terms)}."
             return f"The cluster does not survive the loss of {loss}. {advice}"
     return ""
 

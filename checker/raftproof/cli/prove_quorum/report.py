@@ -49,13 +49,13 @@ SECONDS_PER_YEAR = 365 * 86_400
 
 NOT_COVERED = {
     FIXED_MEMBERS: "membership changes",
-    SINGLE_CHANGES: "changes of several servers at once",
+    SINGLE_CHANGES: "multi-server membership changes",
     CRASH_FAULTS: "network partitions, Byzantine servers",
     NOT_BYZANTINE: "Byzantine servers",
     INDEPENDENT_FAILURES: "correlated failures",
     EQUAL_VOTES: "weighted votes",
     ONLY_EQUAL_VOTERS: "weighted votes, witnesses",
-    STEP_BY_STEP: "overlapping steps, voters that join without catching up",
+    STEP_BY_STEP: "concurrent membership changes, voters that join without catching up",
 }
 """What each routine assumption excludes. The short report prints this instead of the assumption."""
 
@@ -69,6 +69,8 @@ def outcome_lines(outcomes: Iterable[TheoremResult]) -> Iterator[str]:
         text = f"{outcome.name}: {outcome.detail}" if outcome.detail else outcome.name
         if outcome.verdict == "refuted" and outcome.name.startswith(SURVIVES_LOSS):
             text = sentence(outcome.detail).removesuffix(".")
+        elif outcome.verdict == "refuted" and outcome.detail:
+            text = f'"{outcome.name}" is false: {outcome.detail}'
         texts.append((SYMBOLS[outcome.verdict], text))
     yield ""
     for symbol, text in dict.fromkeys(texts):  # several losses may fail for the same reason
@@ -158,11 +160,10 @@ def rule_headline(result: RuleResult) -> str:
     if result.same_rule:
         rules = {"quorums": rules.pop("election quorums")} | rules
         del rules["commit quorums"]
-    rule = listed([f"{kind} of {text}" for kind, text in rules.items()])
+    rule = listed([f"{kind} of size {text}" for kind, text in rules.items()])
     overlap = "overlap in a correct server" if result.byzantine else "overlap"
     if result.counterexample:
-        pair = result.counterexample
-        return f"REFUTED: {rule} need not {overlap}; with {counted(pair.servers, 'server')}, {pair.as_clause()}."
+        return f"REFUTED: {rule} do not always {overlap}: {result.counterexample.with_cluster_size()}."
     if result.verdict == "inconclusive":
         return f"INCONCLUSIVE: {rule} {overlap} for n <= {result.checked_up_to:,}; Z3 could not decide larger n."
     if result.verdict == "vacuous":
@@ -179,7 +180,7 @@ def tolerance_table(tolerance: Tolerance, kinds: Sequence[str] | None) -> str:
         return f"{size} (too large)" if tolerated is None else f"{size} ({tolerated} may fail)"
 
     quorum_titles = [f"{kind} quorum" for kind in kinds] if kinds else ["quorum"]
-    table = plain_table(*map(number_column, ["servers", *quorum_titles, "failures tolerated", "with a majority"]))
+    table = plain_table(*map(number_column, ["servers", *quorum_titles, "failures tolerated", "a majority tolerates"]))
     for row in tolerance.rows:
         quorums = [str(row.election)]
         if kinds:
@@ -276,10 +277,10 @@ def survival_lines(result: DeploymentResult) -> Iterator[str]:
             "server failures tolerated", *(str(most) if most > 0 else "none" for most in result.resilience.values())
         )
     if result.availability:
-        table.add_row("probability of yes", *(percentage(result.availability[ability]) for ability in abilities))
+        table.add_row('chance of "yes"', *(percentage(result.availability[ability]) for ability in abilities))
     yield table_text(table)
     if any(failure and failure.lost for failures in result.failures.values() for failure in failures.values()):
-        yield from wrapped('Each "no" is followed by a minimal example of the zones or servers that fail.')
+        yield from wrapped('Each "(lose ...)" is an example of a loss that causes the "no".')
     if limit := describe_limit(result):
         yield from ("", *wrapped(limit))
     if result.availability:
@@ -359,7 +360,7 @@ def plan_report(result: PlanResult, weaker: PlanResult | None, verbose: bool) ->
 
 def refusal_lines(result: PlanResult) -> Iterator[str]:
     if refusal := result.etcd_refusal(result.plan):
-        subject = "An older etcd" if refusal.only_older_versions else "With its default settings, etcd"
+        subject = "Older versions of etcd" if refusal.only_older_versions else "With its default settings, etcd"
         plans = "every safe plan" if result.etcd_refuses_all else "this plan"
         yield ""
         yield from wrapped(f"{subject} would refuse {plans}: {refusal.reason}. {refusal.remedy}")
@@ -375,7 +376,7 @@ def advice(result: PlanResult, has_plan: bool) -> Iterator[str]:
     if start.down and not all(system.is_quorum(running) for system in start.usable_quorums.values()):
         yield "No change can be committed without a quorum. Bring servers back, or see `raftproof docs guides/recover`."
     elif kept := [server for server in end.voters if server in start.down]:
-        yield f"This change keeps a server that is down. Consider --replace {kept[0]} first."
+        yield f"{kept[0]} is down, but stays in the cluster. Consider --replace {kept[0]} first."
     elif not has_plan and result.has_no_order and start.zones:
         other = "/".join(["other"] * (start.zone_of(start.servers[0]).count("/") + 1))
         yield f"A temporary server in another zone may help: try --temporary {other}."
@@ -410,11 +411,11 @@ def plans_lines(result: PlanResult, verbose: bool) -> Iterator[str]:
     for plan in result.plans[: len(result.plans) - len(later)]:
         yield from plan_lines(plan, result, verbose)
     if result.has_no_order:
-        yield "✗ every other order of single changes"
+        yield "✗ every other order of single-server changes fails too"
     for plan in later:
         yield from plan_lines(plan, result, verbose)
     if result.has_no_order and result.verdict == "refuted" and result.temporary:
-        yield "✗ every order with temporary servers"
+        yield "✗ temporary servers do not help either"
 
 
 def script_lines(result: PlanResult) -> list[str]:

@@ -15,8 +15,8 @@ FILE = typer.Argument(metavar="FILE", help="A JSON file that `check`, `simulate`
 def replay(file: Annotated[Path, FILE], rules: o.RulesOption = None) -> int:
     """Run a saved counterexample again, for example to see whether a change has fixed the bug.
 
-    This command cannot replay a schedule that a `judge` command saved, because such a schedule needs the program under
-    test. Use the --replay option of that `judge` command instead.
+    If a `judge` command saved the file, use that command's --replay option instead, because the replay needs the
+    program under test.
 
     Exit codes:
       0  the saved behaviour no longer violates the property

@@ -37,8 +37,8 @@ CUT = CLUSTER.option(
 )
 SECONDS = RUNS.option(
     "SECONDS",
-    "How long each run injects faults. With --simulated, this option instead sets how long raftproof keeps starting "
-    "new runs.",
+    "How long each run injects faults. With --simulated, this is the total time instead: raftproof keeps starting "
+    "new runs until the time is up, unless you set --runs.",
 )
 SEED = RUNS.option("N", "Seed for the first run; later runs use N+1, N+2, and so on. [default: random]")
 RUN_COUNT = RUNS.option("N", "Number of runs. [default: 1; with --simulated, as many as fit in --seconds]")
@@ -71,11 +71,10 @@ def torture(
     links, torn and damaged logs, lost disks, and (as root) full disks. A seed reproduces the faults, but not their
     exact timing.
 
-    With --simulated, complete servers run on virtual disks and virtual TCP, and a run takes a few seconds. The faults
+    With --simulated, the servers run on virtual disks and virtual TCP, and a run takes a few seconds. The faults
     include lost, duplicated and reordered messages, failed fsyncs, damaged files, wrong clocks, and membership changes.
-    Each run also tests a second cluster, which is built on the raftimpl library. In that cluster, some faults are
-    permanent, and others strike while a node is recovering. The same seed gives the same run, byte for byte. If a run
-    fails, raftproof tries to reproduce the failure with fewer faults.
+    The same seed gives the same run, byte for byte. If a run fails, raftproof tries to reproduce the failure with fewer
+    faults. Besides the key-value server, each simulated run also tests raftimpl, raftproof's Raft library.
 
     `raftproof docs guides/torture` lists all faults and checks.
 

@@ -18,22 +18,40 @@ from raftproof.wording import counted, listed, sentence, span
 from raftproof.wrapping import keep_verdict_on_screen, wrapped, wrapped_list
 
 CHECKS = (
-    "the clients' history is linearizable, revisions included (raftproof judge history, model etcd)",
+    "the clients' history is linearizable, including its revision numbers (raftproof judge history)",
     "the specification allows every step in the servers' trace (raftproof judge trace)",
-    "the final store contains every acknowledged write exactly once, at the revision that its response gave",
-    "every read, even a serializable one, returned the data of the revision in its response",
+    "the final store contains every acknowledged write exactly once, at the revision reported to the client",
+    "every read, even a stale one, returned the correct data for the revision that it reported",
     "after the last fault, writes succeed on all servers, leases expire, and all stores are equal",
-    "writes continue while links stay cut, if a quorum is fully connected (simulated runs, and with --cut)",
+    "writes continue while links stay cut, if a quorum is fully connected (with --simulated or --cut)",
     "a watch receives every change to its server's store once, in order (simulated runs only)",
-    "listed voters and acknowledged membership changes are committed; restarts do not go back (simulated runs only)",
+    "clients see only committed membership changes, and a restart never lowers the revision (simulated runs only)",
     "any majority of the voters can write on its own, and has all acknowledged writes (simulated runs only)",
-    "backups, a restore and --force-new-cluster lose no write; wiped servers refuse to start (simulated runs only)",
-    "calls return, stopped nodes close their files, and disks open after a power failure (simulated runs only)",
-    "the replica comparison detects a damaged state, and raises no false alarm (simulated runs only)",
-    "library nodes honour request ids, and recover from lasting faults and interruptions (simulated runs only)",
+    "backup, restore and --force-new-cluster lose no writes; wiped servers refuse to start (simulated runs only)",
+    "no call hangs, stopped nodes close their files, and nodes restart after a power failure (simulated runs only)",
+    "comparing replicas detects corrupted state, with no false alarms (simulated runs only)",
+    "the library deduplicates by request id, and recovers from long faults and interruptions (simulated runs only)",
 )
 
 TOTALS_TITLES = {"operations": "Requests", "outcomes": "Outcomes", "faults": "Faults", "servers": "Events"}
+
+COUNTER_LABELS = {
+    "ok": "succeeded",
+    "fail": "failed",
+    "info": "unknown",
+    "cut": "cut link",
+    "crash within a change": "crash during a membership change",
+    "crash within a sync": "crash during fsync",
+    "failing machine": "failing state machine",
+    "slow machine": "slow state machine",
+    "missed changes": "missed membership changes",
+    "no descriptors": "out of file descriptors",
+    "majorities left alone": "tests with only a majority running",
+    "majorities under lasting faults": "progress tests during long faults",
+    "random lasting cuts": "long link failures",
+    "survivors of two leaders left alone": "tests of successive leader failures",
+}
+"""Labels for the counters whose JSON keys would be unclear in the text report."""
 
 MAX_DETAIL_LINES = 30
 """Lines of a violation that are shown after its first; the commands below it show the rest."""
@@ -142,14 +160,14 @@ def summary_lines(series: TortureSeries) -> Iterator[str]:
         "Faults": f"{faults.total():,} injected, of {counted(len(faults), 'kind')}",
     }
     if series.verdict != "violated":
-        rows["Checked"] = "linearizability, every step against the specification, durability, recovery, and more"
+        rows["Checked"] = "linearizability, conformance to the specification, durability, recovery, and more"
     for title, text in rows.items():
         yield from wrapped(text, f"{title + ':':10}")
     if series.verdict != "violated":
         real_world = ", real disks and sockets" if series.plan.seconds is None else ""
         yield ""
         yield from wrapped(
-            f"Not covered: other schedules (random runs prove nothing){real_world}. "
+            f"Not covered: schedules that these random runs did not try{real_world}. "
             "To list all faults and checks, add --verbose."
         )
 
@@ -157,7 +175,7 @@ def summary_lines(series: TortureSeries) -> Iterator[str]:
 def detail_lines(runs: Sequence[TortureRun]) -> Iterator[str]:
     yield f"Seeds:    {span(runs[0].seed, runs[-1].seed)}"
     for key, counter in totals(runs).items():
-        counts = [f"{name} {number:,}" for name, number in sorted(counter.items())]
+        counts = [f"{COUNTER_LABELS.get(name, name)}: {number:,}" for name, number in sorted(counter.items())]
         yield from wrapped_list(counts or ["none"], ",", f"{TOTALS_TITLES[key] + ':':10}")
     yield from ("", "Checks:")
     for check in CHECKS:

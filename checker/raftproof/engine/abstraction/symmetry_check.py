@@ -108,4 +108,6 @@ def _verify_constraint(steps: StepTable) -> None:
             if image not in steps.ghost_updates:
                 queue.append(image)
             if steps.next_ghost(*image) != (None if after is None else steps.ghosts.permuted(after, generator)):
-                steps.symmetry.refuse(f"the constraint tells processes apart after {steps.ghosts.values[ghost]!r}")
+                steps.symmetry.refuse(
+                    f"the constraint treats the processes differently after {steps.ghosts.values[ghost]!r}"
+                )

@@ -195,7 +195,7 @@ class Repetition:
             name = min(name for name, _ in again ^ first)
             culprit = f"the action {name}" + (" or the state constraint" if process.constraint else "")
             raise ModelError(
-                f"{culprit} is not deterministic: in the state {state!r}, a second call has another result. "
+                f"{culprit} is not deterministic: in the state {state!r}, a second call gives a different result. "
                 f"For a choice, yield each alternative. Hint: {REMEDY}"
             )
 

@@ -71,7 +71,7 @@ class GrowthDetector:
         found = counted(vectors, "vector")
         self.warning = f"{found} of local states, but the set of messages keeps growing: bound your resends"
         if self._limits.max_states is None and self._limits.max_depth is None:
-            text = "growing network; give max_states or max_depth to explore further"
+            text = "the number of messages in flight keeps growing; give max_states or max_depth to explore further"
             raise LimitError(Limit(LimitKind.GROWING_NETWORK, text))
 
     def _is_growing(self, events: list[Event]) -> bool:

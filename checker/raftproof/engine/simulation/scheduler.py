@@ -36,7 +36,7 @@ class Faults:
     def __post_init__(self) -> None:
         for name, chance in asdict(self).items():
             if not 0 <= chance <= 1:
-                raise UsageError(f"{name} is a chance, from 0 to 1, not {chance}")
+                raise UsageError(f"{name} must be a probability from 0 to 1, not {chance}")
 
 
 FAULT_FRACTIONS = (0.0, 0.03, 0.2, 1.0)

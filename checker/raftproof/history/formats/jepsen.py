@@ -424,7 +424,7 @@ def with_result(lines: Lines, event: ClientEvent) -> ClientEvent:
             asked = f"{event.function} {text_of(event.value)}"
             raise lines.error(f"no model supports {asked}: the value of a {event.function} must be nil", event.line)
         if event.type == "ok" and event.result is not None and not same(event.result, event.value):
-            problem = f'expected the result of {event.function} in "value"; "result" is of --format json'
+            problem = f'expected the result of {event.function} in "value"; "result" belongs to --format json'
             raise lines.error(problem, event.line)
         event.result = event.value if event.type == "ok" else None
         event.value = None

@@ -28,7 +28,7 @@ T = TypeVar("T")
 START_OF_OBJECT = re.compile(r"\S")
 
 ASSUMPTIONS = (
-    "a line is one of the client's operations.json, or of its watch.json",
+    "line numbers refer to the client's operations.json or watch.json",
     "no lease has expired, unless a watch shows the deletion of its keys",
 )
 

@@ -227,7 +227,7 @@ class Model:
         first_write = min((call.invoked for call in calls if not self.is_read(call.operation, UNKNOWN)), default=0)
         is_lost_later = any(call.invoked > last_observation and call.completed is None for call in calls)
         if last_observation < first_write and is_lost_later:
-            return "operations began to fail or time out before a response showed the state after a write"
+            return "operations began to fail or time out before any client saw the effect of a write"
         lost_writes = sum(call.completed is None and not self.is_read(call.operation, UNKNOWN) for call in calls)
         if lost_writes >= MIN_LOST_WRITES and all(map(self.shows_no_write, answered)):
             return "no write was acknowledged or seen"

@@ -131,7 +131,7 @@ class WatchSearch:
         if high - low == 1 and (violation := self._violation_in(best)) and violation.revision == high:
             return self._reject(violation)
         blocked: Any = failed.blocked
-        reason = "no order of the operations that respects real time explains this outcome and the watch events"
+        reason = "no order of the operations that is consistent with real time explains this result and the watches"
         if delivery := self._evidence.witnesses.get(blocked):
             return self._reject(WatchViolation("written", reason, delivery.revision, delivery))
         return self._with_anomaly(Anomaly("contradicts-watches", reason, (blocked,)))
@@ -145,7 +145,7 @@ class WatchSearch:
         ]
         reason = violation.reason
         if any(call.completed is None for call in calls):
-            reason += "; no other order of the writes of unknown outcome agrees with the watches either"
+            reason += "; reordering the writes with unknown outcomes does not help"
         rule = f'the watch guarantee "{violation.guarantee}"'
         anomaly = Anomaly(f"watch-{violation.guarantee}", reason, tuple(calls), culprit=calls[-1], rule=rule)
         where = f"{delivery.watch.client}, line {delivery.watch.line}: the {delivery.watch} violates {rule}"

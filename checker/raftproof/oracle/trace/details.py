@@ -47,14 +47,14 @@ class EtcdTraceDetails(Details):
 
 
 def beyond_queue_model_text(steps: int) -> str:
-    return f"only the safety properties were checked in {counted(steps, 'step')} beyond the proved queue model"
+    return f"only the safety properties were checked in {counted(steps, 'step')} that the proof does not cover"
 
 
 def queue_model_rows(within: int, beyond: int) -> Iterator[tuple[str, str]]:
     """Name the model or the properties that judged the steps with pending writes."""
     if within or beyond:
         yield (
-            "checked against the proved queue model",
+            "checked against the proved model of pending writes",
             f"{counted(within, 'step')} in which only entries may be pending",
         )
         yield (

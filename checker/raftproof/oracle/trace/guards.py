@@ -40,7 +40,7 @@ HARMLESS = {
     "Timeout": {"campaign-as-learner": "it is a voter", "campaign-as-leader": "steps aside first"},
     "RequestVote": {"ask-for-votes-as-follower": "it is a candidate"},
     "UpdateTerm": {
-        "skip-terms": "some server has started an election in it",
+        "skip-terms": "some server has started an election in that term",
         "keep-vote-in-a-newer-term": "keeps vote",
         "refuse-in-another-term": "term of a refusal",
     },
@@ -65,13 +65,13 @@ HARMLESS = {
 """For each action, the name and the key of each guard that the proof does not need."""
 
 NEEDED = {
-    "Timeout": {"campaign-two-changes-behind": "of the changes in its log, at most one does not count yet"},
+    "Timeout": {"campaign-two-changes-behind": "its log has at most one change that is not yet in effect"},
     "RequestVote": {"show-another-log": "sent request_vote"},
     "UpdateTerm": {"send-in-another-term": "term of a message"},
     "HandleRequestVote": {
-        "vote-in-another-term": "the candidate asks in the server's term",
+        "vote-in-another-term": "the request is for the server's current term",
         "no-up-to-date-check": "the candidate's log is at least as up to date as the server's",
-        "vote-twice": "the server has not voted for another",
+        "vote-twice": "the server has not voted for another candidate",
         "vote-unasked": "sent vote",
         "wrong-vote-after-a-request": "vote",
     },
@@ -80,7 +80,7 @@ NEEDED = {
         "lead-without-candidacy": "it is a candidate",
         "lead-without-a-quorum": "a quorum of its configuration agrees",
     },
-    "ClientRequest": {"append-of-any-term": "the entry is of its term"},
+    "ClientRequest": {"append-of-any-term": "the entry is from the current term"},
     properties.LEADER_APPEND_ONLY.name: {"leader-changes-its-log": "log"},
     "AppendEntries": {
         "append-entries-from-anyone": "it leads",
@@ -98,32 +98,35 @@ NEEDED = {
     },
     "RefuseAppendEntries": {
         "refuse-what-matches": "its log lacks the entry before the new ones",
-        "refuse-and-delete-more": "it deletes nothing, or from there on",
+        "refuse-and-delete-more": "it deletes only the conflicting suffix, if anything",
     },
-    "AcknowledgeCommitted": {"acknowledge-what-is-not-committed": "it knows as much to be committed"},
+    "AcknowledgeCommitted": {"acknowledge-what-is-not-committed": "it knows that those entries are committed"},
     "HandleAcknowledgement": {"count-acknowledgements-nobody-sent": "match index"},
     "AdvanceCommitIndex": {
         "commit-what-is-not-there": "the leader has the entry",
-        "commit-of-old-terms": "the entry is of the leader's own term",
+        "commit-of-old-terms": "the entry is from the leader's current term",
         "commit-without-a-quorum": "a quorum of its configuration agrees",
         "commit-by-the-members-of-the-entry": "members of entry",
     },
     "Apply": {"snapshot-of-other-members": "configuration of a snapshot"},
-    "TellCommitted": {"tell-what-is-not-committed": "it knows so", "tell-another-term": "sent told"},
+    "TellCommitted": {
+        "tell-what-is-not-committed": "it knows that the entry is committed",
+        "tell-another-term": "sent told",
+    },
     "LearnCommitted": {
-        "learn-from-a-later-term": "its term was not later",
+        "learn-from-a-later-term": "the announcement is not from a later term",
         "learn-without-the-entry": "it has the entry",
     },
     "Restart": {
         "know-more-after-restart": "the new commit index is at most the old one",
-        "apply-more-on-restart": "it has applied at most the entries up to there",
+        "apply-more-on-restart": "it has applied nothing beyond the new commit index",
         "lead-on-after-restart": "leads on",
         "longer-log-after-restart": "longer log",
     },
     "ChangeConfiguration": {
-        "change-of-any-term": "the entry is of its term",
-        "change-two-servers": "in one step",
-        "change-before-the-last-is-committed": "the change before it is settled",
+        "change-of-any-term": "the entry is from the current term",
+        "change-two-servers": "the new configuration may directly follow the old one",
+        "change-before-the-last-is-committed": "the previous change is settled",
         "change-before-an-own-commit": "where changes count at once, an entry of the leader's term is committed",
     },
     PENDING_WRITES: {

@@ -29,14 +29,14 @@ from raftproof.oracle.trace.safety import require_known
 QUORUM = "a quorum of its configuration agrees"
 
 WAIVED_FOR_A_SOLE_VOTER = {
-    "the entry is of the leader's own term",
+    "the entry is from the leader's current term",
     "where changes count at once, an entry of the leader's term is committed",
 }
 
 CONSEQUENCES = {
-    "the leader has the entry": ("the entry is of the leader's own term", QUORUM),
+    "the leader has the entry": ("the entry is from the leader's current term", QUORUM),
     "the entries are a part of its log": ("append_prev_term", "append_entry"),
-    "its log lacks the entry before the new ones": ("it deletes nothing, or from there on",),
+    "its log lacks the entry before the new ones": ("it deletes only the conflicting suffix, if anything",),
     "term of a message": ("append_term",),
     "term": ("vote",),
 }
@@ -128,11 +128,11 @@ class ObservedStep(ActionSequence):
     def _is_waived(self, violation: StepViolation) -> bool:
         """Return whether a false guard is safe here. `now` is the state before its action."""
         guard = violation.guard
-        if guard == "some server has started an election in it":
+        if guard == "some server has started an election in that term":
             return self._has_begun_an_election()
         if guard == "it is a voter":
             return self._abstains()
-        if guard == "the change before it is settled":
+        if guard == "the previous change is settled":
             return self._actions.when_appended and self._may_commit_alone()
         return guard in WAIVED_FOR_A_SOLE_VOTER and self._may_commit_alone()
 
@@ -228,7 +228,7 @@ class ObservedStep(ActionSequence):
         """Vote. To repeat a vote needs no action: the network may repeat it, too."""
         if self.now.is_vote_implied:
             reason = f"it has led term {self.now.current_term}, and votes for {candidate} in it"
-            self.deviate(StepViolation("HandleRequestVote", reason, "the server has not voted for another"))
+            self.deviate(StepViolation("HandleRequestVote", reason, "the server has not voted for another candidate"))
         is_repeated = self.now.voted_for == candidate and not self.now.is_vote_kept
         if is_repeated and not self.allows(lambda trial: trial.vote(candidate, term, index, last_term)):
             reason = "it repeats its vote for a request that is too old, or whose log is behind"
@@ -239,7 +239,7 @@ class ObservedStep(ActionSequence):
     def refuse_entries(self, append: Append, last: int) -> None:
         """Refuse entries. That needs no action if none are deleted: the message may be lost, too."""
         if last == self.now.log.last and not self.allows(lambda trial: trial.refuse_entries(append, last)):
-            reason = "it refuses entries although it has the one before them"
+            reason = "it rejects entries although its log contains the preceding entry"
             self.deviate(StepViolation("RefuseAppendEntries", reason, "deletes nothing"))
         else:
             deletes = last < self.now.log.last

@@ -26,8 +26,8 @@ from raftproof.wording import counted
 NO_MEMBERS = msg.TraceConfiguration()
 
 DURABILITY = {
-    False: "servers persist their changes before sending messages, but a leader may send new entries first",
-    True: "a crash keeps the reported disk, and no disk is lost",
+    False: "servers write to disk before sending messages, but a leader may replicate entries while it writes them",
+    True: "data that is reported to be on disk survives every crash",
 }
 """The assumption without and with pending writes."""
 

@@ -66,7 +66,7 @@ class TraceValidator(SafetyValidator):
     """Checks each step against the specification as well as the safety properties. See `judge_trace` for arguments."""
 
     unit = "steps"
-    against = "the actions of the specification (raftspec.raft) and the safety properties of Raft (Figure 3)"
+    against = "the specification (raftspec.raft) and the safety properties in Figure 3 of the Raft paper"
 
     def __init__(
         self,

@@ -158,7 +158,9 @@ class DiskPromises:
         `counted_itself` is the index that the server has committed with itself in the quorum, or 0.
         """
         if step.disk is not None and (lack := self._lack(self._promised, now)):
-            yield StepViolation(PENDING_WRITES, f"a write undoes something that it had promised: {lack}", "taken back")
+            yield StepViolation(
+                PENDING_WRITES, f"a disk write undoes something that the server had promised: {lack}", "taken back"
+            )
             self._promised = Promise()
         promises = [each for message in step.sends for each in self._promises_in(message, now)]
         if counted_itself:

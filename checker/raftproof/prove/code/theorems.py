@@ -92,11 +92,13 @@ THEOREMS = {
         CodeTheorem("Start", "A server's first start, and a restart from its disk, are as specified.", start_parts),
         CodeTheorem(
             "Writing last",
-            "If a server may send before it writes, a crash in between is the specified action LoseEntries.",
+            "A crash between sending entries and writing them to disk matches the action LoseEntries.",
             writing_parts,
         ),
         CodeTheorem(
-            "Questions", "The driver's queries about members and quorums raise and change nothing.", question_parts
+            "Questions",
+            "The methods that report members and quorums never raise an exception or change the state.",
+            question_parts,
         ),
         *map(about_input, in_order_of_cost(INPUTS)),
         CodeTheorem(
@@ -221,10 +223,11 @@ def prove_code(
         tasks: Workers that prove the theorems in parallel.
 
     Returns:
-        One result per theorem. The proof stops at the first theorem that has a counterexample. A counterexample is a
-        single step of the code. If that step raises an exception or violates a property, the verdict is "refuted". If
-        the step merely departs from the specification, the verdict is "deviates", which does not necessarily mean that
-        the code is unsafe.
+        One result per theorem. The proof stops at the first counterexample, which is a single step of the code. The
+        verdict is then one of:
+
+        - "refuted": the step raises an exception or violates a property.
+        - "deviates": the specification does not allow the step, although the code might still be safe.
 
     Examples:
         >>> from raftproof.raft.mutants import mutant_named
@@ -386,7 +389,7 @@ class Attempt:
         agrees = agrees_with_cpython(self.seen)
         self.examples += bool(agrees)
         if agrees is False:
-            self.inconclusive_reasons.append("a bug of the interpreter: CPython computes another result on a path")
+            self.inconclusive_reasons.append("a bug in the prover: CPython computes a different result on one path")
         elif agrees is None and not path.proves(False):  # a fork also takes a side that it cannot exclude at once
             self.inconclusive_reasons.append("a path is proved, but has no small example to compare with CPython")
 

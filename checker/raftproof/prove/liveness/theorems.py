@@ -150,7 +150,7 @@ THEOREMS = {
         ),
         CodeTheorem(
             "Candidate",
-            "With a live quorum, some live server campaigns, and no live voter refuses it.",
+            "If a quorum is live, some live server campaigns, and none of its live voters has a newer log.",
             lambda _: derivations.proof_parts(statements.candidate_exists),
         ),
         CodeTheorem(
@@ -171,9 +171,12 @@ def prove_liveness(
 ) -> CodeProof:
     """Prove that a Raft cluster elects a leader and answers all requests, provided that a quorum is live.
 
-    The proof covers every reachable state and every cluster size. It assumes that the class `rules` refines the
-    specification, which you can prove with `prove_code`. The liveness proof also assumes that the network and timers
-    behave as stated in `raftproof.prove.liveness.assumptions`. This function is not thread-safe.
+    The proof covers every reachable state and every cluster size. It makes two assumptions:
+
+    - The code follows the Raft specification. Use `prove_code` to prove that it does.
+    - The network and the timers behave as described in `raftproof.prove.liveness.assumptions`.
+
+    This function is not thread-safe.
 
     Args:
         rules: The class whose code is verified: `Raft` or a subclass. If the worker processes cannot unpickle your
@@ -184,9 +187,9 @@ def prove_liveness(
         tasks: Workers that prove the theorems in parallel.
 
     Returns:
-        One result per theorem. The proof stops at the first theorem that has a counterexample. A counterexample is a
-        single step of the code that violates one of the proof's lemmas. These lemmas are sufficient for liveness but
-        not necessary, so the code may satisfy liveness even if there is a counterexample.
+        One result per theorem. The proof stops at the first counterexample: a single step of the code that violates
+        one of the proof's lemmas. A counterexample is not always a bug, because the lemmas demand more than liveness
+        strictly requires.
 
     Examples:
         >>> from raftproof.raft.mutants import mutant_named

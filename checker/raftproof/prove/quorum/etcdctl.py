@@ -17,7 +17,7 @@ from raftproof.prove.quorum.deployments import Deployment
 from raftproof.prove.quorum.systems import majority_of
 from raftproof.wording import listed
 
-NEWER_ETCD = "3.5.30, 3.6.11 or a later release"
+NEWER_ETCD = "3.5.30+ and 3.6.11+"
 """Since these releases, `member add` needs contact with a majority of the enlarged cluster instead of every voter."""
 
 
@@ -96,7 +96,7 @@ def refusal_to_add(
     if not down:
         return None
     refuses = f"refuses to add {server} while {listed(down)} {'is' if len(down) == 1 else 'are'} down"
-    remedy = f"Bring {listed(down)} back first. Otherwise, remove or replace all failed voters in the same change."
+    remedy = f"Bring {listed(down)} back first, or remove or replace all failed voters in the same change."
     if 2 * (len(voters) - len(down)) <= len(voters) + 1:
         return EtcdRefusal(f"etcd {refuses}", remedy)
     return EtcdRefusal(f"etcd before 3.5.30 or 3.6.11 {refuses}", remedy, only_older_versions=True)

@@ -47,7 +47,7 @@ NO_STEP = "without any change"
 MAX_STAGES = 10_000
 """The limit of a search for an order."""
 
-TOO_MANY_ORDERS = "there are too many orders for the search"
+TOO_MANY_ORDERS = "there are too many possible orders to search"
 NO_RULE_BETWEEN = "no single formula in n fits the old and the new quorums, so the quorums in between are unknown"
 
 ALL_RUNNING = "every server is running, even a server that is about to be removed"
@@ -83,15 +83,15 @@ class PlanResult:
 
     Attributes:
         verdict: "proved" if a safe plan exists, "refuted" if none exists, and "inconclusive" if the search could not
-            decide. If the initial deployment was read from etcd's member list, then etcd must also accept the plan, so
-            the verdict is "refuted" if etcd would refuse every safe plan.
-        survive: The losses that the cluster must survive at every stage of the change.
-        plans: The plans that were tried, simplest first. If the initial or the final deployment is itself unsafe, no
-            changes are tried, and `plans` contains a single item that describes the unsafe deployment.
+            decide. For a deployment read from `etcdctl member list`, the verdict is also "refuted" if etcd would refuse
+            every safe plan.
+        survive: The failures that the cluster must survive at every stage of the change, such as losing any one zone.
+        plans: The plans that were tried, simplest first. If the cluster is unsafe even before the change, or would be
+            unsafe after it, `plans` instead has a single item that explains why.
         has_no_order: True if every order of single-server changes was tried, and none was safe.
         inconclusive_reason: If the verdict is "inconclusive", the reason why no further plans were tried.
-        temporary: The zones in which a plan may add a temporary server. A zone that may get two temporary servers is
-            listed twice.
+        temporary: The zones in which plans were allowed to add an extra server for the duration of the change. A zone
+            is listed once for each server allowed.
         etcd_refuses_all: True if safe plans exist, but each of them would be refused by at least one version of etcd.
     """
 
@@ -147,15 +147,15 @@ def plan_change(
         start: The current deployment, including which servers are down. Servers in the two deployments are matched by
             name.
         end: The target deployment.
-        survive: The failures that the cluster must survive at every stage of the change, such as "zone" or "2 servers".
-            The default failures are one server, one rack, one zone, one region, and one zone plus one server. A default
-            failure applies only if both `start` and `end` survive it.
+        survive: The failures that the cluster must survive at every stage of the change, such as "zone" (any one zone
+            fails) or "2 servers". By default, the cluster must stay as resilient as it is before and after the change:
+            if both `start` and `end` survive losing a server, so must every stage. The same goes for losing a rack, a
+            zone, a region, or a zone plus a server.
         joint: Whether a plan may use joint consensus. Pass False for etcd, whose API supports only single-server
             changes.
-        temporary: The zones in which a plan may add a temporary server, that is, a server that the plan later removes
-            again. You may list new zones too, and you may list a zone twice to allow two temporary servers there. The
-            default allows one temporary server in each zone that occurs in `start` or `end`. Temporary servers are used
-            only if there is no safe plan without them.
+        temporary: The zones, existing or new, that have room for an extra server during the change. Such temporary
+            servers are a last resort, and the plan removes them again. List a zone twice to allow two servers there.
+            By default, every zone of `start` and `end` has room for one.
 
     Returns:
         The verdict and the plans that were tried. The simplest plans add the new servers and then remove the old ones,
@@ -440,7 +440,9 @@ class Planner:
         running = {*after.voters} - {*after.down, *new}
         if {*after.down} & {*after.voters} and not all(q.is_quorum(running) for q in after.usable_quorums.values()):
             fails = f"{listed(new)} {'fails or does' if len(new) == 1 else 'fail or do'} not start"
-            return Flaw(f"if {fails}, no quorum is left, not even to undo this step", Failure(servers=new, lost=new))
+            return Flaw(
+                f"if {fails}, the cluster loses its quorum and cannot undo this step", Failure(servers=new, lost=new)
+            )
         return None
 
     def _flaw_of(self, deployment: Deployment) -> Flaw | None:
@@ -470,7 +472,7 @@ def placed(server: str, deployment: Deployment) -> str:
 
 
 def arrivals_text(servers: Sequence[str], deployment: Deployment) -> str:
-    return f", with {listed([placed(server, deployment) for server in servers])}" if servers else ""
+    return f", adding {listed([placed(server, deployment) for server in servers])}" if servers else ""
 
 
 def as_arguments(rules: Mapping[QuorumKind, Rule | None]) -> dict[str, Any]:
@@ -516,4 +518,4 @@ def require_related(start: Deployment, end: Deployment) -> None:
     for server in {*start.down} & {*end.voters} - {*start.voters}:
         raise UsageError(f"invalid change: {server} is down, so it cannot catch up and become a voter")
     if start.quorums == end.quorums and ({*start.voters}, {*start.servers}) == ({*end.voters}, {*end.servers}):
-        raise UsageError("invalid change: expected other voters, other learners or other rules")
+        raise UsageError("invalid change: nothing would change; expected different voters, learners or rules")

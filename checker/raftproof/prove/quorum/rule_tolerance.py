@@ -81,7 +81,7 @@ class Tolerance(msgspec.Struct, frozen=True, rename={"compared": "compared_with_
         if self.compared is None:
             return f"{known}Z3 could not compare this rule's fault tolerance with a majority's for every n."
         size = self.first_fewer
-        fewer = f" The smallest cluster in which it tolerates fewer is n = {size:,}." if size else ""
+        fewer = f" It first does worse than a majority at n = {size:,}." if size else ""
         return f"{known}This rule never tolerates more failures than a majority does (proved).{fewer}"
 
 

@@ -74,6 +74,12 @@ class DisjointQuorums:
         change = f" (after s{self.servers} has joined)" if self.added else ""
         return f"{in_words(self.first)} and {in_words(self.second)}{change}"
 
+    def with_cluster_size(self) -> str:
+        """Return a clause that says in which cluster the two quorums occur, and what is wrong with them."""
+        cluster = f"a cluster of {counted(self.servers, 'server')}"
+        setting = f"when s{self.servers} joins {cluster}" if self.added else f"in {cluster}"
+        return f"{setting}, the quorums {replace(self, added=0).as_clause()}"
+
     def as_clause(self) -> str:
         """Return text that says what is wrong with the two quorums, such as "{s0} and {s1} are disjoint"."""
         shared = range(self.second.start, min(self.first.stop, self.second.stop))
@@ -263,8 +269,8 @@ def fast_requirement(election: QuorumSizes, fast: QuorumSizes) -> Requirement:
 def change_requirement(overlap: Overlap, sizes: Mapping[QuorumKind, QuorumSizes]) -> Requirement:
     smaller, larger = overlap.noun(overlap.first), overlap.noun(overlap.second)
     return Requirement(
-        f"Any {smaller} of n servers and any {larger} of n + 1 share a server",
-        "For every n >= 1, this holds if the larger cluster has the same servers and one more.",
+        f"When a server joins, any old {smaller} overlaps any new {larger}",
+        "For every n >= 1, the quorums share a server when a cluster grows from n to n + 1 servers, or shrinks back.",
         "Ongaro's thesis, section 4.1",
         sizes[overlap.first],
         sizes[overlap.second],
@@ -300,8 +306,8 @@ def examine(wanted: Requirement, unsure: str) -> tuple[TheoremResult, DisjointQu
                 record((n == pair.servers, wanted.may_be_disjoint), "sat", pair.as_clause())
     if pair is not None:
         sizes = [f"{each.servers:,}" for each in executed[1:LISTED_SIZES]] + ["..."] * (len(executed) > LISTED_SIZES)
-        detail = f"with {counted(pair.servers, 'server')}, {pair.as_clause()}"
-        detail += f"; it also fails for n = {', '.join(sizes)}" if sizes else ""
+        detail = pair.with_cluster_size()
+        detail += f"; this also happens for n = {', '.join(sizes)}" if sizes else ""
     elif verdict == "inconclusive":
         detail = f"{detail}; true for n <= {CHECKED_UP_TO:,}"
     return TheoremResult(

@@ -61,8 +61,9 @@ class SmallestResult:
     def verdict(self) -> Verdict:
         """The verdict of the search for the smallest deployment.
 
-        The verdict is "proved" if no deployment with fewer servers than `smallest` meets the requirements, "refuted" if
-        no deployment meets them at all, and "inconclusive" if the solver could not decide.
+        - "proved": a deployment that meets the requirements was found, and it has the fewest servers possible.
+        - "refuted": no deployment meets the requirements, however many servers it has.
+        - "inconclusive": the solver could not decide.
         """
         if any(placement.verdict == "inconclusive" for placement in self.placements):
             return "inconclusive"
@@ -106,7 +107,9 @@ def smallest_deployment(
     if not losses or not 1 <= max_zones <= MAX_ZONES:
         raise UsageError(f"invalid requirement: expected a loss to survive, and 1 to {MAX_ZONES} zones")
     if any(loss.regions or loss.racks for loss in losses):
-        raise UsageError("invalid requirement: this search has one level of domains, so expected zones and servers")
+        raise UsageError(
+            "invalid requirement: this search does not support regions or racks; expected zones and servers"
+        )
     rules = rules_by_kind(rule, election_rule, commit_rule, read_rule, write_rule)
     sizes = {kind: sizes_of(each) for kind, each in rules.items()}
     is_unsure = any(map(require_defined, sizes.values()))

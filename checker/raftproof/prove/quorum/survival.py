@@ -57,23 +57,25 @@ class SplitQuorums(NamedTuple):
 
 @dataclass(frozen=True)
 class DeploymentResult:
-    """The result of `check_deployment`.
+    """The result of `check_deployment`: whether a cluster's quorums overlap, and which outages the cluster survives.
+
+    Results are given separately for each ability of the cluster: electing a leader ("elect"), committing entries
+    ("commit") and keeping committed data ("durability"). Read and write quorums, if any, appear as "read" and "write".
 
     Attributes:
-        verdict: "proved" if the quorums overlap and the deployment survives the required losses, and "refuted" if not.
-            The verdict is "vacuous" if some kind of quorum can never be formed, and "inconclusive" if the search
-            reached its limit, in which case the other attributes are incomplete.
-        outcomes: The result of each overlap check and each survival requirement.
-        counterexample: Two quorums that do not overlap.
-        failures: Shows which losses (such as "zone") break which abilities. An ability is something that the cluster
-            can do, such as "elect" or "commit". `failures[loss][ability]` is None if the cluster keeps the ability
-            after such a loss. Otherwise, the value gives the smallest example: the zones or servers whose failure
-            breaks the ability.
-        resilience: For each ability, the largest number n such that the cluster keeps the ability when any n servers
-            fail. The value is -1 if the cluster lacks the ability to begin with.
-        availability: For each ability, the exact probability that the cluster has that ability. The extra key "serve"
-            gives the probability that every kind of quorum can be formed at the same time.
-        required: The losses that the deployment must survive.
+        required: The outages that you required the cluster to survive, such as losing any one zone.
+        verdict: "proved" if the quorums overlap and the cluster survives those outages, and "refuted" if not.
+            "vacuous" means that even all servers together do not form a quorum. "inconclusive" means that the search
+            reached its limit, so the other attributes are incomplete.
+        outcomes: The result of each individual check.
+        counterexample: Two quorums that should overlap but do not, or None.
+        failures: For each outage and ability, the smallest example of what can go wrong. For instance,
+            `failures[Loss(zones=1)]["elect"]` names a zone whose failure prevents elections, or is None if there is
+            no such zone.
+        resilience: For each ability, the number of server failures tolerated. `resilience["commit"] == 2` means that
+            the cluster can still commit after any two servers fail, and -1 means that it cannot commit even now.
+        availability: The probability that the cluster has each ability, given the failure probabilities that you
+            passed. `availability["serve"]` is the probability that the cluster can perform all its operations.
     """
 
     deployment: Deployment
@@ -87,19 +89,20 @@ class DeploymentResult:
 
     @property
     def tolerated_failures(self) -> int | None:
-        """The number of server failures that the deployment tolerates, in addition to servers that are already down.
+        """The number of servers that can fail without stopping the cluster or losing committed data.
 
-        Failures are tolerated if the remaining servers can still form every kind of quorum. The value is -1 if some
-        kind of quorum is already unavailable, and None if `check_deployment` reached its search limit.
+        These failures are in addition to any servers that are already down. The value is -1 if too many servers are
+        down already or a quorum is impossible, and None if `check_deployment` reached its search limit.
         """
         is_complete = self.resilience.keys() == fatal_sets(self.deployment).keys()
         return min(self.resilience.values()) if is_complete else None
 
     def survives(self, loss: Loss | str) -> bool:
-        """Return whether every kind of quorum can still be formed after a loss, such as "zone".
+        """Return whether the cluster keeps working, and keeps all committed data, when servers or zones fail.
 
-        Raises KeyError if `check_deployment` did not examine this loss. To make sure that a loss is examined, pass it
-        to `check_deployment` in the `survive` argument.
+        For example, `survives("zone")` asks about losing any one zone, and `survives("2 servers")` about losing any two
+        servers. Raises KeyError if that case was not checked. To have it checked, list it in the `survive` argument of
+        `check_deployment`.
         """
         return not any(self.failures[read_loss(loss)].values())
 
@@ -113,11 +116,12 @@ class DeploymentResult:
 def assumptions_of(deployment: Deployment) -> Iterator[str]:
     yield CRASH_FAULTS
     if deployment.down:
-        yield f"{down_text(deployment)} permanently, and each loss is an additional failure"
+        yield f"{down_text(deployment)} permanently; any other failures are additional"
     if "write" in deployment.quorums:
         yield WITHOUT_ELECTIONS
     if deployment.witnesses:
-        yield "a witness stores no data and never leads; in an election, some server with data is as up to date"
+        yield "a witness stores no data and never leads"
+        yield "in every election, at least one server with data is as up to date as the witnesses"
     if deployment.learners:
         yield "a learner does not count as a copy of the data"
 
@@ -209,7 +213,7 @@ def required_losses(deployment: Deployment, survive: Iterable[Loss | str]) -> li
     for loss in losses:
         for level in missing_levels(deployment, loss):
             hint = "" if level == "zone" else "; name them as in eu/a=2 for regions, or eu/a/r1=2 for racks"
-            raise UsageError(f"invalid loss to survive: it is about {level}s, but the deployment has none{hint}")
+            raise UsageError(f"invalid loss to survive: the deployment has no {level}s{hint}")
     return losses
 
 

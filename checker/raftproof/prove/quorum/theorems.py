@@ -84,7 +84,7 @@ def fault_tolerance(servers: Any) -> Any:
 
 
 @theorem(
-    "A majority is the least number not below (n+1)/2",
+    "A majority is (n+1)/2 rounded up",
     "For every n >= 1, majority(n) is the least whole number >= (n+1)/2.",
     "Raft paper, section 2",
 )
@@ -140,7 +140,7 @@ def smaller_quorums_miss() -> Iterator[Query]:
 
 
 @theorem(
-    "Exactly fault_tolerance(n) failures are survived",
+    "n servers survive exactly fault_tolerance(n) failures",
     "For every n >= 1, the surviving servers are a quorum if and only if at most fault_tolerance(n) servers fail.",
     "Raft paper, section 2",
 )
@@ -184,7 +184,7 @@ def exactly(size: str, servers: Any, most: str, failures: Any, bound: Any) -> It
 
 
 @theorem(
-    "An even server adds no tolerance",
+    "2k servers survive no more failures than 2k-1 servers",
     "For every k >= 1, 2k servers survive as many failures as 2k-1, and no more.",
     "Raft paper, section 5.1",
 )
@@ -196,7 +196,7 @@ def even_adds_nothing() -> Iterator[Query]:
 
 @theorem(
     "Adding or removing one server is safe",
-    "For every n >= 1, any quorum of n servers shares a server with any quorum after one server is added.",
+    "For every n >= 1, any quorum in a cluster of n servers overlaps any quorum after one more server joins.",
     "thesis, section 4.1, Figure 4.3",
 )
 def one_server_changes() -> Iterator[Query]:
@@ -226,7 +226,7 @@ def changed_by(servers: int, title: str, *cases: z3.BoolRef) -> Iterator[Query]:
 
 @theorem(
     "Adding or removing two servers at once is unsafe",
-    "For every odd n, the quorums before and after two servers are added can be disjoint. For even n, they cannot.",
+    "If two servers join at once, an old and a new quorum can be disjoint, but only if the cluster size is odd.",
     "Raft paper, section 6, Figure 10; thesis, section 4.1",
 )
 def two_servers_change() -> QueryResult:
@@ -250,14 +250,14 @@ def smallest_two_server_change() -> str:
     before = quorum.majority(size)
     after = quorum.majority(size + 2)
     return (
-        f"the smallest: from {in_words(range(size))} to {in_words(range(size + 2))}, "
-        f"with {in_words(range(before))} and {in_words(range(before, before + after))}"
+        f"smallest example: going from {in_words(range(size))} to {in_words(range(size + 2))}, "
+        f"the quorums {in_words(range(before))} and {in_words(range(before, before + after))} are disjoint"
     )
 
 
 @theorem(
     "Joint quorums overlap with all others",
-    "A joint quorum has a majority of the old and of the new servers. It shares a server with every joint quorum, and "
+    "A joint quorum has majorities of both the old and new servers. It shares a server with every joint quorum, and "
     "with every majority of the old or of the new servers.",
     "Raft paper, section 6; thesis, section 4.3",
 )
@@ -292,8 +292,8 @@ zone = z3.Int("zone")
 
 
 @theorem(
-    "Two zones are never enough",
-    "For every placement in two zones, and any quorums that overlap, the loss of one of the zones leaves no quorum.",
+    "Two zones are never enough to survive a zone outage",
+    "In every two-zone cluster whose quorums overlap, there is a zone whose loss leaves no quorum.",
     "Raft paper, section 5.2",
 )
 def two_zones() -> Iterator[Query]:
@@ -322,9 +322,9 @@ def two_zones() -> Iterator[Query]:
 
 
 @theorem(
-    "A majority survives a zone exactly if that has less than half",
-    "For every n >= 1 and any number of zones: the voters outside a zone are a majority exactly if the zone has less "
-    "than half of the voters. So any one zone may fail exactly if every zone is that small.",
+    "A cluster survives losing a zone that holds under half of the voters",
+    "For every n >= 1, a majority remains after the loss of a zone if and only if that zone holds fewer than half of "
+    "the voters.",
     "Raft paper, section 5.2",
 )
 def survives_a_zone() -> Iterator[Query]:
@@ -334,9 +334,9 @@ def survives_a_zone() -> Iterator[Query]:
 
 
 @theorem(
-    "Writes survive a zone exactly if that has at most half",
-    "For every n >= 1, every majority includes a server outside a zone exactly if the zone has at most half of the "
-    "voters.",
+    "Committed writes survive losing a zone that holds up to half of the voters",
+    "If a zone holds at most half of the voters, every majority includes a server outside that zone. A larger zone "
+    "contains a whole majority.",
     "Raft paper, section 5.4.3",
 )
 def keeps_writes_without_a_zone() -> Iterator[Query]:
@@ -367,8 +367,8 @@ class OpaqueIndex:
 
 
 @theorem(
-    f"greatest_index_held_by is the greatest (up to {MAX_EXECUTED_SERVERS} servers)",
-    f"For n <= {MAX_EXECUTED_SERVERS} only, all indexes: enough servers hold the index, and too few a greater one.",
+    f"The highest index held by a quorum is computed correctly (up to {MAX_EXECUTED_SERVERS} servers)",
+    f"For n <= {MAX_EXECUTED_SERVERS} only: greatest_index_held_by returns the highest index on enough servers.",
     "Raft paper, Figure 2, Rules for Servers: Leaders",
 )
 def greatest_index() -> QueryResult:
@@ -381,7 +381,10 @@ def greatest_index() -> QueryResult:
                 if held != [True, False]:
                     return QueryResult("refuted", f"indexes {list(ranks)}, quorum {needed}: {found.rank}")
         record(encode_executions(size), "unsat", f"the result is right for any {size} indexes")
-    return QueryResult("proved", f"executed on all orders of the indexes of 1 to {MAX_EXECUTED_SERVERS} servers")
+    return QueryResult(
+        "proved",
+        f"the function was run on every ordering of the match indexes, for 1 to {MAX_EXECUTED_SERVERS} servers",
+    )
 
 
 def encode_executions(size: int) -> Iterator[Any]:

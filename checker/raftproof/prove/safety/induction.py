@@ -105,9 +105,9 @@ def prove_raft(
     The proof assumes that any two quorums share a server. `prove_quorums` proves this assumption.
 
     Args:
-        certificate: A record of how an earlier run proved each proof obligation. A certificate makes the run faster,
-            but it need not be trusted, because Z3 still proves every obligation again. The default is the certificate
-            shipped with the package. Pass `{}` to search for all proofs from scratch.
+        certificate: Hints from an earlier run that speed up the proof. A wrong hint cannot lead to a false proof,
+            because Z3 still checks every proof obligation. By default, the hints shipped with raftproof are used.
+            Pass `{}` to search for all proofs from scratch.
         specification: The specification to prove. Defaults to the Raft specification.
         progress: Called with the number of finished obligations, the total number of obligations, and the name of the
             next obligation.
@@ -172,9 +172,7 @@ def every_action_happens(specification: Specification) -> TheoremResult:
     if missing:
         return replace(outcome, verdict="inconclusive", detail=f"no known execution contains these actions: {missing}")
     if broken:
-        return replace(
-            outcome, verdict="refuted", detail=f"false in a state that is reached: {', '.join(sorted(broken))}"
-        )
+        return replace(outcome, verdict="refuted", detail=f"false in a reachable state: {', '.join(sorted(broken))}")
     detail = f"executed from the initial state, in {counted(len(run.steps), 'step')}"
     return replace(outcome, detail=detail, seconds=time.perf_counter() - started)
 

@@ -45,9 +45,9 @@ class Mutant:
 
 
 # The reasons for `invisible`
-NEXT_INDEX = "next_index is not in the specification: safety does not depend on it"
-OUTPUTS = "timers, limits and the state machine are not in the specification"
-ONLY_LIVENESS = "the specification is about safety, not about liveness"
+NEXT_INDEX = "it does not model next_index or flow control"
+OUTPUTS = "it does not model timers, message sizes or the state machine"
+ONLY_LIVENESS = "it describes only safety, not liveness"
 
 MUTANTS: dict[str, Mutant] = {}
 

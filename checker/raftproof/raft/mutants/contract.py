@@ -17,7 +17,7 @@ def without(step: core.Step, kind: type) -> core.Step:
     properties.STATE_MACHINE_SAFETY, Bounds(terms=1, writes=0), "the paper's Figure 2, All servers", invisible=OUTPUTS
 )
 class FollowersApplyGarbage(Raft):
-    """A follower gives its state machine another command than the committed one."""
+    """A follower applies a command that differs from the committed command."""
 
     def step(self, state: core.ServerState, input: core.Input) -> core.Step:
         after, outputs = super().step(state, input)
@@ -65,7 +65,7 @@ class RejectionKeepsTimer(Raft):
 
 @mutant(properties.NO_DISRUPTIVE_ELECTION, Bounds(terms=2, writes=0), "openraft #1839", "Timeout")
 class CampaigningLeaderSendsHeartbeats(Raft):
-    """A leader starts an election, and continues the heartbeats of its old term."""
+    """A leader starts an election, but keeps sending heartbeats for its old term."""
 
     def handle_election_timeout(self, state: core.ServerState) -> core.Step:
         if state.role is not core.Role.LEADER:
@@ -78,10 +78,10 @@ class CampaigningLeaderSendsHeartbeats(Raft):
     properties.NO_DISRUPTIVE_ELECTION,
     Bounds(terms=2, writes=0, pre_vote=True, candidates={1: 0, 2: 1}),
     "thesis 9.6",
-    invisible="the specification lets a leader step down at any time",
+    invisible="it lets a leader step down at any time",
 )
 class StepsDownForPreVote(Raft):
-    """A leader steps down when a server of its term asks for a pre-vote."""
+    """A leader steps down when a server in the same term asks for a pre-vote."""
 
     def handle_message(self, state: core.ServerState, input: core.Receive) -> core.Step:
         is_asked = isinstance(input.message, core.RequestPreVote) and input.message.term == state.current_term
@@ -92,7 +92,7 @@ class StepsDownForPreVote(Raft):
 
 @mutant(properties.DOES_AS_REQUESTED, Bounds(terms=1, writes=0, quorum_timeouts=1), "thesis 6.2", invisible=OUTPUTS)
 class IsolatedLeaderStays(Raft):
-    """A leader that hears from no quorum does not step down."""
+    """A leader does not step down when it loses contact with a quorum."""
 
     def handle_check_quorum(self, state: core.ServerState) -> core.Step:
         return core.Step(state)
@@ -105,7 +105,7 @@ class IsolatedLeaderStays(Raft):
     "AcknowledgeReads",
 )
 class OldTermConfirmsRead(Raft):
-    """A leader that is elected again counts the answers of its earlier term for a read."""
+    """To serve a read, a re-elected leader confirms its leadership with responses from its earlier term."""
 
     def handle_append_entries_response(
         self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse

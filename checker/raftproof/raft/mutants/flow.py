@@ -14,7 +14,7 @@ SNAPSHOT = Bounds(terms=1, writes=0, compactions=1, heartbeats=2, candidates={1:
 @mutant(
     properties.FLOW_IS_CONTROLLED,
     Bounds(servers=2, terms=1, writes=1),
-    "this implementation: a follower behind a narrow link never caught up",
+    "an earlier bug in this implementation, which stalled followers on slow links",
     invisible=NEXT_INDEX,
 )
 class RepeatUnacknowledged(Raft):
@@ -31,7 +31,7 @@ class RepeatUnacknowledged(Raft):
     invisible=NEXT_INDEX,
 )
 class FullWindowLeaks(Raft):
-    """When the window is full, each message still has one more entry."""
+    """A leader keeps sending entries, one at a time, after it has reached the limit on unacknowledged entries."""
 
     def entries_allowed(self, leader: core.ServerState, follower: int) -> int:
         return max(super().entries_allowed(leader, follower), int(leader.flow[follower] is core.Flow.REPLICATE))
@@ -55,7 +55,7 @@ class LostSnapshotIsNeverRepeated(Raft):
 
 @mutant(properties.LIVENESS, Bounds(servers=2, terms=1, writes=0), "etcd raft PR #52", invisible=ONLY_LIVENESS)
 class HeartbeatEndsNoProbe(Raft):
-    """Only a new match_index ends a probe, so nothing follows one that was lost."""
+    """A leader ignores heartbeat responses that show no progress, so it never resends a lost AppendEntries."""
 
     def handle_acknowledgement(
         self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse

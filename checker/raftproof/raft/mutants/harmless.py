@@ -6,23 +6,23 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.mutants.catalogue import mutant
 
 
-@mutant(None, Bounds(terms=2, writes=0), "a legal choice")
+@mutant(None, Bounds(terms=2, writes=0), "a choice that Raft leaves open")
 class VoteOnlyOnce(Raft):
-    """A voter does not repeat its vote for the same candidate."""
+    """A voter refuses a repeated request from the candidate that it voted for."""
 
     def has_vote_for(self, state: core.ServerState, candidate: int) -> bool:
         return state.voted_for is None
 
 
-@mutant(None, Bounds(terms=3, writes=0, transfers=1), "any server may start an election at any time")
+@mutant(None, Bounds(terms=3, writes=0, transfers=1), "a choice that Raft leaves open")
 class ObeyOldTimeoutNow(Raft):
-    """A server also starts an election if the leader of an earlier term requested it."""
+    """A server obeys a leadership transfer (TimeoutNow) even if the request comes from an earlier term."""
 
     def obeys_timeout_now(self, state: core.ServerState, request: core.TimeoutNow) -> bool:
         return True
 
 
-@mutant(None, Bounds(terms=2, writes=0, transfers=1), "thesis 3.10: its step 2 only saves time")
+@mutant(None, Bounds(terms=2, writes=0, transfers=1), "thesis 3.10")
 class TransferToAnyone(Raft):
     """A leader transfers leadership to a follower that lacks entries, which then loses the election."""
 

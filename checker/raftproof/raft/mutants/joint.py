@@ -14,7 +14,7 @@ REMOVES_TWO = Bounds(terms=2, writes=0, changes=1, joint=True, candidates={1: 0,
 
 @mutant(properties.LEADER_COMPLETENESS, REMOVES_TWO, "CCF #3948, async-raft #62", "BecomeLeader")
 class JointElectionByUnion(Raft):
-    """In joint consensus, a majority of the old and new voters together elects a leader."""
+    """In joint consensus, a candidate counts old and new voters together, instead of winning each group."""
 
     def is_quorum(self, state: core.ServerState, servers: Collection[int]) -> bool:
         voters = self.configuration(state).all_voters
@@ -23,7 +23,7 @@ class JointElectionByUnion(Raft):
 
 @mutant(properties.LEADER_COMPLETENESS, REMOVES_TWO, "section 6", "AdvanceCommitIndex")
 class JointCommitByNewVoters(Raft):
-    """In joint consensus, a majority of the new voters commits an entry."""
+    """In joint consensus, a leader commits an entry without a majority of the old voters."""
 
     def index_held_by_quorum(self, state: core.ServerState) -> int:
         voters = self.configuration(state).voters
@@ -32,7 +32,7 @@ class JointCommitByNewVoters(Raft):
 
 @mutant(properties.LEADER_COMPLETENESS, REMOVES_TWO, "camunda #60086", "ChangeConfiguration")
 class LeaveJointEarly(Raft):
-    """A leader leaves joint consensus before that is committed."""
+    """A leader leaves joint consensus before the joint configuration is committed."""
 
     def may_change(self, state: core.ServerState) -> bool:
         return bool(self.configuration(state).outgoing) or super().may_change(state)
@@ -40,7 +40,7 @@ class LeaveJointEarly(Raft):
 
 @mutant(properties.LIVENESS, REMOVES_TWO, "etcd #12136", invisible=ONLY_LIVENESS)
 class NewLeaderStaysJoint(Raft):
-    """Only the leader that has begun joint consensus ends it."""
+    """A new leader never finishes a joint consensus that an earlier leader began."""
 
     def may_change(self, state: core.ServerState) -> bool:
         is_inherited = any(state.log.term_at(index) < state.current_term for index in state.log.changes)
@@ -54,7 +54,7 @@ class NewLeaderStaysJoint(Raft):
     invisible=ONLY_LIVENESS,
 )
 class OutgoingVoterAbstains(Raft):
-    """A candidate that is only one of the old voters does not count its own vote."""
+    """In joint consensus, a candidate that is being removed does not count its own vote."""
 
     def count_vote(self, state: core.ServerState, voter: int) -> core.Step:
         members = self.configuration(state)

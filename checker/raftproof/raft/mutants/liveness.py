@@ -17,7 +17,7 @@ PRE_VOTE = Bounds(terms=2, writes=0, pre_vote=True)
     properties.AVAILABILITY, PRE_VOTE, "etcd #8243 and #8501, openraft #1796, rabbitmq/ra #439", invisible=ONLY_LIVENESS
 )
 class PreVoteKeepsTerm(Raft):
-    """A pre-vote does not spread a newer term: the longer log and the later term refuse each other forever."""
+    """Servers do not learn newer terms during PreVote, so two servers can refuse each other's pre-votes forever."""
 
     def handle_message(self, state: core.ServerState, input: core.Receive) -> core.Step:
         request = input.message
@@ -30,7 +30,7 @@ class PreVoteKeepsTerm(Raft):
 
 @mutant(properties.AVAILABILITY, PRE_VOTE, "canonical/raft #279", invisible=ONLY_LIVENESS)
 class PreVoteInOldTerm(Raft):
-    """A server does not adopt the newer term of a pre-vote, so it grants no pre-vote that counts."""
+    """A server ignores PreVote messages from a newer term, instead of adopting that term."""
 
     def handle_message(self, state: core.ServerState, input: core.Receive) -> core.Step:
         is_pre_vote = isinstance(input.message, core.RequestPreVote | core.PreVoteResponse)
@@ -40,7 +40,7 @@ class PreVoteInOldTerm(Raft):
 
 @mutant(properties.AVAILABILITY, PRE_VOTE, "hashicorp/raft #606 and #609", invisible=ONLY_LIVENESS)
 class StaysWithDeadLeader(Raft):
-    """A server refuses pre-votes while it knows a leader, and knows it forever."""
+    """A server never forgets a failed leader, and so refuses pre-votes forever."""
 
     def request_pre_votes(self, state: core.ServerState) -> core.Step:
         after, outputs = super().request_pre_votes(state)
@@ -52,7 +52,7 @@ class StaysWithDeadLeader(Raft):
 
 @mutant(properties.AVAILABILITY, Bounds(servers=2, terms=2, writes=0), "RaftOS #30", invisible=ONLY_LIVENESS)
 class CommitScanStops(Raft):
-    """A leader commits nothing while the next entry is of an earlier term."""
+    """A leader never commits anything if its first uncommitted entry is from an earlier term."""
 
     def leader_commit_index(self, state: core.ServerState) -> int:
         is_old = any(entry.term != state.current_term for entry in state.log.after(state.commit_index, 1))
@@ -66,7 +66,7 @@ class CommitScanStops(Raft):
     invisible=ONLY_LIVENESS,
 )
 class LearnerRefusesVote(Raft):
-    """A server that has not heard of its promotion refuses to vote."""
+    """A promoted learner refuses to vote until it has heard of its promotion."""
 
     def handle_request_vote(self, state: core.ServerState, candidate: int, request: core.RequestVote) -> core.Step:
         is_voter = state.id in self.configuration(state).voters
@@ -78,9 +78,9 @@ LOST_PROMOTION = Bounds(
 )
 
 
-@mutant(properties.AVAILABILITY, LOST_PROMOTION, "an earlier version of this core", invisible=ONLY_LIVENESS)
+@mutant(properties.AVAILABILITY, LOST_PROMOTION, "an earlier version of this implementation", invisible=ONLY_LIVENESS)
 class LearnerNeverCampaigns(Raft):
-    """A learner with the best log refuses a candidate that needs its vote, and never campaigns itself."""
+    """A learner never campaigns, even if all candidates need its vote and their logs are too old to get it."""
 
     def must_campaign(self, state: core.ServerState, request: core.VoteRequest) -> bool:
         return False
@@ -89,11 +89,11 @@ class LearnerNeverCampaigns(Raft):
 @mutant(
     properties.AVAILABILITY,
     Bounds(servers=1, terms=2, writes=0, changes=2, spares=1, crashes=1),
-    "an earlier version of this core",
+    "an earlier version of this implementation",
     invisible=ONLY_LIVENESS,
 )
 class RemovedLeaderNeverCampaigns(Raft):
-    """A removed server campaigns only if it is a voter at its commit index, which a restart can lose."""
+    """A server that is being removed may stop campaigning after a restart, although the cluster still needs it."""
 
     def may_campaign(self, state: core.ServerState) -> bool:
         committed = state.log.configuration_at(state.commit_index) or self.first_configuration
@@ -107,7 +107,7 @@ class RemovedLeaderNeverCampaigns(Raft):
 
 @mutant(properties.LIVENESS, Bounds(terms=1, writes=1, compactions=1), "scylladb #9552", invisible=ONLY_LIVENESS)
 class RejectBehindSnapshot(Raft):
-    """A request that begins inside the snapshot is rejected; the leader ignores that."""
+    """A follower rejects an AppendEntries that starts in the compacted part of its log, and never catches up."""
 
     def log_matches(self, log: core.Log, prev_log_index: int, prev_log_term: int) -> bool:
         is_inside = 0 < prev_log_index < log.snapshot.last_included_index
@@ -126,7 +126,7 @@ class RejectBehindSnapshot(Raft):
     invisible=ONLY_LIVENESS,
 )
 class LearnerReadStaysAtLeader(Raft):
-    """The only voter treats every read as its own, so a learner gets no answer."""
+    """A leader that is the only voter never replies to the reads that a learner forwards to it."""
 
     def start_read(self, state: core.ServerState, origin: int, request_id: int) -> core.Step:
         is_alone = self.configuration(state).voters == {state.id}
@@ -135,7 +135,7 @@ class LearnerReadStaysAtLeader(Raft):
 
 @mutant(properties.LIVENESS, Bounds(terms=1, writes=0), "etcd #5451", invisible=ONLY_LIVENESS)
 class StickinessBlocksTransfer(Raft):
-    """Servers that hear a leader also ignore the successor that it has chosen."""
+    """Servers that have recently heard from a leader ignore vote requests, even during a leadership transfer."""
 
     def ignores_candidate(self, input: core.Receive) -> bool:
         return input.hears_leader and isinstance(input.message, core.VoteRequest)
@@ -143,7 +143,7 @@ class StickinessBlocksTransfer(Raft):
 
 @mutant(properties.LIVENESS, Bounds(terms=1, writes=0), "noraft #24", invisible=ONLY_LIVENESS)
 class FollowsOnlyItsCandidate(Raft):
-    """A server that has voted for another one ignores the leader of the term."""
+    """A server that voted for a losing candidate ignores the leader that won the election."""
 
     def handle_append_entries(self, state: core.ServerState, leader: int, request: core.AppendEntries) -> core.Step:
         if request.term == state.current_term and state.voted_for not in (None, leader):
@@ -155,7 +155,7 @@ class FollowsOnlyItsCandidate(Raft):
     properties.LIVENESS, Bounds(terms=2, writes=1, candidates={1: 0, 2: 1}), "old-raft-rs #97", invisible=ONLY_LIVENESS
 )
 class PipelineUndoesBackoff(Raft):
-    """Next_index goes back by one, and sending moves it to the end again."""
+    """A leader restores next_index after each retry, so a follower that is far behind never catches up."""
 
     def handle_rejection(
         self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse

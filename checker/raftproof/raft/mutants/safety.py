@@ -31,17 +31,15 @@ class VoteForWhoeverAsksFirst(Raft):
     "HandleRequestVote",
 )
 class CompareIndexOnly(Raft):
-    """The longer log counts as more up to date. The last terms are not compared."""
+    """A voter compares logs only by their lengths, and ignores the terms of their last entries."""
 
     def is_log_up_to_date(self, request: core.VoteRequest, log: core.Log) -> bool:
         return request.last_log_index >= log.last_index
 
 
-@mutant(
-    properties.LEADER_COMPLETENESS, Bounds(terms=2, writes=1), "the other half of section 5.4.1", "HandleRequestVote"
-)
+@mutant(properties.LEADER_COMPLETENESS, Bounds(terms=2, writes=1), "section 5.4.1", "HandleRequestVote")
 class CompareTermOnly(Raft):
-    """The log with the later last term counts as more up to date. With equal terms, the lengths are not compared."""
+    """A voter compares logs only by the terms of their last entries, and ignores their lengths."""
 
     def is_log_up_to_date(self, request: core.VoteRequest, log: core.Log) -> bool:
         return request.last_log_term >= log.last_term
@@ -49,7 +47,7 @@ class CompareTermOnly(Raft):
 
 @mutant(properties.ELECTION_SAFETY, Bounds(terms=2, writes=0, crashes=1), "CCF #8094", "HandleRequestVote")
 class StepDownClearsVote(Raft):
-    """A server that recognizes the leader of its term forgets its vote."""
+    """A server forgets its vote when it hears from the leader of its current term."""
 
     def recognize_leader(self, state: core.ServerState, leader: int) -> core.ServerState:
         return replace(super().recognize_leader(state, leader), voted_for=None)
@@ -57,7 +55,7 @@ class StepDownClearsVote(Raft):
 
 @mutant(properties.ELECTION_SAFETY, Bounds(terms=2, writes=0), "Xraft #33", "BecomeLeader")
 class CountOldVotes(Raft):
-    """A candidate also counts votes of earlier terms."""
+    """A candidate also counts votes from earlier terms."""
 
     def counts_vote(self, state: core.ServerState, response: core.VoteResponse) -> bool:
         return super().counts_vote(state, replace(response, term=state.current_term))
@@ -73,7 +71,7 @@ class HalfRoundedDown(Raft):
 
 @mutant(properties.ELECTION_SAFETY, Bounds(servers=2, terms=1, writes=0), "folklore", "BecomeLeader")
 class HalfRoundedUp(Raft):
-    """A quorum is n/2, rounded up: right for odd clusters, wrong for even ones."""
+    """A quorum is n/2, rounded up: right if the cluster size n is odd, but wrong if it is even."""
 
     def quorum(self, voters: int) -> int:
         return (voters + 1) // 2
@@ -81,7 +79,7 @@ class HalfRoundedUp(Raft):
 
 @mutant(properties.ELECTION_SAFETY, Bounds(terms=1, writes=0, pre_vote=True), "thesis 4.2.3", "HandleRequestVote")
 class StickyServerGrantsVotes(Raft):
-    """A server that hears a leader answers candidates, and says yes instead of no."""
+    """A server that has recently heard from a leader grants vote requests instead of ignoring them."""
 
     def handle_message(self, state: core.ServerState, input: core.Receive) -> core.Step:
         if self.ignores_candidate(input) and isinstance(input.message, core.RequestVote):
@@ -129,7 +127,7 @@ class PersistVoteLater(Raft):
     "Restart",
 )
 class SendBeforePersist(Raft):
-    """Messages are sent before the state that they confirm is on disk."""
+    """A server sends its messages before it has written its new state to disk."""
 
     def order_outputs(
         self, writes: tuple[core.Persist, ...], others: tuple[core.Output, ...]
@@ -154,7 +152,7 @@ class ForgetLog(Raft):
     "LoseEntries",
 )
 class CommitUnwrittenEntries(Raft):
-    """A leader may write its new entries last, even if it has committed them."""
+    """A leader postpones writing new entries to disk, even if it has already committed them."""
 
     def may_write_last(self, disk: core.DurableState, state: core.ServerState) -> bool:
         return self.lacks_only_new_entries(disk, state)
@@ -180,7 +178,7 @@ class CommitOldTerms(Raft):
     properties.LEADER_COMPLETENESS, Bounds(terms=2, writes=1), "hashicorp/raft #113, CCF #5991", "HandleAppendEntries"
 )
 class TruncateAlways(Raft):
-    """A follower that receives entries first deletes all entries after the previous one, even without a conflict."""
+    """A follower always truncates its log before it appends new entries, even if there is no conflict."""
 
     def merged_log(self, log: core.Log, prev_log_index: int, entries: core.Entries) -> core.Log:
         if not entries:
@@ -217,11 +215,11 @@ class NoConsistencyCheck(Raft):
 @mutant(
     properties.NEXT_INDEX_FOLLOWS_MATCH_INDEX,
     Bounds(terms=2, writes=0, batch=1),
-    "this implementation, found in review: a follower was wedged for the whole term",
+    "an earlier bug in this implementation, which stalled a follower for a whole term",
     invisible=NEXT_INDEX,
 )
 class CountOldRefusals(Raft):
-    """A leader decreases next_index for an old rejection of entries that the follower has acknowledged since."""
+    """A delayed rejection makes a leader lower next_index, although the follower has since accepted those entries."""
 
     def counts_rejection(self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse) -> bool:
         return response.index > 0 and response.index == state.next_index[follower] - 1
@@ -237,7 +235,7 @@ class CountOldRefusals(Raft):
     "HandleAppendEntries",
 )
 class CommitBeyondMatch(Raft):
-    """A follower's commit index is the leader's, even beyond the entries known to match."""
+    """A follower adopts the leader's commit index without checking that their logs match up to that index."""
 
     def follower_commit_index(self, commit_index: int, leader_commit: int, last_new_index: int) -> int:
         return max(commit_index, leader_commit)
@@ -266,7 +264,7 @@ class MatchGoesBack(Raft):
 
 @mutant(properties.NEXT_INDEX_FOLLOWS_MATCH_INDEX, Bounds(terms=2, writes=0), "little-raft #18", invisible=NEXT_INDEX)
 class EveryRejectionBacksUp(Raft):
-    """Each rejection lowers next_index, also a repeated one."""
+    """Every rejection lowers next_index, even if it is a duplicate."""
 
     def handle_rejection(
         self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse
@@ -280,7 +278,7 @@ class EveryRejectionBacksUp(Raft):
 
 @mutant(properties.LEADER_COMPLETENESS, Bounds(terms=2, writes=1, compactions=1), "NuRaft #668", "HandleRequestVote")
 class LastTermOfNoEntry(Raft):
-    """A voter without entries after its snapshot uses 0 as its last term."""
+    """When a voter's whole log is in its snapshot, the voter treats its last log term as 0."""
 
     def is_log_up_to_date(self, request: core.VoteRequest, log: core.Log) -> bool:
         last_term = log.entries[-1].term if log.entries else 0
@@ -294,7 +292,7 @@ class LastTermOfNoEntry(Raft):
     "HandleAppendEntries",
 )
 class AppendBehindSnapshot(Raft):
-    """A follower appends entries after its snapshot although the snapshot already contains them."""
+    """A follower re-appends entries that its snapshot already contains."""
 
     def merged_log(self, log: core.Log, prev_log_index: int, entries: core.Entries) -> core.Log:
         return super().merged_log(log, max(prev_log_index, log.snapshot.last_included_index), entries)
@@ -302,7 +300,7 @@ class AppendBehindSnapshot(Raft):
 
 @mutant(properties.LOG_MATCHING, Bounds(terms=1, writes=1, compactions=1), "willemt/raft #118", "AppendEntries")
 class SnapshotOneTooLate(Raft):
-    """A follower that lacks only the last entry of a snapshot gets the entries after it, one index too low."""
+    """An off-by-one error makes a leader send misnumbered entries to a follower that needs the snapshot."""
 
     def needs_snapshot(self, log: core.Log, next_index: int) -> bool:
         return next_index < log.snapshot.last_included_index
@@ -314,7 +312,7 @@ class SnapshotOneTooLate(Raft):
 
 @mutant(properties.TERMS_NEVER_GO_BACK, Bounds(terms=2, writes=0, compactions=1), "willemt/raft #118", "UpdateTerm")
 class SnapshotSetsTerm(Raft):
-    """Loading a snapshot sets current_term to the term of its last entry."""
+    """Loading a snapshot sets current_term to the snapshot's last included term."""
 
     def restored(self, state: core.ServerState, snapshot: core.Snapshot) -> core.ServerState:
         return replace(super().restored(state, snapshot), current_term=snapshot.last_included_term)
@@ -370,7 +368,7 @@ class CompactUncommitted(Raft):
     "Restart",
 )
 class ForgetSnapshot(Raft):
-    """A restarted server forgets its snapshot, and numbers the entries after it from 1."""
+    """A restarted server forgets its snapshot, and renumbers its remaining entries starting at 1."""
 
     def start(self, server: int, disk: core.DurableState = core.EMPTY_DISK) -> core.ServerState:
         return super().start(server, replace(disk, log=core.Log(disk.log.entries)))
@@ -383,7 +381,7 @@ class ForgetSnapshot(Raft):
     "HandleAppendEntries",
 )
 class SnapshotKeepsConflict(Raft):
-    """Entries survive an installed snapshot although the log conflicts with it."""
+    """A follower keeps its later entries when it installs a snapshot, even if its log conflicts with the snapshot."""
 
     def installed_log(self, log: core.Log, snapshot: core.Snapshot) -> core.Log:
         return log.compacted_to(snapshot)
@@ -408,11 +406,11 @@ class ChangeWhilePending(Raft):
 @mutant(
     properties.LEADER_COMPLETENESS,
     Bounds(servers=4, terms=3, writes=0, changes=2, candidates={1: 0, 2: 1, 3: 0}, cut=((0, 2), (2, 3))),
-    "copycat #23, braft #182, the correction of 2015 to thesis 4.1",
+    "copycat #23, braft #182, the 2015 correction to thesis 4.1",
     "ChangeConfiguration",
 )
 class ChangeBeforeOwnCommit(Raft):
-    """A new leader changes the members before it has committed an entry of its own term."""
+    """A new leader changes the membership before it has committed an entry of its own term."""
 
     def has_committed_in_term(self, state: core.ServerState) -> bool:
         return True
@@ -425,7 +423,7 @@ class ChangeBeforeOwnCommit(Raft):
     "AdvanceCommitIndex",
 )
 class CountLearners(Raft):
-    """A leader commits an entry when it and a learner have it."""
+    """A leader counts learners towards the quorum that commits an entry."""
 
     def index_held_by_quorum(self, state: core.ServerState) -> int:
         members = self.configuration(state)
@@ -440,7 +438,7 @@ class CountLearners(Raft):
     "BecomeLeader",
 )
 class MembersFromFile(Raft):
-    """After a restart, a server has the members from its configuration file until it applies an entry."""
+    """A restarted server uses the initial membership from its configuration file until it applies an entry."""
 
     def configuration(self, state: core.ServerState) -> core.Configuration:
         has_applied = state.commit_index > state.log.snapshot.last_included_index
@@ -454,7 +452,7 @@ class MembersFromFile(Raft):
     "Apply",
 )
 class SnapshotHasUncommittedMembers(Raft):
-    """A snapshot has the last members in the log, even if they are not committed."""
+    """A snapshot records the latest membership in the log, even if that membership is not committed."""
 
     def compacted_log(self, log: core.Log, index: int, content: bytes) -> core.Log:
         last = log.configuration_at(log.last_index)
@@ -469,7 +467,7 @@ class SnapshotHasUncommittedMembers(Raft):
     "BecomeLeader",
 )
 class SnapshotKeepsOldMembers(Raft):
-    """A server that installs a snapshot keeps the members that its own log had."""
+    """A server that installs a snapshot ignores the membership stored in the snapshot."""
 
     def installed_log(self, log: core.Log, snapshot: core.Snapshot) -> core.Log:
         own = log.configuration_at(log.last_index)
@@ -502,7 +500,7 @@ class StepAsideClearsVote(Raft):
     "ChooseReadIndex",
 )
 class ReadBeforeOwnCommit(Raft):
-    """A new leader answers reads at its commit index before it has committed an entry of its own term."""
+    """A new leader trusts its commit index for reads before it has committed an entry of its own term."""
 
     def read_index(self, state: core.ServerState) -> int:
         return state.commit_index
@@ -515,7 +513,7 @@ class ReadBeforeOwnCommit(Raft):
     "ConfirmRead",
 )
 class LateHeartbeatConfirms(Raft):
-    """A response to an earlier heartbeat confirms a later read."""
+    """To serve a read, a leader confirms its leadership with heartbeats that are older than the read."""
 
     def is_read_confirmed(self, state: core.ServerState, read: core.PendingRead) -> bool:
         return self.is_quorum(state, {state.id, *(server for server, acked in enumerate(state.acked_round) if acked)})
@@ -541,11 +539,11 @@ class ReadWithoutConfirming(Raft):
         candidates={1: 0, 2: 1},
         cut=((0, 2), (1, 3), (2, 3)),
     ),
-    "hashicorp/raft #308, moved from the lease to ReadIndex",
+    "hashicorp/raft #308, adapted from lease reads to ReadIndex",
     "ConfirmRead",
 )
 class LearnerConfirmsLeader(Raft):
-    """The answer of a learner confirms the leader."""
+    """A leader counts a learner's response when it confirms its leadership for a read."""
 
     def is_read_confirmed(self, state: core.ServerState, read: core.PendingRead) -> bool:
         members = self.configuration(state)

@@ -18,7 +18,7 @@ from raftspec import properties
     "HandleAppendEntries",
 )
 class OnlyFollowersInstall(Raft):
-    """A candidate acknowledges its leader's snapshot, but only steps down."""
+    """A candidate that receives a snapshot steps down and acknowledges the snapshot, but does not install it."""
 
     def handle_install_snapshot(self, state: core.ServerState, leader: int, request: core.InstallSnapshot) -> core.Step:
         after, outputs = super().handle_install_snapshot(state, leader, request)
@@ -34,7 +34,7 @@ class OnlyFollowersInstall(Raft):
     "ChangeConfiguration",
 )
 class WriteHidesPendingChange(Raft):
-    """Only the last entry is tested for a pending change, so a second change may follow a write."""
+    """A leader looks for a pending membership change only in its last entry, so a later write hides the change."""
 
     def may_change(self, state: core.ServerState) -> bool:
         last = state.log.last_index
@@ -74,7 +74,7 @@ class KeepsRanking(Raft):
     "AdvanceCommitIndex",
 )
 class RankingGoesStale(KeepsRanking):
-    """A leader sorts a follower in when it passes the quorum's index, but not again when it advances."""
+    """A leader sorts its followers by match_index once, but does not sort them again when a follower advances."""
 
     def replicating_to(self, leader: Any, follower: int) -> core.ServerState:
         ranking = leader.ranking

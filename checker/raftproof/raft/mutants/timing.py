@@ -12,7 +12,7 @@ from raftspec import properties
 
 TWO_ELECTIONS = Bounds(writes=0, pre_vote=True, candidates={1: 0, 2: 1})
 
-OWN_HISTORY = "an earlier version of this server"
+OWN_HISTORY = "an earlier version of this implementation"
 
 
 class TimersResetByChunks(Timers):
@@ -26,7 +26,7 @@ class TimersResetByChunks(Timers):
 
 @mutant(properties.RECOVERY, TWO_ELECTIONS, OWN_HISTORY, invisible=ONLY_LIVENESS)
 class ChunksDelayElections(Raft):
-    """Each acknowledged snapshot chunk resets the election timer of a sender that no longer leads."""
+    """A former leader that is still sending a snapshot resets its election timer after every chunk."""
 
     timers = TimersResetByChunks
 
@@ -40,7 +40,7 @@ class TimersRestartedByPause(Timers):
 
 @mutant(properties.RECOVERY, TWO_ELECTIONS, OWN_HISTORY, invisible=ONLY_LIVENESS)
 class PauseRestartsElectionTimer(Raft):
-    """A server restarts its election timer after each pause of its process, so a throttled server never campaigns."""
+    """Each process pause restarts a server's election timer, so a server that pauses often never campaigns."""
 
     timers = TimersRestartedByPause
 
@@ -54,14 +54,19 @@ class TimersForgettingSilences(Timers):
 
 @mutant(properties.RECOVERY, TWO_ELECTIONS, OWN_HISTORY, invisible=ONLY_LIVENESS)
 class PauseRestartsQuorumTimer(Raft):
-    """After each pause, a leader gives its followers a full timeout again, so a throttled leader never steps down."""
+    """Each process pause restarts a leader's CheckQuorum timer, so a leader that pauses often never steps down."""
 
     timers = TimersForgettingSilences
 
 
-@mutant(properties.RECOVERY, LOST_PROMOTION, "a gap in an earlier proof of liveness", invisible=ONLY_LIVENESS)
+@mutant(
+    properties.RECOVERY,
+    LOST_PROMOTION,
+    "a case that an earlier version of our liveness proof overlooked",
+    invisible=ONLY_LIVENESS,
+)
 class AsksOneFirst(Raft):
-    """One pre-vote is enough to start an election, which then ends the campaign of the only server that can win."""
+    """A server starts an election after just one pre-vote, and so keeps disrupting the only server that can win."""
 
     def campaign(self, state: core.ServerState) -> core.Step:
         return self.start_election(state) if self.is_quorum(state, {state.id}) else self.request_pre_votes(state)

@@ -335,7 +335,7 @@ def availability_property(bounds: Bounds, variant: type[Raft] = Raft) -> Propert
                 return None
         except UnfinishedError as error:
             return f"can fail: on the way to a new write, {error}"
-        return f"cannot commit a write within {more_terms(bounds)} more terms"
+        return f"cannot commit a write within the next {more_terms(bounds)} terms"
 
     by_logs: dict[tuple[core.Entries, ...], list[Situation]] = {}
 

@@ -105,7 +105,7 @@ class ChangedRules(Overrides[Raft]):
             f"Changed rule: {listed([self.locate(name) for name in effect.names])}",
             f"  {occasion}:",
             f"  - with this rule, it {effect.actual}",
-            f"  - in Raft, it {effect.expected}",
+            f"  - with the original rule, it {effect.expected}",
         ]
 
 

@@ -220,7 +220,7 @@ def flow_is_controlled(call: CoreCall) -> Iterator[str]:
         messages = [send.message for send in sent if send.to == to]
         has_news = call.sender == to and isinstance(call.input, core.AppendEntriesResponse)
         if not has_news and after.next_index[to] < before.next_index[to]:
-            yield f"it will send entries to s{to} again, which has rejected none"
+            yield f"it will resend entries to s{to}, although s{to} has not rejected any"
         for message in messages:
             yield from (f"it sends s{to} {fault}" for fault in repetitions(call, to, message))
         if after.flow[to] is core.Flow.REPLICATE and after.next_index[to] > before.next_index[to]:
@@ -239,7 +239,7 @@ def repetitions(call: CoreCall, to: int, message: core.Message) -> Iterator[str]
         if before.flow[to] is core.Flow.SNAPSHOT and not has_ended:
             yield "a snapshot while one is in flight"
         if after.flow[to] is not core.Flow.SNAPSHOT:
-            yield "a snapshot, and does not remember that"
+            yield "a snapshot without recording that it is in flight"
     elif isinstance(message, core.AppendEntries) and message.entries:
         is_rejected = is_answer and not call.input.success and call.input.index > before.match_index[to]
         is_waiting = before.flow[to] is core.Flow.PROBE_SENT and not is_answer
@@ -247,7 +247,7 @@ def repetitions(call: CoreCall, to: int, message: core.Message) -> Iterator[str]
             yield f"entry {message.prev_log_index + 1} again, although it is not known to be lost"
         is_in_flight = after.next_index[to] > message.prev_log_index + len(message.entries)
         if not (is_in_flight or after.flow[to] is core.Flow.PROBE_SENT):
-            yield "entries, and does not remember that"
+            yield "entries without recording that they are in flight"
 
 
 CLAUSES: dict[properties.RaftProperty, Clause] = {

@@ -25,7 +25,7 @@ def explain_failed_recovery(failure: Measurement, quorum: Sequence[int], rules: 
     driver = ModelDriver(rules)
     steps, outages = record_run(trial, driver)
     conditions = trial.fault.in_words()
-    fault = f"The fault that lasts: {'; '.join(conditions)}" if conditions else "All servers and links work"
+    fault = f"The permanent fault: {'; '.join(conditions)}" if conditions else "All servers and links work"
     members = f"{server_names(quorum)} {'is a' if len(quorum) == 1 else 'are a fully connected'} quorum"
     summary = f"{outcome_text(failure, outages)}, although {members}. {fault}"
     run = explain_stuck_run(steps, rules, standard, recovers=lambda other: recovers(trial, ModelDriver(other)))

@@ -262,7 +262,7 @@ class SynchronousCluster:
             if leads(nodes[target].server):
                 return
             nodes = self._give(nodes, [(first, core.HeartbeatTimeout())]).nodes
-        raise StuckError(f"a transfer of the leadership from s{first} to s{target} never ends")
+        raise StuckError(f"a leadership transfer from s{first} to s{target} never ends")
 
     def _change(self, nodes: Nodes, change: core.Change | core.JointChange) -> Nodes:
         """Request a change at a follower, if there is one, until it is committed."""

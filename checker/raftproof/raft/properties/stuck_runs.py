@@ -78,7 +78,7 @@ def explain_stuck_run(
     lines.append(ending.title)
     for prefix, episode in ending.episodes:
         lines += explainer.episode_lines(prefix, episode)
-    lines.append("When the run is stopped:")
+    lines.append("When the checker stops the run:")
     final = {step.before.id: step.result.state for step in steps}
     lines += [f"  s{pid} is {state_text(final[pid])}" for pid in sorted(final)]
     return [*lines, *explainer.rule_lines([*shown, *reversed(steps)], recovers)]
@@ -236,7 +236,7 @@ class RunExplainer:
         shown = sorted(sorted(range(len(episode)), key=importance, reverse=True)[:MAX_SHOWN_STEPS])
         for position in shown:
             effect = self._effect(episode[position])
-            mark = f" [changed: {', '.join(effect.names)}]" if effect else ""
+            mark = f" [because of the changed rule {', '.join(effect.names)}]" if effect else ""
             step = episode[position]
             text = step_text(step)
             if effect and effect.actual.startswith("raises"):
@@ -256,10 +256,10 @@ class RunExplainer:
         harmful = [names for names in examples if recovers and recovers(self._changed.without(names))]
         for names in harmful or examples:
             step, effect = examples[names]
-            occasion = f"When s{step.before.id}, {role_text(step.before)}, {input_text(step.input)}"
+            occasion = f"When s{step.before.id} ({role_text(step.before)}) {input_text(step.input)}"
             yield from self._changed.describe_effect(effect, occasion)
             if harmful:
-                yield f"  With Raft's {listed(names)}, the cluster recovers from the same state."
+                yield f"  With the original {listed(names)}, the cluster recovers from the same state."
 
 
 def summary_lines(episodes: Sequence[Episode]) -> list[str]:
@@ -321,7 +321,7 @@ def refusal_reason(server: core.ServerState, input: core.Receive) -> str | None:
         return f"it is already in term {server.current_term}"
     if isinstance(message, core.VoteRequest):
         if input.hears_leader and not getattr(message, "is_transfer", False):
-            return "it still hears a leader"
+            return "it has recently heard from a leader"
         if (message.last_log_term, message.last_log_index) < (log.last_term, log.last_index):
             return "its own log is more up-to-date"
         has_voted = message.term == server.current_term and server.voted_for not in (None, input.sender)

@@ -144,7 +144,7 @@ def reproduction_facts(found: Reproduction, judgement: AdapterJudgement) -> Iter
             subject = f"In step {request}, server {found.server_of(request)}" if request else "At the start, a server"
             yield ReportRow(label, f"{deviation.guard}. {deviation_text(deviation.first, subject)}")
         if found.needs:
-            yield ReportRow("with", listed(found.needs))
+            yield ReportRow("involves", listed(found.needs))
     setup = found.saved.schedule.setup
     limit = ", one entry per message" if setup.options.batch == 1 else ""
     yield ReportRow("cluster", f"{setup}{limit}, {setup.network} network")
@@ -251,7 +251,7 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
         recoveries = counted(sum(part.recoveries for part in parts), "recovery test")
         scope = f"with {describe_cluster_sizes(judgement)}" if judgement.cluster_sizes else "from the explorations"
         requests = counted(sum(part.requests for part in parts), "request")
-        yield f"Sampled: {runs} {scope} and {recoveries}. In total, the adapter received {requests}."
+        yield f"Sampled: {runs} {scope}, plus {recoveries}. In total, the adapter received {requests}."
     if steps := judgement.queue_steps[False]:
         yield f"Pending writes: {beyond_queue_model_text(steps)}."
     if accepted := [deviation.guard for deviation in judgement.deviations if deviation.is_allowed]:
@@ -266,17 +266,17 @@ def overview_sentences(judgement: AdapterJudgement) -> Iterator[str]:
 def exploration_sentences(judgement: AdapterJudgement) -> Iterator[str]:
     explorations = judgement.explorations
     complete = [summary for summary in explorations if summary.ending == "complete"]
-    assumption = f" This checks safety, and assumes that {EQUAL_HASHES}." if complete else ""
+    assumption = f" Explorations check only safety, and assume that {EQUAL_HASHES}." if complete else ""
     if len(explorations) == 1:
         bounds = exploration_fact(explorations[0], judgement).text.partition("\n")[0]
         yield f"Explored {'completely' if complete else 'in part'}: {bounds}.{assumption}"
     elif explorations:
-        text = f"Explored: {len(explorations)} bounded models, {len(complete)} of them completely"
+        text = f"Explored: {len(explorations)} small clusters, {len(complete)} of them completely"
         if complete:
             servers = counted(max(summary.bounds.all_servers for summary in complete), "server")
             terms = counted(max(summary.bounds.terms for summary in complete), "term")
             states = counted(sum(summary.states for summary in complete), "state")
-            text += f" ({states}; at most {servers} and {terms})"
+            text += f" (with up to {servers} and {terms}; {states})"
         if any(summary.bounds.candidates or summary.bounds.cut for summary in complete):
             text += ", some with restricted candidates or cut links"
         yield f"{text}.{assumption}"

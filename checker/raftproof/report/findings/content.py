@@ -165,8 +165,8 @@ def describe_cluster_sizes(judgement: SuiteJudgement[Any]) -> str:
 
 
 def statistics_remark(judgement: SuiteJudgement[Any]) -> str:
-    statistics = ", ".join(f"{name} {count:,}" for name, count in judgement.statistics.items())
-    return statistics and f"In these runs: {statistics}."
+    statistics = ", ".join(f"{name} ({count:,})" for name, count in judgement.statistics.items())
+    return statistics and f"Totals for these runs: {statistics}."
 
 
 def brief_name(part: SkippedPart) -> str:

@@ -85,7 +85,7 @@ def finding_lines(finding: ShownFinding, columns: int) -> Iterator[str]:
     if main.command:  # on one line, to be copied
         yield f"{INDENT}To repeat it: {main.command}"
     if main.end:
-        yield f"{INDENT}At the end (an entry is term:data):"
+        yield f"{INDENT}At the end (log entries are shown as term:data):"
         for server in main.end:
             yield from wrapped(server, INDENT + "  ", INDENT + "     ", columns)
 

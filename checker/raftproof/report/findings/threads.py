@@ -104,7 +104,7 @@ def cause_rows(found: RunReproduction, narrator: TimelineNarrator) -> Iterator[R
     for number, deviation in found.causes:
         moment = found.timeline[number - 1]
         # A change of the state is seen only at the end of its critical section.
-        place = moment.place and f", {'before' if moment.input else 'at'} {moment.place}"
+        place = moment.place and f", {'before reaching' if moment.input else 'at'} {moment.place}"
         where = f"in event {narrator.numbers[number]}{place}"
         yield ReportRow("cause" if is_safety else "after", f"{deviation.guard}, {where}: {deviation.first.reason}")
     if is_safety and not found.causes:
@@ -116,18 +116,20 @@ def cause_rows(found: RunReproduction, narrator: TimelineNarrator) -> Iterator[R
 
 def circumstance_rows(found: RunReproduction, is_lab: bool) -> Iterator[ReportRow]:
     if found.needs:
-        yield ReportRow("with", listed(found.needs))
+        yield ReportRow("involves", listed(found.needs))
     if is_lab and found.harsh_needs:
         yield ReportRow("course", f"this run has {listed(found.harsh_needs)}, which the course's tests never inject")
     elif is_lab:
-        yield ReportRow("course", "the course's tests inject the same kinds of faults, so they can fail this way")
+        yield ReportRow(
+            "course", "the course's tests may also hit this bug, since they inject the same kinds of faults"
+        )
     yield ReportRow("cluster", counted(found.schedule.servers, "server"))
 
 
 def origin_rows(found: RunReproduction, judgement: ThreadsJudgement) -> Iterator[ReportRow]:
     if found.found_by == REPLAY:
         return
-    share = f"{judgement.occurrences[found.symptom]:,} of {counted(judgement.checked, 'run')} show it"
+    share = f"{judgement.occurrences[found.symptom]:,} of {counted(judgement.checked, 'run')} failed this way"
     yield ReportRow("found by", f"{found.found_by}; {share}{'' if found.original_size else '; not shrunk'}")
 
 

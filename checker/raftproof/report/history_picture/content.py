@@ -88,7 +88,7 @@ def content_of(judgement: HistoryJudgement) -> PictureContent:
         if explanation.needed and not explanation.is_minimal:
             notes.append(f"Fewer operations may be enough: {NOT_MINIMAL}.")
         elif not explanation.needed:
-            notes.append("The operations that contradict it were not searched for.")
+            notes.append("raftproof did not search for the operations that contradict it.")
     else:
         assert judgement.anomaly
         anomaly = judgement.anomaly

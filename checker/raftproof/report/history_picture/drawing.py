@@ -287,9 +287,9 @@ def legend(content: PictureContent, layout: Layout) -> Iterator[str]:
     if len(content.marked) > 1:
         signs.append("Yellow: the operations that contradict it.")
     yield " ".join(signs)
-    remarks = ["Time is not to scale; a torn band stands for many events." if layout.gaps else "Time is not to scale."]
+    remarks = ["Time is not to scale; a torn band marks omitted events." if layout.gaps else "Time is not to scale."]
     if content.order and layout.has_room_between_lanes:
-        remarks.append("Points: a possible order of the effects.")
+        remarks.append("Dots show one possible order in which operations took effect.")
     left_out = len(content.recorded.difference(call.number for call in layout.bars))
     if left_out:
         remarks.append(f"{left_out:,} of {len(content.recorded):,} operations are not drawn.")

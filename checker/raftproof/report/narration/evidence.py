@@ -80,7 +80,7 @@ def entry_on_too_few_disks(context: FaultContext) -> Evidence | None:
     }
     index = min(holders, key=lambda index: len(holders[index]))
     names = " and ".join(f"s{pid}" for pid in holders[index])
-    where = f"It is on the disk of {names} only." if names else "It is on no disk."
+    where = f"It is on the disk of {names} only." if names else "No server has it on disk."
     return Evidence(f"{context.committed_text(index)} {where}", [Place(COMMITTED_LANE, index)])
 
 

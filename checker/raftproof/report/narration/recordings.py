@@ -173,7 +173,7 @@ class TraceWindow:
             told.text = "restarts"
         members = [entry.configuration for entry in step.log.entries if entry.configuration] if step.log else []
         if step.event == "propose" and members:
-            told.text = f"changes the members to {members[-1]}"
+            told.text = f"changes the membership to {members[-1]}"
         add_sentence(told, before or NEW_SERVER, step, self._is_lagging)
         return told
 
@@ -241,7 +241,9 @@ def narrate_trace(path: Path, format: FormatName, end: int | None = None) -> Nar
     narration = window.narration(VERDICTS[judgement.verdict], str(judgement))
     skipped = narration.skipped
     if skipped:
-        narration.remarks.append(f"Not shown: the steps before step {skipped + 1:,}. --at NUMBER ends at another step.")
+        narration.remarks.append(
+            f"Not shown: the steps before step {skipped + 1:,}. To see them, pass an earlier step number to --at."
+        )
     if judgement.violation and skipped + len(narration.steps) > judgement.checked:
         add_violation(narration, judgement.violation.rule, judgement.violation.reason)
     return narration

@@ -54,7 +54,7 @@ def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep, 
     commits = after.commit > before.commit and (has_led or is_elected)
     if is_elected:
         is_refused = getattr(step.message, "granted", True) is False
-        by = "after a refusal from" if is_refused else "by the vote of"
+        by = "after a refusal from" if is_refused else "after a vote from"
         voter = f" {by} {step.message.sender}" if step.message else ""
         told.text = f"becomes leader of term {after.term}{voter}"
         told.badge = after.term
@@ -89,12 +89,12 @@ def received_text(
         case trace.RequestVote(), trace.RequestVoteResponse(granted=True):
             return f"votes for {sender} in term {message.term}"
         case trace.PreVote(), trace.PreVoteResponse(granted=True):
-            return f"would vote for {sender} in term {message.term}"
+            return f"grants {sender} a pre-vote for term {message.term}"
         case _ if message.term < before.term:
-            return f"gets {received}, of the old term {message.term}"
+            return f"gets {received}, sent in the old term {message.term}"
         case trace.RequestVote() | trace.PreVote(), _:
             has_voted = after.vote not in ("", sender) and after.term == message.term
-            reason = f": its vote is for {after.vote}" if has_voted else ""
+            reason = f": it has already voted for {after.vote}" if has_voted else ""
             return f"does not vote for {sender} in term {message.term}{reason}"
         case trace.AppendEntries(), trace.AppendEntriesResponse(success=False):
             previous = f"entry {message.prev_index} of term {message.prev_term}"

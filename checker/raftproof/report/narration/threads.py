@@ -61,7 +61,7 @@ def network_text(event: RunEvent) -> str:
     names = listed([server_name(each) for each in sorted(set(event.servers))])
     is_one = len(set(event.servers)) == 1
     if event.kind == "elect":
-        return f"Only the calls of {server_name(event.server)} arrive"
+        return f"Only the RPCs that {server_name(event.server)} makes get through"
     if event.kind == "recover":
         return f"No more faults, but {names} {'stays' if is_one else 'stay'} cut off" if names else "No more faults"
     return f"{names} {'is' if is_one else 'are'} cut off from the others" if names else "All links work"
@@ -172,11 +172,11 @@ class TimelineNarrator:
             request = request_of(call)
             told.text = f"never gets {message_text(request)} from {request.sender}"
             if event.fault.at == "reply":
-                told.text = f"never gets the reply of {request.to} to {message_text(request)}"
+                told.text = f"never gets {request.to}'s reply to {message_text(request)}"
         else:
             told.text = event_text(event) + f", after {counted(moment.count - 1, 'other')}" * (moment.count > 1)
         if event.sender and moment.position in self._found.found.witnesses and self._is_about_sends:
-            told.text += f", sent at {event.place}"
+            told.text += f", from {event.place}"
         if event.kind == "resume":
             pauses = [
                 e

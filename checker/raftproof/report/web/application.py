@@ -55,7 +55,7 @@ class ExplorerServer(uvicorn.Server):
 
     async def _ask(self, request: Request) -> Response:
         if request.headers.get("origin") != f"http://{request.headers['host']}" or self._explorer is None:
-            return PlainTextResponse("only the explorer's own page may ask", 403)
+            return PlainTextResponse("requests are accepted only from the explorer's own page", 403)
         if "transfer-encoding" in request.headers or int(request.headers.get("content-length", 0)) > MAX_REQUEST_BYTES:
             return PlainTextResponse(f"expected a request of at most {MAX_REQUEST_BYTES:,} bytes", 413)
         try:

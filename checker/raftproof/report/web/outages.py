@@ -21,7 +21,7 @@ class OutageChange(NamedTuple):
     def describe(self, names: Sequence[str]) -> str:
         """Return the change as a sentence without its subject, which is the process."""
         if self.peer is None:
-            return "goes down" if self.begins else "comes back up, with the state that it had"
+            return "goes down" if self.begins else "comes back up with its previous state"
         return f"{'is cut off from' if self.begins else 'is reconnected to'} {names[self.peer]}"
 
 

@@ -37,9 +37,14 @@ def undelivered_requests(moments: Sequence[ServerMoment], index: int) -> list[Se
     for moment in moments:
         if moment in requests:
             undelivered.append(moment)
-        if moment.event.kind == "restore" and moment.event.index == index:
-            del undelivered[:1]
+        if undelivered and moment.event.kind == "restore" and moment.event.index == index:
+            undelivered.remove(probably_accepted(undelivered)[0])
     return undelivered
+
+
+def probably_accepted(requests: Sequence[ServerMoment]) -> Sequence[ServerMoment]:
+    """Return the snapshot requests that changed the log, or all requests if no change was observed."""
+    return [request for request in requests if request.before.offset != request.after.offset] or requests
 
 
 def explain_order(run: RunEvidence) -> Iterator[RunCause]:
@@ -117,7 +122,11 @@ def explain_snapshot_data(run: RunEvidence) -> Iterator[RunCause]:
         call = run.request(request.call)
         if isinstance(request.message, trace.InstallSnapshot) and call.message and call.message.content is not None:
             if call.message.content == last.event.index:
-                yield RunCause(last, "apply-other-snapshot-data", "the request had the right data, unlike this send")
+                yield RunCause(
+                    last,
+                    "apply-other-snapshot-data",
+                    "the request contained the right snapshot data, but the state machine gets different data",
+                )
             yield from dropped_snapshot(run, call.server)
             data = f"the data up to entry {call.message.content}" if call.message.content else "no data"
             reason = f"{server_name(call.server)} sends index {last.event.index} with {data}, at {call.place}"
@@ -141,8 +150,7 @@ def stale_install(run: RunEvidence, requests: Sequence[ServerMoment], index: int
     """Blame one of the requests for a snapshot up to an index, if the state machine was already beyond that index."""
     life = since_start(run)
     # A server that ignores a duplicate is right, so a request that has changed the state is the better suspect.
-    effective = [request for request in requests if request.before.offset != request.after.offset]
-    for request in (effective or requests)[-1:]:
+    for request in probably_accepted(requests)[-1:]:
         if (applied := applied_index(life[: life.index(request)])) > index:
             reason = f"it accepts a snapshot up to entry {index}, although it has already applied entry {applied}"
             yield RunCause(request, "install-stale-snapshot", reason)

@@ -17,7 +17,9 @@ def explain_index(run: RunEvidence) -> Iterator[RunCause]:
             commands = [entry.command for entry in step.after.log]
             is_appended = step.input == "propose" and event.command in commands[len(step.before.log) :]
             if is_appended and (index := commands.index(event.command) + 1) != event.index:
-                reason = f"it has appended {command_name(event.command)} as entry {index}, but returns another index"
+                reason = (
+                    f"it has appended {command_name(event.command)} as entry {index}, but returns a different index"
+                )
                 yield RunCause(witness, "return-another-index", reason)
 
 
@@ -141,7 +143,7 @@ def lost_entry(run: RunEvidence, stored: ServerMoment, entry: RunEvent) -> Itera
         return
     is_overwritten = loss.after.term > stored.after.term and loss.after.log != loss.before.log[: len(loss.after.log)]
     if loss.input == "start":
-        reason = f"the restart loses {entry_text(entry)}: it is not on the disk, or is not read"
+        reason = f"the restart loses {entry_text(entry)}: it was either not saved or not read back"
         yield RunCause(loss, "Restart.log", reason)
     elif not is_overwritten:
         name = "wrong-log-after-entries" if loss.message else "log-changes-without-entries"

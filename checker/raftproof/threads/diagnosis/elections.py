@@ -37,7 +37,7 @@ def explain_leaders(run: RunEvidence) -> Iterator[RunCause]:
                 reason += f"; this vote was given in term {led[0].message.term}"
             yield RunCause(led[0], "lead-without-a-quorum", reason)
         elif witness.event.kind == "promise":
-            reason = f"it never won term {term}, so its role was not checked in the same step as its term was read"
+            reason = f"it never won term {term}, so it must have read its role and its term at different moments"
             yield RunCause(witness, "accept-without-leading", reason)
 
 
@@ -62,11 +62,13 @@ def forgotten_vote(run: RunEvidence, first: ServerMoment, second: ServerMoment, 
         goes_back = after.term < before.term and after.term <= term
         forgets = before.term == after.term == term and before.vote != after.vote
         if moment.input == "start" and (goes_back or forgets or not run.is_readable):
-            yield RunCause(moment, "Restart.vote", f"the restart loses {vote}: it is not on the disk, or is not read")
+            yield RunCause(
+                moment, "Restart.vote", f"the restart loses {vote}: it was either not saved or not read back"
+            )
         elif goes_back:
             yield RunCause(moment, "UpdateTerm.term", f"its term goes back from {before.term} to {after.term}")
         elif forgets and moment is second:
-            yield RunCause(moment, "vote-twice", f"it still knows {vote}, and overwrites that vote")
+            yield RunCause(moment, "vote-twice", f"it overwrites {vote}")
         elif forgets:
             yield RunCause(
                 moment, "vote-changes-without-a-request", f"it drops {vote}, although its term has not changed"

@@ -155,7 +155,11 @@ class MachineCluster(SimulatedCluster):
                 raise
         self._last_acknowledged = max(self._last_acknowledged, seen)
         if seen < before:
-            self._checker.report("cluster", before, f"a request sees only {seen} commands; that is a bug of the node")
+            self._checker.report(
+                "cluster",
+                before,
+                f"a request sees only {seen} commands; this is a bug in raftimpl, not in your state machine",
+            )
 
     async def _recover(self) -> None:
         self.end_faults()
@@ -169,4 +173,4 @@ class MachineCluster(SimulatedCluster):
         last = len(self._checker.outcomes) - 1
         if behind or last > self.counts["proposed"]:
             problem = f"{', '.join(behind)} never apply it" if behind else "fewer commands were proposed"
-            self._checker.report("cluster", last, f"{problem}; that is a bug of the node")
+            self._checker.report("cluster", last, f"{problem}; this is a bug in raftimpl, not in your state machine")

@@ -163,7 +163,11 @@ class ReplicaChecker:
     def compare_outcome(self, count: int, outcome: CommandOutcome, where: str) -> None:
         first = self.outcomes[count]
         if outcome.command != first.command:
-            self.report("cluster", count, f"{where} has applied {outcome.text}; that is a bug of the node")
+            self.report(
+                "cluster",
+                count,
+                f"{where} has applied {outcome.text}; this is a bug in raftimpl, not in your state machine",
+            )
         elif outcome.result != first.result:
             self.report("nondeterministic apply", count, difference("the result", first.result, outcome.result, where))
         self.compare(count, outcome.state, "nondeterministic apply", where)

@@ -27,7 +27,7 @@ from raftproof.torture.state_machine.replica_checker import CommandOutcome, Obse
 from raftproof.torture.state_machine.sqlite_clock import find_default_vfs, use_python_clock
 from raftproof.torture.state_machine.state_hash import check_state_hash
 
-WHERE = "another process, which has a later date and another order of sets"
+WHERE = "another process, which has a later date and a different set iteration order"
 
 CLOCK_AHEAD = timedelta(days=3_653, hours=5, minutes=7)
 

@@ -27,7 +27,7 @@ class WithoutCommitIndex(ReferenceServer):
 def test_a_reported_field_that_is_left_out_is_noticed_at_once() -> None:
     limit, text = doubt_about(WithoutCommitIndex, Bounds(servers=2, terms=1, writes=0))
     assert limit == "states with equal hashes behave differently"
-    assert "report other terms, votes, roles, logs or commit indexes" in text
+    assert "end with different terms, votes, roles, logs or commit indexes" in text
 
 
 class HidesABug(ReferenceServer):

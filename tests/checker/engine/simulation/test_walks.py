@@ -434,7 +434,7 @@ def test_an_initial_state_may_be_at_fault() -> None:
         (lambda: simulate(chat(2), [PROPERTIES[0], PROPERTIES[0]], seed=1), "the same name"),
         (lambda: simulate(token_ring(2, Network.FIFO, False), [RECOVERABLE], seed=1), "recoverable.; explore"),
         (lambda: simulate(chat(2), [recoverable("x", lambda s: True)], seed=1), "cannot decide 'x'"),
-        (lambda: Faults(loss=2), "loss is a chance, from 0 to 1, not 2"),
+        (lambda: Faults(loss=2), "loss must be a probability from 0 to 1, not 2"),
     ],
 )
 def test_an_invalid_simulation_raises_usage_error(request_: Callable[[], Any], text: str) -> None:

@@ -54,7 +54,7 @@ REJECTED: list[tuple[str, str, list[Record]]] = [
     ("Timeout", "it does not lead", [*ELECTION, step("a", "timeout", state(2, "a", "candidate", 0, 1))]),
     (
         "HandleRequestVote",
-        "the server has not voted for another",
+        "the server has not voted for another candidate",
         [
             *STARTED,
             step("a", "timeout", state(1, "a", "candidate", 0, 0), ask("ab", 1)),
@@ -65,7 +65,7 @@ REJECTED: list[tuple[str, str, list[Record]]] = [
     ),
     (
         "HandleRequestVote",
-        "the candidate asks in the server's term",
+        "the request is for the server's current term",
         [
             *STARTED,
             step("a", "timeout", state(1, "a", "candidate", 0, 0), ask("ab", 1)),
@@ -96,10 +96,14 @@ REJECTED: list[tuple[str, str, list[Record]]] = [
     ),
     (
         "TellCommitted",
-        "it knows so",
+        "it knows that the entry is committed",
         [*COMMITMENT[:-2], step("b", "timeout", state(2, "b", "candidate", 0, 1), told(1, "bc", 2, 1, 1))],
     ),
-    ("TellCommitted", "it knows so", [*ELECTION, step("a", "other", state(1, "a", "leader", 0, 1), READ_ANSWER)]),
+    (
+        "TellCommitted",
+        "it knows that the entry is committed",
+        [*ELECTION, step("a", "other", state(1, "a", "leader", 0, 1), READ_ANSWER)],
+    ),
     (
         "LearnCommitted",
         "it has the entry",
@@ -129,7 +133,7 @@ REJECTED: list[tuple[str, str, list[Record]]] = [
     ),
     (
         "Timeout",
-        "of the changes in its log, at most one does not count yet",
+        "its log has at most one change that is not yet in effect",
         [
             *CHANGED,
             step("a", "propose", state(1, "a", "leader", 2, 3), append("ab", 1, (2, 1), [NEXT], 1), log=log(2, NEXT)),

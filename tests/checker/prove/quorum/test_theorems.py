@@ -20,21 +20,21 @@ from raftproof.prove.results import in_words
 from raftspec import quorum
 from raftspec.proof import RAFT
 
-LEAST = "A majority is the least number not below (n+1)/2"
+LEAST = "A majority is (n+1)/2 rounded up"
 OVERLAP = TWO_QUORUMS_SHARE_A_SERVER
 SMALLER = "No smaller quorum is safe"
-EXACTLY = "Exactly fault_tolerance(n) failures are survived"
+EXACTLY = "n servers survive exactly fault_tolerance(n) failures"
 ODD = "2k+1 servers survive k failures"
 EVEN = "2k servers survive k-1 failures"
-USELESS = "An even server adds no tolerance"
+USELESS = "2k servers survive no more failures than 2k-1 servers"
 ONE = "Adding or removing one server is safe"
 TWO = "Adding or removing two servers at once is unsafe"
 JOINT = "Joint quorums overlap with all others"
-INDEXES = "greatest_index_held_by is the greatest (up to 5 servers)"
-TWO_ZONES = "Two zones are never enough"
+INDEXES = "The highest index held by a quorum is computed correctly (up to 5 servers)"
+TWO_ZONES = "Two zones are never enough to survive a zone outage"
 ZONE = (
-    "A majority survives a zone exactly if that has less than half",
-    "Writes survive a zone exactly if that has at most half",
+    "A cluster survives losing a zone that holds under half of the voters",
+    "Committed writes survive losing a zone that holds up to half of the voters",
 )
 ALL = [LEAST, OVERLAP, SMALLER, EXACTLY, ODD, EVEN, USELESS, ONE, TWO, JOINT, TWO_ZONES, *ZONE, INDEXES]
 
@@ -105,7 +105,10 @@ def test_a_counterexample_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_the_witness_of_a_two_server_change() -> None:
     outcome = next(outcome for outcome in prove_quorums() if outcome.name == TWO)
-    assert outcome.detail == "the smallest: from {s0} to {s0, s1, s2}, with {s0} and {s1, s2}"
+    assert (
+        outcome.detail
+        == "smallest example: going from {s0} to {s0, s1, s2}, the quorums {s0} and {s1, s2} are disjoint"
+    )
 
 
 def test_a_majority_that_looks_at_the_number_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -132,7 +135,7 @@ def test_only_unsat_counts(monkeypatch: pytest.MonkeyPatch) -> None:
     assert ask(hard).verdict == "inconclusive"
     found = follow([hard])
     assert found.verdict == "inconclusive"
-    assert "gave up" in found.detail
+    assert "reached its resource limit" in found.detail
     outcome = TheoremResult("name", "meaning", "source", found.verdict, 0.0, found.detail)
     assert verdict_of([outcome]) == "inconclusive"
     assert verdict_of([]) == "inconclusive"

@@ -198,19 +198,19 @@ def test_hypotheses_that_contradict_each_other_are_no_proof() -> None:
     axiom = Proposition("False", for_all([n], ~(n == n)), "Never true.")
     outcome = every_action_happens(replace(RAFT, axioms=(*RAFT.axioms, axiom)))
     assert outcome.verdict == "refuted"
-    assert outcome.detail == "false in a state that is reached: False"
+    assert outcome.detail == "false in a reachable state: False"
 
 
 EDITS = [
     (
-        '        "the server has not voted for another": any_of(~voted[n], voted_for[n] == c),\n',
+        '        "the server has not voted for another candidate": any_of(~voted[n], voted_for[n] == c),\n',
         "",
         "HandleRequestVote",
         "One Vote per Term",
     ),
     (
-        '"the entry is of the leader\'s own term": term_of[log[n, i]] == current_term[n]',
-        '"the entry is of the leader\'s own term": term_of[log[n, i]] <= current_term[n]',
+        '"the entry is from the leader\'s current term": term_of[log[n, i]] == current_term[n]',
+        '"the entry is from the leader\'s current term": term_of[log[n, i]] <= current_term[n]',
         "AdvanceCommitIndex",
         "Committed Entries Are of Their Term",
     ),

@@ -77,7 +77,9 @@ def wrong_records(timelines: Timelines) -> Iterator[Anomaly]:
     """A key has one record at each revision."""
     for call in timelines.facts.malformed:
         yield anomaly(
-            "malformed-range", "expected the keys of the range in their order, as many as count and limit say", call
+            "malformed-range",
+            "expected the range's keys in order, and their number to agree with count and limit",
+            call,
         )
     for key, span, fact in timelines.clashes:
         at = max(span.first, fact.first)
@@ -97,7 +99,7 @@ def unwritten_records(timelines: Timelines) -> Iterator[Anomaly]:
             if begins is None or number == len(writers) or begins > max(call.end for call in after.calls):
                 change = f"from {described(before.record)} to {described(after.record)} by revision {after.first}"
                 earlier = needed[number - 1].after.calls if number == len(writers) > 0 else ()
-                reason = f"{text_of(key)} changes {change}, but no write is left that could do this"
+                reason = f"{text_of(key)} changes {change}, but no remaining write can explain this"
                 yield anomaly("unwritten-record", reason, *earlier, *before.calls[-1:], *after.calls)
                 break
 

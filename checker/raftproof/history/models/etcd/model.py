@@ -70,7 +70,7 @@ class Etcd(Model):
         self._counts_revisions = bool(recorded - {"version"})
         self._initial = initial
         self.search_cost = 8 if self._counts_revisions else 1
-        self.together = "revisions are recorded, which count the writes of all keys" if self._counts_revisions else ""
+        self.together = "the history records revisions, which all keys share" if self._counts_revisions else ""
 
     def initial(self) -> EtcdStore:
         return self._initial or EtcdStore(FIRST_REVISION if self._counts_revisions else 0)
@@ -139,7 +139,7 @@ class Etcd(Model):
         if history.initial is not UNKNOWN:
             fitted = Etcd(numbers, fitted._store_of(history.initial), self._likely_changes)
         if not fitted.together and any(call.operation.function in ("list", "range") for call in history.calls):
-            fitted.together = "keys are listed, which reads all of them"
+            fitted.together = "the history contains range reads, which can involve any key"
         # The converted messages go with the history, so that this model can be used for many.
         fitted.messages, self.messages = self.messages, EtcdMessages()
         return fitted
@@ -246,7 +246,7 @@ class Etcd(Model):
     def assumptions(self) -> tuple[str, ...]:
         if self._initial:
             return ("the store began as described in the history",)
-        return (f"the store was empty at first{', at revision 1' if self._counts_revisions else ''}",)
+        return (f"the store started empty{', at revision 1' if self._counts_revisions else ''}",)
 
     def show(self, state: State) -> str:
         assert isinstance(state, EtcdStore)

@@ -140,7 +140,7 @@ def impossible_reads(reads: Sequence[VersionRead], versions: Versions) -> Iterat
         order.prepare()
     except CycleError as error:
         shown = tuple(dict.fromkeys(shown_by[pair] for pair in pairwise(error.args[1])))
-        yield KeyAnomaly("incompatible-order", "the elements are not in one order", shown)
+        yield KeyAnomaly("incompatible-order", "the transactions disagree on the order of the elements", shown)
 
 
 class ReadWriteRegister(MultiRegister):
@@ -239,7 +239,7 @@ class ReadWriteRegister(MultiRegister):
                 yield KeyAnomaly("G1a", reason, (reader,))
             writer = writers[distinct(elements[-1])] if elements else INITIAL
             if writer != INITIAL and level != READ_UNCOMMITTED and not same(elements[-1], versions.writes[writer][-1]):
-                reason = f"{short_text(elements[-1])} is read, but its transaction wrote more after it"
+                reason = f"{short_text(elements[-1])} is read, but it is only an intermediate write of its transaction"
                 yield KeyAnomaly("G1b", reason, (writer, reader))
             versions.readers[writer].append(reader)
 

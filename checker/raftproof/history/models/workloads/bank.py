@@ -137,7 +137,7 @@ class Bank(Workload):
         has_transfers = any(call.operation.function == "transfer" for call in history.calls)
         is_total_compared = self.first is not None or len(answered(history.calls, "read")) != 1
         if consistency == INVARIANTS and has_transfers and not is_total_compared:
-            return "the total of the only read cannot be compared with another: give --initial"
+            return "there is only one read, so its total cannot be checked: give --initial"
         return super().lacks_evidence(history, consistency)
 
 

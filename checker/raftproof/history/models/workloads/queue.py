@@ -126,7 +126,9 @@ class Queue(Workload):
                     continue
                 drains = [call for call in calls if call.operation.function == "drain" and id(call) not in failed]
                 if any(drain.completed is None for drain in drains):
-                    return "elements are never taken: they are lost, or a drain of unknown outcome has them"
+                    return (
+                        "elements are never taken: either they were lost, or a drain with an unknown outcome took them"
+                    )
                 if not has_final_answer(calls, "dequeue", "drain"):
                     return "elements are never taken, and no final dequeue or drain shows whether they are lost"
         return super().lacks_evidence(history, consistency)
@@ -159,7 +161,7 @@ class Queue(Workload):
             yield from wrongly_empty(stays, answered(calls, "dequeue"))
 
     def _taken_too_often(self, enqueues: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterator[Anomaly]:
-        """No element is taken more often than it was enqueued before."""
+        """No element is dequeued more often than it had been enqueued by then."""
         waiting = deque(enqueues)
         offered = Multiset(map(distinct, self.first))
         times_taken = Multiset[Hashable]()
@@ -169,7 +171,7 @@ class Queue(Workload):
             element = distinct(taken.value)
             times_taken[element] += 1
             if times_taken[element] > offered[element]:
-                reason = f"{short_text(taken.value)} is taken more often than it was enqueued before"
+                reason = f"{short_text(taken.value)} is dequeued more often than it had been enqueued by then"
                 yield Anomaly("duplicated" if offered[element] else "unexpected", reason, (taken.call,))
 
     def _lost(self, calls: Sequence[ClientCall]) -> Iterator[Anomaly]:
@@ -274,4 +276,4 @@ def wrongly_empty(stays: Sequence[Stay], dequeues: Sequence[ClientCall]) -> Iter
                 each for each in periods[begun - 1] if each.enqueue.end < empty.end and empty.invoked < each.leaves_from
             ]
             causes = (empty, *(call for stay in during for call in stay.calls))
-            yield Anomaly("not-empty", "the queue has an element at every moment of this dequeue", causes)
+            yield Anomaly("not-empty", "the queue was never empty during this dequeue", causes)

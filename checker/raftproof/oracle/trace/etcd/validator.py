@@ -55,8 +55,8 @@ from raftproof.oracle.trace.network import NETWORKS
 from raftproof.oracle.trace.properties import SafetyProperties
 from raftproof.wording import counted
 
-STORAGE = "a vote or an acknowledgement is fsynced before anybody receives it"
-COMPLETE = "the trace has every event that etcd's raft can record; an id always belongs to the same server"
+STORAGE = "servers fsync their votes and entries before they acknowledge them"
+COMPLETE = "no events are missing from the trace, and server ids are never reused"
 
 NEEDS_DISK = ("MsgAppResp", "MsgVoteResp")
 """Messages that leave only after the state that they confirm is durable (raft.go, send)."""
@@ -88,7 +88,7 @@ class EtcdTraceValidator:
     """Judges the events of a trace of etcd's raft. `checked` counts the allowed ones."""
 
     unit = "events"
-    against = "the actions of the specification (raftspec.raft) and the safety properties of Raft (Figure 3)"
+    against = "the specification (raftspec.raft) and the safety properties in Figure 3 of the Raft paper"
 
     def __init__(self, network: Network = Network.DUPLICATING) -> None:
         self._network = NETWORKS[network]()

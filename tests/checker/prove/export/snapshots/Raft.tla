@@ -373,7 +373,7 @@ Timeout(n) ==
     /\ ~leader[n]
     \* it is a voter
     /\ WhenAppended \/ IsVoter(n, configuration(n))
-    \* of the changes in its log, at most one does not count yet
+    \* its log has at most one change that is not yet in effect
     /\ \A j \in Index : 1 <= j /\ j < last_change(n) => log[n][j].changed_at <= counted(n)
     /\ reached' = reached \cup {current_term[n] + 1}
     /\ current_term' = [current_term EXCEPT ![n] = current_term[n] + 1]
@@ -402,7 +402,7 @@ RequestVote(n) ==
 UpdateTerm(n, t) ==
     \* the term is newer
     /\ current_term[n] < t
-    \* some server has started an election in it
+    \* some server has started an election in that term
     /\ t \in reached
     /\ current_term' = [current_term EXCEPT ![n] = t]
     /\ candidate' = [candidate EXCEPT ![n] = FALSE]
@@ -414,11 +414,11 @@ UpdateTerm(n, t) ==
 \* A server votes for at most one candidate per term, and only if the candidate's log is at least as up to date
 \* as its own. (section 5.2 and 5.4.1; Figure 2, RequestVote)
 HandleRequestVote(n, c, i, u) ==
-    \* the candidate asks in the server's term
+    \* the request is for the server's current term
     /\ <<c, current_term[n], i, u>> \in request_vote
     \* the candidate's log is at least as up to date as the server's
     /\ is_up_to_date(n, i, u)
-    \* the server has not voted for another
+    \* the server has not voted for another candidate
     /\ ~voted[n] \/ voted_for[n] = c
     /\ voted' = [voted EXCEPT ![n] = TRUE]
     /\ voted_for' = [voted_for EXCEPT ![n] = c]
@@ -432,7 +432,7 @@ HandleRequestVote(n, c, i, u) ==
 HandleVote(n, v, t) ==
     \* the vote is for this server
     /\ <<v, t, n>> \in vote
-    \* it was given in the server's term
+    \* the vote was cast in the server's current term
     /\ t = current_term[n]
     \* the server is a candidate
     /\ candidate[n]
@@ -504,7 +504,7 @@ HandleRequestPreVote(n, c, t, i, u) ==
 ClientRequest(n, e) ==
     \* it leads
     /\ leader[n]
-    \* the entry is of its term
+    \* the entry is from the current term
     /\ e.term = current_term[n]
     \* the configuration stays
     /\ e.configuration = configuration_at(n, last_index[n]) /\ e.changed_at = last_change(n)
@@ -555,7 +555,7 @@ AppendEntries(n, m, prev, last, commit) ==
 StepDown(n, m) ==
     \* AppendEntries was sent
     /\ m \in append_sent
-    \* the message is of the server's term
+    \* the message is from the server's current term
     /\ append_term[m] = current_term[n]
     \* the server is a candidate
     /\ candidate[n]
@@ -568,7 +568,7 @@ StepDown(n, m) ==
 HandleAppendEntries(n, m, k) ==
     \* AppendEntries was sent
     /\ m \in append_sent
-    \* the message is of the server's term
+    \* the message is from the server's current term
     /\ append_term[m] = current_term[n]
     \* the server is a follower
     /\ ~leader[n] /\ ~candidate[n]
@@ -612,13 +612,13 @@ HandleAppendEntries(n, m, k) ==
 RefuseAppendEntries(n, m, i) ==
     \* AppendEntries was sent
     /\ m \in append_sent
-    \* by the leader of the server's term
+    \* the sender leads the server's term
     /\ append_term[m] = current_term[n]
     \* the server is a follower
     /\ ~leader[n] /\ ~candidate[n]
     \* its log lacks the entry before the new ones
     /\ 1 <= append_prev[m] /\ (last_index[n] < append_prev[m] \/ log[n][append_prev[m]].term # append_prev_term[m])
-    \* it deletes nothing, or from there on
+    \* it deletes only the conflicting suffix, if anything
     /\ i = last_index[n] \/ (append_prev[m] <= last_index[n] /\ i + 1 = append_prev[m])
     /\ last_index' = [last_index EXCEPT ![n] = i]
     /\ UNCHANGED <<current_term, voted, voted_for, log, volatile, messages, ghosts>>
@@ -628,11 +628,11 @@ RefuseAppendEntries(n, m, i) ==
 AcknowledgeCommitted(n, m, i) ==
     \* AppendEntries was sent
     /\ m \in append_sent
-    \* by the leader of the server's term
+    \* the sender leads the server's term
     /\ append_term[m] = current_term[n]
     \* the server is a follower
     /\ ~leader[n] /\ ~candidate[n]
-    \* it knows as much to be committed
+    \* it knows that those entries are committed
     /\ 0 <= i /\ i <= commit_index[n]
     /\ acknowledgement' = acknowledgement \cup {<<n, current_term[n], i>>}
     /\ acknowledged' = [acknowledged EXCEPT ![n][current_term[n]] = greater(acknowledged[n][current_term[n]], i)]
@@ -652,7 +652,7 @@ HandleAcknowledgement(n, p, i, u) ==
     /\ leader[n]
     \* the follower has acknowledged this index
     /\ <<p, u, i>> \in acknowledgement
-    \* the acknowledgement is of the leader's term
+    \* the acknowledgement is from the leader's current term
     /\ u = current_term[n]
     \* the match index advances
     /\ match_index[n][p] < i
@@ -668,7 +668,7 @@ AdvanceCommitIndex(n, i, q) ==
     /\ commit_index[n] < i
     \* the leader has the entry
     /\ i <= last_index[n]
-    \* the entry is of the leader's own term
+    \* the entry is from the leader's current term
     /\ log[n][i].term = current_term[n]
     \* every server of a quorum has it
     /\ \A p \in Server : p \in q => p = n \/ i <= match_index[n][p]
@@ -702,7 +702,7 @@ Apply(n, i) ==
 \* A server announces the index and term of a committed entry, for example in a heartbeat or vote. (etcd/raft,
 \* where heartbeats carry a commit index only; raft-rs, where votes do)
 TellCommitted(n, i) ==
-    \* it knows so
+    \* it knows that the entry is committed
     /\ 1 <= i /\ i <= commit_index[n]
     /\ told' = told \cup {<<i, log[n][i].term, current_term[n]>>}
     /\ told_commit_term' = [told_commit_term EXCEPT ![i][log[n][i].term][current_term[n]] = commit_term[n]]
@@ -720,9 +720,9 @@ TellCommitted(n, i) ==
 \* the leader of an intermediate term could still make it delete the entry. (section 5.3, Log Matching: it has
 \* all that were committed with the entry)
 LearnCommitted(n, i, u, t) ==
-    \* a server has told so
+    \* a server has announced the commit
     /\ <<i, u, t>> \in told
-    \* its term was not later
+    \* the announcement is not from a later term
     /\ t <= current_term[n]
     \* this server does not lead
     /\ ~leader[n]
@@ -766,7 +766,7 @@ ChooseReadIndex(n, x, i) ==
     /\ x \in requested
     \* the index is at least its commit index
     /\ commit_index[n] <= i
-    \* the entry there is of its term
+    \* the entry at that index is from the current term
     /\ 1 <= i /\ i <= last_index[n] /\ log[n][i].term = current_term[n]
     /\ read_index' = read_index \cup {<<x, current_term[n], j>> : j \in {j \in Index : i <= j}}
     /\ UNCHANGED <<persistent, volatile, reached, pre_vote_request, pre_vote, request_vote, vote,
@@ -819,7 +819,7 @@ AnswerRead(n, x, k) ==
 Restart(n, commit, i) ==
     \* the new commit index is at most the old one
     /\ 0 <= commit /\ commit <= commit_index[n]
-    \* it has applied at most the entries up to there
+    \* it has applied nothing beyond the new commit index
     /\ 0 <= i /\ i <= commit
     /\ candidate' = [candidate EXCEPT ![n] = FALSE]
     /\ leader' = [leader EXCEPT ![n] = FALSE]
@@ -836,7 +836,7 @@ LoseEntries(n, last) ==
     /\ leader[n]
     \* it loses the entries after this index
     /\ 0 <= last /\ last < last_index[n]
-    \* they are of its term
+    \* the lost entries are from its current term
     /\ log[n][last + 1].term = current_term[n]
     \* it has committed none of them
     /\ commit_index[n] <= last
@@ -855,13 +855,13 @@ LoseEntries(n, last) ==
 ChangeConfiguration(n, e) ==
     \* it leads
     /\ leader[n]
-    \* the entry is of its term
+    \* the entry is from the current term
     /\ e.term = current_term[n]
     \* the entry changes the configuration
     /\ e.changed_at = last_index[n] + 1
-    \* in one step
+    \* the new configuration may directly follow the old one
     /\ MayFollow(configuration(n), e.configuration)
-    \* the change before it is settled
+    \* the previous change is settled
     /\ last_change(n) <= settled(n)
     \* where changes count at once, an entry of the leader's term is committed
     /\ ~WhenAppended \/ (1 <= commit_index[n] /\ log[n][commit_index[n]].term = current_term[n])

@@ -26,7 +26,7 @@ HARMLESS = (
     ),
     harmless(
         "skip-terms",
-        without_guard(RAFT.action("UpdateTerm"), "some server has started an election in it"),
+        without_guard(RAFT.action("UpdateTerm"), "some server has started an election in that term"),
         "A server goes to a term in which nobody has campaigned.",
         "A term without a leader endangers nothing.",
     ),
@@ -74,7 +74,7 @@ HARMLESS = (
     ),
     harmless(
         "step-down-for-any-leader",
-        without_guard(STEP_DOWN, "the message is of the server's term"),
+        without_guard(STEP_DOWN, "the message is from the server's current term"),
         "A candidate gives up when it hears of the leader of another term.",
         "It keeps its term and its vote.",
     ),

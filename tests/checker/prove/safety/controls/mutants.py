@@ -85,7 +85,7 @@ LEARN_COMMITTED = RAFT.action("LearnCommitted")
 CHANGE_CONFIGURATION = RAFT.action("ChangeConfiguration")
 
 UP_TO_DATE = "the candidate's log is at least as up to date as the server's"
-SAME_TERM = "the message is of the server's term"
+SAME_TERM = "the message is from the server's current term"
 KNEW_AS_MUCH = "the new commit index is at most the old one"
 
 
@@ -175,14 +175,14 @@ ELECTIONS = (
     ),
     mutant(
         "vote-unasked",
-        without_guard(HANDLE_REQUEST_VOTE, "the candidate asks in the server's term"),
+        without_guard(HANDLE_REQUEST_VOTE, "the request is for the server's current term"),
         "A server votes for anyone, asked or not.",
         ("Candidates Have the Entries of Their Voters",),
         "Leader Completeness",
     ),
     mutant(
         "vote-twice",
-        without_guard(HANDLE_REQUEST_VOTE, "the server has not voted for another"),
+        without_guard(HANDLE_REQUEST_VOTE, "the server has not voted for another candidate"),
         "A server votes for everyone who asks in its term.",
         ("One Vote per Term", "Votes Are Remembered"),
         "Election Safety",
@@ -203,7 +203,7 @@ ELECTIONS = (
     ),
     mutant(
         "count-stale-votes",
-        without_guard(HANDLE_VOTE, "it was given in the server's term"),
+        without_guard(HANDLE_VOTE, "the vote was cast in the server's current term"),
         "A vote counts whatever the term in which it was given.",
         ("Counted Votes Were Given",),
         "Election Safety",
@@ -314,7 +314,7 @@ REPLICATION = (
     ),
     mutant(
         "append-of-any-term",
-        without_guard(CLIENT_REQUEST, "the entry is of its term"),
+        without_guard(CLIENT_REQUEST, "the entry is from the current term"),
         "A leader appends entries that carry another term than its own.",
         ("Leaders' Entries Come From Leaders",),
         "Log Matching",
@@ -456,7 +456,7 @@ REPLICATION = (
     ),
     mutant(
         "lose-entries-of-earlier-terms",
-        without_guard(LOSE_ENTRIES, "they are of its term"),
+        without_guard(LOSE_ENTRIES, "the lost entries are from its current term"),
         "A leader crashes, and loses an entry that it has acknowledged to an earlier one.",
         ("Servers Keep Acknowledged Entries",),
         "Leader Completeness",
@@ -519,7 +519,7 @@ COMMITMENT = (
     ),
     mutant(
         "count-stale-acknowledgements",
-        without_guard(HANDLE_ACKNOWLEDGEMENT, "the acknowledgement is of the leader's term"),
+        without_guard(HANDLE_ACKNOWLEDGEMENT, "the acknowledgement is from the leader's current term"),
         "An acknowledgement counts whatever the term in which it was given.",
         ("Match Index Was Acknowledged",),
         "Leader Completeness",
@@ -541,7 +541,7 @@ COMMITMENT = (
     ),
     mutant(
         "commit-of-old-terms",
-        without_guard(ADVANCE_COMMIT_INDEX, "the entry is of the leader's own term"),
+        without_guard(ADVANCE_COMMIT_INDEX, "the entry is from the leader's current term"),
         "A leader commits what a quorum has, though it is of an earlier term (Figure 8).",
         ("Committed Entries Are of Their Term",),
         "Leader Completeness",
@@ -593,21 +593,21 @@ COMMITMENT = (
 TOLD = (
     mutant(
         "tell-what-is-not-committed",
-        without_guard(TELL_COMMITTED, "it knows so"),
+        without_guard(TELL_COMMITTED, "it knows that the entry is committed"),
         "A server tells that an entry is committed, though it does not know.",
         ("Reported Commits Are Committed",),
         "Leader Has Committed Entries",
     ),
     mutant(
         "learn-what-nobody-told",
-        without_guard(LEARN_COMMITTED, "a server has told so"),
+        without_guard(LEARN_COMMITTED, "a server has announced the commit"),
         "A server takes its entries for committed.",
         ("Commit Index Rests on a Commit",),
         "Leader Has Committed Entries",
     ),
     mutant(
         "learn-from-a-later-term",
-        with_guard(LEARN_COMMITTED, "its term was not later", t >= 0),
+        with_guard(LEARN_COMMITTED, "the announcement is not from a later term", t >= 0),
         "A server learns from one in a later term that an entry is committed, and stays in its term.",
         ("Commit Index Rests on a Commit",),
         "Applied Entries Stay",
@@ -629,7 +629,7 @@ TOLD = (
     ),
     mutant(
         "acknowledge-what-is-not-committed",
-        without_guard(ACKNOWLEDGE_COMMITTED, "it knows as much to be committed"),
+        without_guard(ACKNOWLEDGE_COMMITTED, "it knows that those entries are committed"),
         "A follower that gets old entries acknowledges any others.",
         ("Servers Keep Acknowledged Entries",),
         "Leader Completeness",
@@ -644,7 +644,7 @@ TOLD = (
     ),
     mutant(
         "acknowledge-to-stale-leaders",
-        without_guard(ACKNOWLEDGE_COMMITTED, "by the leader of the server's term"),
+        without_guard(ACKNOWLEDGE_COMMITTED, "the sender leads the server's term"),
         "A server that hears from a leader of another term acknowledges what is committed, in its own term.",
         ("Acknowledged Is There",),
         None,
@@ -662,7 +662,7 @@ REFUSALS = (
     ),
     mutant(
         "refuse-stale-leaders",
-        without_guard(REFUSE_APPEND_ENTRIES, "by the leader of the server's term"),
+        without_guard(REFUSE_APPEND_ENTRIES, "the sender leads the server's term"),
         "A follower deletes entries that a leader of an earlier term did not have.",
         ("Servers Keep Acknowledged Entries",),
         "Leader Completeness",
@@ -684,7 +684,7 @@ REFUSALS = (
     ),
     mutant(
         "refuse-and-delete-more",
-        without_guard(REFUSE_APPEND_ENTRIES, "it deletes nothing, or from there on"),
+        without_guard(REFUSE_APPEND_ENTRIES, "it deletes only the conflicting suffix, if anything"),
         "A follower that lacks an entry deletes those before it, too.",
         ("Servers Keep Acknowledged Entries",),
         "Leader Completeness",
@@ -694,7 +694,7 @@ REFUSALS = (
 MEMBERSHIP = (
     mutant(
         "campaign-two-changes-behind",
-        without_guard(TIMEOUT, "of the changes in its log, at most one does not count yet"),
+        without_guard(TIMEOUT, "its log has at most one change that is not yet in effect"),
         "A server campaigns that has not applied two changes of its log.",
         ("One Change Ahead",),
         "Election Safety",
@@ -738,7 +738,7 @@ MEMBERSHIP = (
     ),
     mutant(
         "change-of-any-term",
-        without_guard(CHANGE_CONFIGURATION, "the entry is of its term"),
+        without_guard(CHANGE_CONFIGURATION, "the entry is from the current term"),
         "A leader appends a change that carries another term than its own.",
         ("Leaders' Entries Come From Leaders",),
         "Log Matching",
@@ -752,14 +752,14 @@ MEMBERSHIP = (
     ),
     mutant(
         "change-two-servers",
-        without_guard(CHANGE_CONFIGURATION, "in one step"),
+        without_guard(CHANGE_CONFIGURATION, "the new configuration may directly follow the old one"),
         "A leader removes two servers at a time.",
         ("One Step",),
         "Leader Completeness",
     ),
     mutant(
         "change-before-the-last-is-committed",
-        without_guard(CHANGE_CONFIGURATION, "the change before it is settled"),
+        without_guard(CHANGE_CONFIGURATION, "the previous change is settled"),
         "A leader removes a second server while the removal of the first is not committed.",
         ("No Change Between",),
         "Leader Completeness",
@@ -787,7 +787,7 @@ MEMBERSHIP = (
     ),
     mutant(
         "apply-more-on-restart",
-        without_guard(RESTART, "it has applied at most the entries up to there"),
+        without_guard(RESTART, "it has applied nothing beyond the new commit index"),
         "A server that restarts takes entries for applied that are not committed.",
         ("Applied Is Committed",),
         "Election Safety",

@@ -49,7 +49,7 @@ READS = (
     ),
     mutant(
         "choose-before-an-own-entry",
-        without_guard(CHOOSE_READ_INDEX, "the entry there is of its term"),
+        without_guard(CHOOSE_READ_INDEX, "the entry at that index is from the current term"),
         "A new leader chooses its commit index, which may be lower than that of the leader before it.",
         COVERS_EARLIER_TERMS,
         STALE,
