@@ -143,8 +143,8 @@ class Judgement:
         details: Additional results, whose type depends on what was checked.
         seconds: How long the check took.
         deviations: The ways in which the implementation departed from the specification without violating a property.
-        gaps: Caveats to an "accept" verdict, such as "no cas succeeded" if the history never exercised a successful
-            compare-and-set. They appear in the report's first line, and do not change the verdict.
+        gaps: What an "accept" verdict leaves untested, for example because no compare-and-set ever succeeded. These
+            caveats appear in the report's first line, and do not change the verdict.
     """
 
     subject: str

@@ -70,7 +70,7 @@ def judge_adapter(
 
     Args:
         command: The command that starts the adapter (see docs/guides/adapter.md), or an in-process adapter.
-        effort: How much testing to do: 2 doubles the default budget. The budget counts requests, not seconds.
+        effort: How much testing to do: 2 is twice the default. It is measured in requests to the adapter, not in time.
         seed: The random seed. The same seed produces the same requests.
         servers: Test only clusters with this many initial members. By default, clusters of 1 to 7 are tested.
         only: The test methods to run, chosen from "self-check", "scripts", "random", "ticks" and "explorations". The
@@ -82,9 +82,8 @@ def judge_adapter(
         network: The kind of network, which determines the possible message faults. It also applies to `explore`.
             Defaults to the network that the adapter declares.
         baseline: A file that lists known deviations from the specification. The judge accepts these deviations.
-        allow: The deviations from the specification to tolerate, such as "campaign-as-learner";
-            docs/reference/guards.md lists the names. To tolerate all the harmless deviations in one action of the
-            specification, pass the action's name, such as "Timeout".
+        allow: More deviations to accept, by name, such as "campaign-as-learner". docs/reference/guards.md lists them by
+            protocol step. Pass the name of a step, such as "Timeout", to accept all its harmless deviations.
         coverage: The library packages whose code coverage should be reported. For a Python adapter, coverage is
             measured only if you pass this argument. A Go adapter must be built with `-cover` to measure coverage.
         fail_fast: Stop at the first violation.
@@ -199,13 +198,14 @@ def replay_schedule(
     allow: Collection[str] = (),
     timeout: float = RESPONSE_TIMEOUT_S,
 ) -> AdapterJudgement:
-    """Replay a saved schedule of events on a Raft library.
+    """Replay a saved schedule (a sequence of events, such as timeouts and message deliveries) on a Raft library.
 
-    You can record a schedule with one library and replay it on another. If the schedule was saved because the cluster
-    stopped making progress, the replay runs the schedule and then checks whether the cluster recovers this time.
+    Use this to reproduce a failure, or to try the same events on another library. If the original failure was a stuck
+    cluster, the replay ends by checking whether the cluster recovers.
 
     Args:
-        command: The command that starts the adapter, or an in-process adapter.
+        command: The command that starts the adapter, the program that connects the library to raftproof. You can also
+            pass an adapter object, which runs in this process.
         schedule: A file written by `raftproof judge adapter --save`, or a saved schedule from the result of
             `judge_adapter`, such as `judgement.findings[0].main.saved`.
         baseline: A file that lists known deviations from the specification. The judge accepts these deviations.
@@ -213,8 +213,8 @@ def replay_schedule(
         timeout: How long to wait for each response from the adapter, in seconds.
 
     Returns:
-        The judgement. If the replay finds nothing wrong but the library could not execute the whole schedule, the
-        verdict is inconclusive, because the library never reached the situation that the schedule tests.
+        The judgement. If the library could replay only some of the events, and nothing went wrong, the verdict is
+        "inconclusive" rather than "accept".
 
     Raises:
         AdapterError: The adapter cannot begin the run.

@@ -237,8 +237,8 @@ class AdapterCluster:
             extra: Additional fields to send to the adapter along with the event.
 
         Raises:
-            AdapterError: The adapter sent an invalid response. This also sets the cluster's `violation`.
-            NoResponseError: The adapter did not respond. This also sets the cluster's `violation`.
+            AdapterError: The adapter sent an invalid response. This is also recorded as a violation.
+            NoResponseError: The adapter did not respond. This is also recorded as a violation.
             InconclusiveError: The run can no longer be checked against the specification.
         """
         message = self.messages.find(event) if event.do == "deliver" else None

@@ -56,27 +56,26 @@ class SampledPart(NamedTuple):
 class AdapterJudgement(SuiteJudgement[Reproduction]):
     """The result of testing a Raft library with `judge_adapter`.
 
-    Read `verdict` for the outcome, and `findings` for the problems that were found. `findings` includes deviations
-    (steps that the Raft specification forbids), unless you accepted them with `baseline` or `allow`.
+    The judge controls the library through a small program, the adapter. Read `verdict` for the outcome, and `findings`
+    for the problems that were found. Deviations from the Raft specification count as problems, unless you accepted them
+    with the `baseline` or `allow` argument of `judge_adapter`.
 
     Attributes:
         command: The command that starts the adapter.
         questions: The results of the self-check, which tests the adapter itself.
         explorations: Summaries of the exhaustive searches, including any that did not finish.
         sampled: Summaries of the scripted runs and the random runs.
-        sent_inputs: How often each kind of input was sent to the library during the scripted runs, the random runs and
-            their recovery checks.
-        unseen_inputs: The kinds of input that were not tested, and why. A kind of input is untested if the judge never
-            sent it, or if the adapter or the library refused it every time.
+        sent_inputs: How often the scripted and random runs sent each kind of input, such as a timeout, to the library.
+        unseen_inputs: The kinds of input that went untested, and why: they were either never sent or always refused.
         code_coverage: A coverage report, which lists the library's functions and branches that never ran. None if the
-            judge only replayed a saved schedule or only ran the self-check.
-        queue_steps: For a library with asynchronous disk writes, the number of steps inside (key True) and outside (key
-            False) the scope of raftproof's safety proof. For example, the proof does not apply while a server's vote is
-            still waiting to be written.
+            judge only replayed a saved run or only ran the self-check.
+        queue_steps: Step counts for a library that writes to disk asynchronously. `queue_steps[True]` counts the steps
+            that were checked against raftproof's proved model of such writes. `queue_steps[False]` counts the steps
+            that the model does not cover, which were checked only against the safety properties.
         deviation_counts: The number of steps with each kind of deviation, including accepted deviations.
         baseline: The entries of your baseline file, which lists the deviations that you accept.
         adapter_errors: The ways in which the adapter itself broke the adapter protocol.
-        is_vacuous: True if you used `explore` to run a single exploration, and that exploration never reached the
+        is_vacuous: True if you selected a single search with the `explore` argument, and that search never reached the
             situation that it was designed to test.
     """
 
@@ -101,7 +100,8 @@ class AdapterJudgement(SuiteJudgement[Reproduction]):
         - "reject": the library violated a safety property or panicked, or the cluster got stuck.
         - "inconclusive": the tests could not decide.
         - "deviates": the library departed from the specification in a way that you did not allow.
-        - "vacuous": the search that you selected with `explore` never reached the situation it was meant to test.
+        - "vacuous": you ran one search with `judge_adapter(explore=...)`, but it never reached the situation that it
+          was meant to test.
         - "accept": none of the above.
         """
         verdict = super().verdict

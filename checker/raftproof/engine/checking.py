@@ -71,12 +71,12 @@ def check(
             - "bfs": a compiled breadth-first search on all cores. It finds shortest counterexamples, and can check
               every kind of property.
             - "reference": like "bfs", but in plain Python and without symmetry reduction.
-            - "subsumption": a faster search for safety properties on a DUPLICATING network. If two states differ only
-              in that one has extra messages in flight, exploring that one covers both.
+            - "subsumption": a faster search for safety properties on a `Network.DUPLICATING` network. It skips a
+              state if it has already found the same state with additional messages in flight.
             - "abstraction": scales to the largest models, by merging states that have the same
               `System.abstraction_key`. Merging can cause false alarms, so a violation is confirmed before it is
               reported.
-            - "variables": the default for `shared_variables` models. Other models cannot use it.
+            - "variables": the default for models built with `shared_variables`. Other models cannot use it.
 
             A model with several initial states needs the "variables" or the "reference" mode.
         symmetry: Whether to treat states that differ only in process names as one state. This has no effect unless the
@@ -87,7 +87,7 @@ def check(
         max_memory: The memory limit for the whole Python process, in bytes.
         workers: The number of threads in "subsumption" and "bfs" modes. The default is one per core.
         progress: Called with a `SearchProgress` a few times per second.
-        bounds: A description of the bounds built into the model, for reports. It does not limit the search.
+        bounds: The size of the model, such as `{"servers": 3}`, to show in reports. It does not limit the search.
 
     Returns:
         The verdict and the statistics. The verdict is "inconclusive" if the search reaches a limit, runs out of memory,

@@ -53,17 +53,17 @@ def state_graph(
     - `state`: a GlobalState.
     - `depth`: the number of steps from the nearest initial state.
     - `initial`: whether the state is an initial state.
-    - `cut_off`: whether the state violates the `constraint` passed to `shared_variables`. The search does not
-      continue from such a state.
+    - `cut_off`: whether the search went no further because the state is out of bounds. You set these bounds with
+      `shared_variables(constraint=...)`.
     - `violates`: the names of the invariants that the state violates. If a step from this state raises an exception,
       the state also violates the built-in property "No Exception". Violations do not stop the search.
 
-    Each edge stands for a transition. Its `event` attribute says what happened, such as the delivery of a message. Its
-    networkx key is a serial number, counted from 0 across the whole graph. Events that change nothing or raise an
-    exception have no edge.
+    Each edge stands for a transition. Its `event` attribute says what happened, such as the delivery of a message. The
+    edge keys are 0, 1, 2 and so on, across the whole graph. Events that change nothing or raise an exception have no
+    edge.
 
-    With symmetry reduction, states that differ only in process names share one node, which stores the first of them
-    that was found. An edge's event may therefore lead to a renamed version of the state in its target node.
+    With symmetry reduction, states that differ only in process names share one node. The node stores whichever state
+    was found first. So if you replay an edge's event, you may get the target node's state with its processes renamed.
 
     The graph itself has the attributes `symmetry` (whether symmetry reduction was used), `all_states` (the number of
     states before that reduction) and `network` (the kind of network, as a string).

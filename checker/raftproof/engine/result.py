@@ -66,9 +66,10 @@ class Counterexample:
 
     events: tuple[Event, ...]
     steps: tuple[Step | None, ...]
-    """For each item of `events`, the `Step` that a process took in response: its new state, messages and outputs.
+    """How the processes responded to the counterexample's events.
 
-    The item is None if the event was a message loss, or if the process raised an exception.
+    `steps[i]` is the response to `events[i]`: a process's new state, messages and outputs. It is None if the event was
+    a message loss, or if the process raised an exception.
     """
 
     error: str | None = None
@@ -137,15 +138,15 @@ class Result:
     states: int
     """The number of states explored. What counts as a state depends on the search `mode`.
 
-    In "reference" and "bfs" modes, this is the number of distinct global states, after any symmetry reduction. In
-    "subsumption" mode, a state is not counted if another state makes it redundant. In "abstraction" mode, states that
-    were merged count as one.
+    - "reference" and "bfs" count every distinct state of the whole system, after any symmetry reduction.
+    - "subsumption" skips a state if it has found the same state with extra messages in flight.
+    - "abstraction" merges similar states, and counts each merged group once.
     """
 
     all_states: int | None
     """The number of states that the search would have counted without symmetry reduction.
 
-    None in modes "subsumption" and "abstraction".
+    None if the number is unknown, as when the search is split into parts or its mode is "subsumption" or "abstraction".
     """
 
     transitions: int
@@ -154,21 +155,24 @@ class Result:
     depth: int
     """How deep the search went, in steps from the initial state.
 
-    If the search found a counterexample, this is its length. In "subsumption" mode, a step is not counted if it does
-    nothing but send messages.
+    If the search found a counterexample, the depth is the length of that counterexample. The "subsumption" search mode
+    does not count steps whose only effect is to send messages.
     """
 
     local_states: int
     """The number of distinct process states."""
 
     local_transitions: int
-    """The number of distinct (process state, input) pairs that were executed."""
+    """The number of distinct steps that the checker ran on individual processes.
+
+    A step is a process's state plus an input, such as a message. It counts once, even if it occurs in many global
+    states.
+    """
 
     local_vectors: int | None
-    """The number of distinct global states, where states that differ only in their messages in flight count as one.
+    """The number of distinct global states, ignoring the messages in flight. None in the "abstraction" search mode.
 
-    Symmetry reduction does not change this number. All search modes give the same number, except for "abstraction"
-    mode, which gives None.
+    All other search modes give the same number, with or without symmetry reduction.
     """
 
     seconds: float
@@ -200,8 +204,10 @@ class Result:
     stuck: int | None = None
     """The number of visited states in which no process can act.
 
-    States that violate the state constraint are not counted. None if the search is incomplete, was split into
-    sub-searches, or used a mode that cannot provide this count, such as "abstraction".
+    States beyond the model's bounds (its state constraint) are not counted.
+
+    None if the count is unavailable, for example because the search stopped early, was split into sub-searches, or ran
+    in "abstraction" mode.
     """
 
     warning: str | None = None
@@ -214,9 +220,9 @@ class Result:
     """A description of the fairness assumptions under which the liveness properties were checked."""
 
     state_constraint: str | None = None
-    """The name of the function that serves as the model's state constraint, or None if there is no state constraint.
+    """The name of the predicate that bounds the model's states (like TLC's CONSTRAINT), or None if there is none.
 
-    A lambda has no name, so its location is given instead, as "at file:line".
+    For a lambda, the value is its location, as "at file:line".
     """
 
     cut_off: int | None = None
@@ -238,20 +244,24 @@ class Result:
     fingerprints: bytes = field(default=b"", repr=False)
     """Hashes of the visited states, for internal use. No verdict depends on them.
 
-    When a search is split into sub-searches, the checker uses the hashes to recognize states that were visited more
-    than once. The field is empty unless the hashes were requested.
+    When the checker splits a search into parts, it uses the hashes to avoid counting the same state twice. The field is
+    empty by default.
     """
 
     covered: Covered = field(default=frozenset(), repr=False)
-    """Coverage data: which branches of the model's code ran, and which situations the search reached.
+    """Coverage data: what the search exercised.
 
-    A situation is stored as a string. It describes a case worth testing, such as a candidate receiving a snapshot.
+    The set contains the branches of the model's code that ran. It also contains a string for each noteworthy situation
+    that occurred, such as a candidate receiving a snapshot.
 
     The set is empty unless coverage was requested and the search is complete.
     """
 
     unused: tuple[Unused, ...] | None = None
-    """The inputs and messages that never had an effect. None if the search is incomplete or `System.audit` is off."""
+    """The inputs and messages that never had an effect, which can reveal a mistake such as a missing handler.
+
+    None if the search stopped early, or if you turned this check off with `System(audit=False)`.
+    """
 
     has_tour: bool = False
     """Whether part of the search was a *tour*, which is not exhaustive.
@@ -261,12 +271,12 @@ class Result:
     """
 
     by_rounds: bool = False
-    """Whether the search explored one round (term or ballot) at a time, using `System.clock`."""
+    """Whether the search explored one round (term or ballot) at a time, an optimization that `System.clock` enables."""
 
     clock_failure: str | None = None
-    """Why the checker gave up on exploring one round (term or ballot) at a time; see `System.clock`.
+    """Why the round-by-round search gave up. None if that search succeeded or was not used.
 
-    None if the checker succeeded or never tried.
+    To save time, the checker can explore one round (term or ballot) at a time. You enable this with `System.clock`.
     """
 
     counts: dict[str, int] = field(default_factory=dict)

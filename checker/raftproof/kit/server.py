@@ -28,12 +28,12 @@ class Host:
         seed: The seed for the library's random number generator.
         pre_vote: Whether the library should use PreVote.
         batch: The maximum number of entries in one AppendEntries, or None.
-        options: The value to use in this run for each of the library options in `Server.declared_options`.
+        options: The library's own settings for this run. raftproof chooses them from `Server.declared_options`.
         lagging_apply: Whether the server must wait for a call to `Server.apply` before it applies a committed entry.
         ticks: Whether this run uses the library's own timers, which raftproof drives by calling `Server.advance_clock`.
         hears_leader: Whether the server should handle the current message as if it had recently heard from a leader.
-        writes: The asynchronous writes that the library is still waiting for, oldest first.
-        stored: How many of those writes have already reached the disk, although the library has not been told yet.
+        writes: The asynchronous disk writes that have not yet been acknowledged to the library, oldest first.
+        stored: How many of the unacknowledged `writes` are already on disk.
     """
 
     def __init__(self, name: str, begin: Mapping[str, Any]) -> None:
@@ -70,8 +70,8 @@ class Host:
     def write(self, write: Any) -> None:
         """Begin an asynchronous disk write.
 
-        The kit later calls `Server.store(write)` to put the data on disk, and then `Server.written(write)` to notify
-        the library.
+        `write` is any object that describes the data. raftproof later passes it back to your server twice: first to
+        `Server.store`, which puts the data on disk, and then to `Server.written`, which notifies the library.
         """
         self.writes.append(write)
 
@@ -84,8 +84,9 @@ class Host:
     def answer(self, read: str, applied: int) -> None:
         """Report that a linearizable read has completed.
 
-        `read` is the name that was passed to `Server.read`. `applied` is the number of entries that the state machine
-        had applied when it served the read.
+        Args:
+            read: The read's name, which raftproof passed to your `Server.read` method to start the read.
+            applied: The number of entries that the state machine had applied when it served the read.
         """
         if self._effects_left >= 0:
             self.answers.append({"read": read, "applied": applied})
@@ -94,9 +95,9 @@ class Host:
 class Server(ABC):
     """One server of a Raft library, with its disk and state machine. Subclass this class to test your library.
 
-    raftproof calls your methods to deliver messages, fire timeouts and simulate crashes. It reuses the same object
-    after a crash, and reports any exception as a failure of the library. For the formats of states, entries and
-    messages, see docs/reference/traces.md.
+    raftproof calls your methods to deliver messages, fire timeouts and simulate crashes. It reuses your object
+    after a crash, and treats any exception as a failure of the library. Your methods send messages through `self.host`.
+    For the formats of states, entries and messages, see docs/reference/traces.md.
 
     To test more of the library's features, define any of these optional methods:
 
@@ -108,12 +109,12 @@ class Server(ABC):
     - `transfer(member)`: transfer the leadership.
     - `check_quorum()`: act as if no quorum had responded within an election timeout.
 
-    Two more optional methods must also be enabled in the class attribute `can`:
+    To use either of the next two methods, define it and add its keyword to the class attribute `can`:
 
-    - `apply()`: apply the next committed entry. This method is called in runs that simulate a slow state machine
-      (`self.host.lagging_apply`). Add "apply" to `can`.
-    - `advance_clock()`: advance the library's clock by one tick. This method is called in runs that test the library's
-      own timers (`self.host.ticks`). Add "tick" to `can`, and describe the timers in `declared_clock`.
+    - `apply()` (keyword "apply"): apply the next committed entry. raftproof uses this method to simulate a slow state
+      machine. In such runs, `self.host.lagging_apply` is true.
+    - `advance_clock()` (keyword "tick"): advance the library's clock by one tick. raftproof uses this method to test
+      the library's own timers, which you describe in `declared_clock`. In such runs, `self.host.ticks` is true.
 
     If the library writes to disk asynchronously, pass each write to `self.host.write`, and define these methods:
 
@@ -134,12 +135,14 @@ class Server(ABC):
     """
 
     can: ClassVar[Sequence[str]] = ("run",)
-    """The optional features that your server supports. Each name that you list is a promise that enables more tests.
+    """The optional features that your server supports. Each feature that you list enables more tests.
 
-    - "run": your server is deterministic, and all its state is reachable from `self`, rather than kept in files or
-      globals. raftproof can then compare states, which it needs to do for an exhaustive search.
+    - "run": raftproof may search your server's states exhaustively. The server must be deterministic, and must keep
+      all its state in `self`, not in files or globals.
     - "learners": the library supports non-voting members.
-    - "pre_vote", "batch", "hears_leader": your server obeys the setting of that name, such as `self.host.pre_vote`.
+    - "pre_vote": your server uses PreVote when `self.host.pre_vote` is true.
+    - "batch": your server sends at most `self.host.batch` entries in one AppendEntries.
+    - "hears_leader": your server acts as if it had recently heard from a leader when `self.host.hears_leader` is true.
     - "crash_after": your server calls `self.host.may_write()` before every disk write, and skips the write if the
       result is False. raftproof can then simulate a crash between two writes.
     - "apply": your server has an `apply` method, which applies the next committed entry.
@@ -153,8 +156,12 @@ class Server(ABC):
     """
 
     declared_clock: ClassVar[Mapping[str, float]] = {}
-    """The settings of the library's timers, under the keys "heartbeat_ticks", "min_election_ticks",
-    "max_election_ticks" and "max_drift". See docs/reference/adapter-protocol.md for their meaning."""
+    """The library's timer settings, which raftproof needs to test the timers. A tick is one call of `advance_clock`.
+
+    - "heartbeat_ticks": the longest interval between a leader's heartbeats.
+    - "min_election_ticks" and "max_election_ticks": the range of the election timeout.
+    - "max_drift": how much faster one server's clock may run than another's, such as 0.25 for 25%. The default is 0.
+    """
 
     unsupported: ClassVar[Mapping[str, str]] = {}
     """The operations that raftproof cannot perform on this library, each with the reason.

@@ -49,7 +49,10 @@ class Invoke(Struct, frozen=True):
 
 
 class Return(Struct, frozen=True):
-    """Records the result of a client's latest operation. Add it to the `outputs` of the step that gets the result."""
+    """Marks the end of a client's latest operation, and records the result for the linearizability check.
+
+    When a client in your model receives a result, add `Return(result)` to the `outputs` of that step.
+    """
 
     result: Hashable = None
 
@@ -159,9 +162,10 @@ class CallHistory(NamedTuple):
 
 
 class RecordCalls(LabelledConstraint):
-    """An action constraint that records client operations, so that `linearizable` can check them.
+    """Records the clients' operations during a check, so that the `linearizable` property can examine them.
 
-    If your system needs an action constraint of its own as well, pass that constraint as `inner`.
+    This class is an `ActionConstraint` (an observer of every step), and a system can have only one. If you already have
+    your own, combine the two with `RecordCalls(inner=your_constraint)`.
     """
 
     def __init__(self, inner: ActionConstraint | None = None) -> None:
@@ -295,10 +299,13 @@ def has_anomaly(model: Model, calls: Sequence[ClientCall]) -> bool:
 def linearizable(model: Model, name: str = "Linearizable") -> Property:
     """Return the invariant that the clients' operations are linearizable.
 
-    The system must record those operations, so create it with `constraint=RecordCalls()`.
+    `model` defines how the operations should behave when they run one at a time, for example `Register()`. If the
+    operations are transactions, the invariant checks strict serializability.
 
-    `model` is the sequential specification, such as `Register()`. If the model's operations are transactions, the
-    invariant checks strict serializability. Raises ModelError if the model does not define both `initial` and `step`.
+    Create your `System` with `constraint=RecordCalls()`, which records the operations for the invariant to check.
+
+    Raises:
+        ModelError: `model` lacks an `initial` or a `step` method.
     """
     if not isinstance(model, Model):
         raise ModelError(f"invalid model {model!r}: expected an object such as Register() or KeyValue()")
@@ -320,7 +327,9 @@ def linearizable(model: Model, name: str = "Linearizable") -> Property:
 
 
 def answered(function: str | None = None) -> Property:
-    """Return the property that a client gets an answer in at least one reachable state.
+    """Return a property that checks that it is possible for a client to get an answer.
+
+    The property holds if at least one run of the system answers a request.
 
     To require an answer to a particular kind of operation, pass its name: `answered("read")`.
     """

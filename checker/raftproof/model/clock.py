@@ -20,16 +20,18 @@ def _nothing(state: Any) -> None:
 class Voting:
     """Describes how a protocol votes: in each round (term or ballot), a process wins by collecting `quorum` votes.
 
-    Pass a `Voting` to the system's `Clock`. The search then keeps track of the votes, so your `System.abstraction_key`
-    function does not need to include votes in its keys.
+    The "abstraction" search mode saves time by merging similar states. This description lets it keep track of the votes
+    for you when it does so. Pass it as the `voting` argument of `Clock`, the class that describes a protocol's rounds.
 
     Raises:
         ModelError: `quorum` is not a positive integer.
     """
 
     vote_of: Callable[[Any], int | None]
-    """Returns the pid that a process voted for in its current round (term or ballot), or None if it has not voted. A
-    vote must not change within a round."""
+    """A function that takes a process's state and returns its vote in the current round (term or ballot).
+
+    The vote is the id of the chosen process, or None before voting. Once cast, it must not change within the round.
+    """
 
     leads: Callable[[Any], bool]
     """Returns whether a process in the given state has won the vote in its current round (term or ballot)."""
@@ -37,15 +39,17 @@ class Voting:
     quorum: int | None = None
     """The number of votes that a process needs to win a round, including its own vote, or None if the number varies.
 
-    The number is only a hint. The search still explores behaviours in which a process wins with more or fewer votes.
+    This number only helps the checker divide up its search. A wrong number does not cause any behaviour to be missed.
     """
 
     is_evidence: Callable[[Any], bool] = _everything
-    """A function that takes a message and returns whether a round's winner relies on that message for safety.
+    """A function that tells the checker which messages matter for safety, so that the search can run faster.
 
-    For example, return True for an acknowledgement, which lets the winner commit a value, and False for a
-    rejection. Returning False speeds up the search, which then need not track exactly when the message was sent: it may
-    deliver the message to a winner even in states where nobody has sent it.
+    `is_evidence(message)` should return True if the process that won the vote relies on the message. For example, the
+    winner relies on an acknowledgement to commit a value, but does not rely on a rejection.
+
+    If the function returns False, the search takes a shortcut: it may deliver the message to the winner without
+    checking that the message has been sent. By default, the function always returns True.
     """
 
     def __post_init__(self) -> None:
@@ -57,16 +61,16 @@ class Voting:
 class Clock:
     """Tells the checker which round (term, ballot or view) a process is in.
 
-    The search mode "abstraction" uses this information to explore one round at a time.
-
-    Exploring round by round is sound if the model is communication-closed (Elrad and Francez, 1982), which means:
+    With this information, the "abstraction" search mode can save time by exploring one round after another. That works
+    if the model is communication-closed (Elrad and Francez, 1982), which means:
 
     - No process returns to an earlier round.
     - A message has no effect on its receiver until the receiver has reached the sender's round.
-    - Swapping two steps from different rounds does not change the history variables (see `ActionConstraint`).
+    - If an `ActionConstraint` records a value, such as a count of crashes, then swapping two steps from different
+      rounds does not change that value.
 
-    The search verifies these conditions, and explores without the clock if any of them fails. A wrong clock therefore
-    costs time, but cannot cause a wrong verdict.
+    The checker verifies these conditions, and falls back to a search without rounds if any of them fails. A mistake in
+    your `Clock` therefore costs time, but cannot cause a wrong verdict.
 
     Raises:
         ModelError: An argument has the wrong type.
@@ -83,19 +87,19 @@ class Clock:
     remembered: Callable[[Any], Hashable] = _nothing
     """A function that takes a process's state and returns the facts that matter in later rounds (terms or ballots).
 
-    For example, return the values that the process has decided. When a round ends, the search saves time by merging
-    similar states of a process, but keeps them apart if they differ in these facts.
+    For example, return the values that the process has decided. To save time, the checker merges similar states of a
+    process at the end of each round. It never merges states for which this function returns different results.
 
-    Leaving out an important fact costs time, but cannot cause a wrong verdict: the checker confirms that a violation is
-    real before reporting it.
+    Leaving out an important fact cannot cause a wrong verdict. It can slow the check down, because the checker has to
+    rule out the false alarms that result.
     """
 
     audits_a_sample: bool = False
-    """Whether to save time by testing only a sample of the model's steps for determinism and symmetry.
+    """Whether to save time by auditing only a sample of the model's steps.
 
-    The checker makes these tests by running steps a second time. With this option, it skips most steps that deliver a
-    message from another round (term or ballot). Those steps are still checked against your properties, but do not count
-    towards code coverage.
+    To audit a step, the checker runs it again to confirm that it is deterministic and treats interchangeable processes
+    alike. With this option, most steps that deliver a message from an earlier or later round (term or ballot) are left
+    out of the audit and of code coverage. Your properties are still checked on every step.
 
     Sampling can hide a mistake in the model, so turn it on only after the model has passed a check without sampling.
     """

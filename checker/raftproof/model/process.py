@@ -39,8 +39,8 @@ def as_named(input: Any) -> Any:
 class Step(NamedTuple):
     """What a process does in response to an input: its next state, and the messages that it sends, in order.
 
-    `outputs` holds any other results, such as an answer to a client. An `ActionConstraint` or an `always_step` property
-    can read the outputs, but they are not part of the global state.
+    `outputs` holds any other results, such as an answer to a client. Outputs are not stored in the system's state.
+    To check them, use `always_step` or an `ActionConstraint`, which both see each step as it happens.
     """
 
     state: Value
@@ -93,10 +93,11 @@ class Process(Protocol):
     def step(self, state: Any, input: Any) -> Step | Deferral | None:
         """Return the process's next state and the messages that it sends.
 
-        - If the input is a message (a `Deliver`), you can return None to ignore the message. It still counts as
-          delivered, just as if you had returned `Step(state)`.
+        Normally, you return both in a `Step`. There are three special cases:
+
+        - To ignore a message, return None. The message counts as delivered, and the state stays the same.
         - To postpone a message, return DEFER. The message stays in the network and can be delivered later.
-        - If the input is not a message, returning None means that the input is not enabled in this state.
+        - For other inputs, such as a timeout, return None if the input cannot happen in this state.
 
         If this method raises an exception, the checker reports a violation and shows the steps that led to it.
         """

@@ -212,7 +212,7 @@ def always(
             - "process": `predicate(state)`, for each process.
             - "pair": `predicate(a, b)`, for the states of each pair of processes, in both orders.
             - "cluster": `predicate(states, ghost)`. `states` is a tuple of all process states, indexed by pid. `ghost`
-              is whatever the system's `ActionConstraint` has recorded about past steps.
+              holds the model's history variables, if any, such as a count of crashes (see `ActionConstraint`).
         source: Where the property comes from, such as a section of a paper.
         view: A function that extracts part of a process state, such as `lambda state: state.log`. The predicate then
             receives only that part, which makes the check faster.
@@ -241,14 +241,17 @@ def always_step(
     symmetric: bool = False,
     explain: Explanation | None = None,
 ) -> Property:
-    """Return the property that `predicate(before, input, step)` is true of every step of any process.
+    """Return a property that requires `predicate(before, input, step)` to be true whenever a process takes a step.
 
-    Starting a process also counts as a step if the process sends messages or produces outputs at startup. For that
-    step, `input` is START, and `before` is the process's initial state.
+    `before` is the process's old state, and `input` is what the process reacts to, such as a message. `step` is the
+    result: the new state, messages and outputs.
+
+    If a process sends messages or produces outputs at startup, the predicate checks those too. In that call, `before`
+    is the initial state and `input` is the constant START.
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        predicate: Receives a process's state, an input, and the Step that the process returned for that input.
+        predicate: Returns True if the step is correct.
         source: Where the property comes from, such as a section of a paper.
         symmetric: Pass True if renaming the processes never changes the predicate's result. Symmetry reduction can then
             save more work.
@@ -292,12 +295,12 @@ def sometimes(
             - "process": `predicate(state)`, for each process.
             - "pair": `predicate(a, b)`, for the states of each pair of processes, in both orders.
             - "cluster": `predicate(states, ghost)`. `states` is a tuple of all process states, indexed by pid. `ghost`
-              is whatever the system's `ActionConstraint` has recorded about past steps.
+              holds the model's history variables, if any, such as a count of crashes (see `ActionConstraint`).
             - "step": `predicate(before, input, step)`, for each step of a process, as in `always_step`.
         source: Where the property comes from, such as a section of a paper.
         view: A function that extracts part of a process state. The predicate then receives only that part.
         ghost_view: Like `view`, but for `ghost`, the second argument of a "cluster" predicate.
-        symmetric: Whether the predicate is independent of process names; see `always_step`.
+        symmetric: Pass True if renaming the processes never changes the predicate's result; see `always_step`.
 
     Returns:
         The property, for `check` or `simulate`.
@@ -317,9 +320,8 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
 
     For example: whatever has happened so far, a client can still get the lock.
 
-    If the network may lose messages, the goal must remain reachable even after every message in flight is lost. This
-    includes the default DUPLICATING network. Messages that are sent after the loss can still arrive, so a protocol can
-    recover by retransmitting.
+    If the network can lose messages, as it does by default, the system must be able to reach the goal even after losing
+    all messages in flight, for example by sending them again.
 
     Args:
         name: The name shown in results. It must be unique within a check.
@@ -346,10 +348,10 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
 
 
 def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over: Scope = "process") -> Property:
-    """Return a property that forbids deadlocks. A deadlock is a state that no event can change.
+    """Return a property that checks for deadlocks: states in which the system is stuck.
 
-    A protocol cannot rely on the network to duplicate a message, so a state also counts as a deadlock if nothing but a
-    duplicate could change it. To find states that are stuck because a message was lost, use `recoverable`.
+    A system that needs the network to duplicate a message also counts as stuck, because that may never happen.
+    To find states that are stuck because a message was lost, use `recoverable`.
 
     Args:
         name: The name shown in results. It must be unique within a check.
@@ -377,20 +379,21 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
     A behaviour is fair if it follows these rules (weak fairness):
 
     - A process cannot idle forever while it has an enabled input, such as a timeout.
-    - A message that stays deliverable is eventually delivered. On a DUPLICATING network, every message therefore
-      arrives at least once. A lossy UNORDERED or FIFO network can still lose them all.
-    - On a DUPLICATING network, a retransmission that stays enabled eventually happens. However, a process cannot put
-      off all its other inputs by retransmitting forever.
+    - A message that stays deliverable is eventually delivered. If the system's network is DUPLICATING, every message
+      arrives at least once. In contrast, a lossy UNORDERED or FIFO network may lose every message.
+    - On a DUPLICATING network, a process that can keep resending a message eventually does so. Resending does not
+      excuse the process from handling its other inputs.
 
-    A system built with `shared_variables` follows its own `fairness` argument instead of these rules.
+    If you built the system with `shared_variables`, that function's `fairness` argument replaces these rules.
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        goal: Returns whether the goal is reached. If `over` is "process", it is enough for one process to reach the
-            goal. If `over` is "pair", it is enough for one pair of processes to reach it.
-        over: What `goal` receives; see `always`. Use "cluster" for a goal that all processes must reach.
-        unfair: Returns True for an input or a message delivery (`Deliver`) that is exempt from fairness, and so may
-            never happen. A crash is a typical example.
+        goal: Returns whether the goal is reached. It is enough for one process (or one pair) to reach the goal. For a
+            goal that all processes must reach, pass `over="cluster"`.
+        over: What `goal` looks at: one "process", a "pair" of processes, or the whole "cluster". See `always` for the
+            arguments that `goal` receives in each case.
+        unfair: A function that returns True for events that are never forced to happen, such as crashes. It receives
+            an input or a message delivery (`Deliver`).
 
     Returns:
         The property, for `check`.
@@ -408,17 +411,18 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
 def eventually_always(
     name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None
 ) -> Property:
-    """Return the property that in every fair behaviour, the goal is true from some time on (TLA+: <>[]goal).
+    """Return the property that the goal eventually becomes true and then stays true (TLA+: <>[]goal).
 
-    For the weaker property that the goal holds infinitely often ([]<>goal), use `always_eventually`.
+    The check assumes fairness: roughly, no process or message waits forever for its turn. See `eventually` for the
+    exact rules. If the goal only needs to hold again and again ([]<>goal), use `always_eventually`.
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        goal: Returns whether the goal holds. If `over` is "process" or "pair", the goal is true in a state when it
-            holds for at least one process or pair of processes.
-        over: What `goal` receives; see `always`.
-        unfair: Returns True for an input or a message delivery (`Deliver`) that is exempt from fairness, and so may
-            never happen. See `eventually` for the fairness assumptions.
+        goal: A function that returns whether the goal holds.
+        over: Whether `goal` looks at one "process", a "pair" of processes or the whole "cluster"; see `always`. At any
+            moment, it is enough for one process or one pair to satisfy the goal.
+        unfair: A function that picks out the events that are not guaranteed to happen, such as crashes. It takes an
+            input or a message delivery (`Deliver`), and returns True to exempt that event from fairness.
 
     Returns:
         The property, for `check`.
@@ -440,18 +444,19 @@ def always_eventually(
 ) -> Property:
     """Return the property that in every fair behaviour, the goal is true infinitely often (TLA+: []<>goal).
 
-    A behaviour that ends stays in its last state forever, so it satisfies the property only if the goal is true in that
-    state.
+    Use it for something that must keep happening, such as "some process holds the lock". If a behaviour ends, the goal
+    must be true in its final state.
+
+    The processes may take turns satisfying the goal, and some may never satisfy it. To require that every process
+    satisfies the goal infinitely often, use `leads_to(name, lambda _: True, goal)` instead.
 
     Args:
         name: The name shown in results. It must be unique within a check.
-        goal: Returns whether the goal holds. If `over` is "process" or "pair", the goal is true in a state when it
-            holds for at least one process or pair of processes. Different processes may satisfy the goal at different
-            times. If every process must reach the goal infinitely often, use `leads_to(name, lambda _: True, goal)`
-            instead.
-        over: What `goal` receives; see `always`.
-        unfair: Returns True for an input or a message delivery (`Deliver`) that is exempt from fairness, and so may
-            never happen. See `eventually` for the fairness assumptions.
+        goal: Returns whether the goal holds. It is enough for the goal to hold for one process (or one pair).
+        over: What `goal` looks at: one "process", a "pair" of processes, or the whole "cluster". See `always` for the
+            arguments that `goal` receives in each case.
+        unfair: A function that returns True for events that are never forced to happen, such as crashes. It receives
+            an input or a message delivery (`Deliver`). See `eventually` for what makes a behaviour fair.
 
     Returns:
         The property, for `check`.
@@ -479,13 +484,11 @@ def leads_to(
     Args:
         name: The name shown in results. It must be unique within a check.
         trigger: Returns whether the triggering condition holds. If the condition never holds, the verdict is "vacuous".
-        goal: Returns whether the goal holds. If `over` is "process", the goal must be reached by the same process that
-            satisfied the trigger. If `over` is "pair", the goal must be reached by the same two processes that
-            satisfied the trigger.
-        over: What `trigger` and `goal` receive; see `always`.
-        unfair: A function that exempts events from fairness. It is called with an event, which is an input or a message
-            delivery (`Deliver`), and returns True if the event may be postponed forever. See `eventually` for the
-            fairness assumptions.
+        goal: Returns whether the goal holds.
+        over: Whether `trigger` and `goal` look at one "process", a "pair" of processes, or the whole "cluster"; see
+            `always`. The process or pair that satisfies the trigger must itself reach the goal.
+        unfair: Returns True for events that never have to happen, such as crashes. Its argument is a process's input
+            or a message delivery (`Deliver`). All other events follow the fairness rules described in `eventually`.
 
     Returns:
         The property, for `check`.

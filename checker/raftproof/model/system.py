@@ -15,14 +15,11 @@ from raftproof.model.process import Process, Step, Value
 
 
 class Network(enum.StrEnum):
-    """The three kinds of network.
+    """How the network delivers messages.
 
-    DUPLICATING: a set that only grows. A sent message may be delivered at any later time, any number of times, or
-    never. This includes loss, duplication and reordering.
-
-    UNORDERED: a multiset. Each message is delivered at most once, in any order.
-
-    FIFO: a queue for each pair of sender and receiver. Each message is delivered at most once, in order.
+    - DUPLICATING: in any order, and any number of times. A message may also never arrive.
+    - UNORDERED: in any order, and at most once.
+    - FIFO: at most once. Messages from one sender to one receiver arrive in the order in which they were sent.
     """
 
     DUPLICATING = "duplicating"
@@ -73,38 +70,48 @@ FORBID: Final = Prohibition.FORBID
 
 
 class ActionConstraint(Protocol):
-    """An observer that can remember past steps and forbid new ones, for example to allow at most two crashes.
+    """Limits which steps the checker explores, for example to allow at most two crashes.
 
-    The checker calls `observe` for every step. The method must be deterministic, and returns one of these:
+    The checker calls your `observe` method for every step. The method must be deterministic, and has two choices:
 
-    - The value to remember, such as the number of crashes so far. This value is called the *ghost* (or the history
-      variables). It becomes part of the global state, and is passed to `observe` at the next step.
-    - FORBID, to keep the step from happening, like an ACTION_CONSTRAINT in TLC.
+    - To allow the step, return a value to remember, such as the number of crashes so far. This value becomes part of
+      the global state, as a history variable. At the next step, `observe` receives it as the `ghost` argument.
+    - To forbid the step, return FORBID. This works like an ACTION_CONSTRAINT in TLC.
 
     If you forbid a delivery, the message stays in the network, and on a FIFO network it blocks the messages behind it.
     To ignore the message instead, return None from `Process.step`.
 
-    An exception in a process counts as a violation, unless `observe` forbids that step without reading its `step`
-    argument. (The process returned no result, so `step` is only a placeholder.)
+    If a process raises an exception, the checker normally reports a violation. You can forbid such a step too, but
+    `observe` must decide without reading the process's result (the `step` argument), because there is no result.
     """
 
     @property
     def initial(self) -> Value:
-        """Return the initial value of the constraint's history variables, which must not be None.
+        """The value that the constraint remembers at the start, such as 0 if it counts crashes. It must not be None.
 
-        The `observe` method receives the current value of the history variables as its `ghost` argument.
+        At the first step, the `observe` method receives this value as its `ghost` argument.
         """
 
     def observe(self, ghost: Any, pid: int, before: Any, input: Any, step: Step) -> Value:
-        """Return the new value of the history variables (`ghost`) after a step, or FORBID to exclude the step."""
+        """Return what to remember after a step, such as the number of crashes so far, or FORBID to prevent the step.
+
+        Args:
+            ghost: The value that was remembered before this step.
+            pid: The process that takes the step.
+            before: The state of that process before the step.
+            input: The input or message that the process handles.
+            step: The process's response, including its new state.
+        """
 
 
 class LabelledConstraint(ABC):
-    """A faster kind of `ActionConstraint`, for which you write two methods instead of `observe`.
+    """A faster kind of `ActionConstraint`: an observer that remembers past steps and can forbid new ones.
 
-    - `label` summarizes a step, for example as "crash".
-    - `update` receives that summary, and either updates the history variables (such as a count of crashes) or forbids
-      the step.
+    You write two methods. For example, to allow at most two crashes:
+
+    - `label` summarizes a step. Here it returns "crash" for a crash, and None for the steps that do not matter.
+    - `update` receives the number of crashes so far and that summary. It returns the new number, or FORBID to prevent
+      a third crash.
 
     The split saves time, because the search can compute a step's summary once and reuse it whenever that step recurs.
     """
@@ -113,16 +120,22 @@ class LabelledConstraint(ABC):
 
     @abstractmethod
     def label(self, pid: int, before: Any, input: Any, step: Step) -> Value | None:
-        """Summarize a step as a *label*: a value that tells the `update` method what it needs to know about the step.
+        """Return a short summary of a step, such as "crash", or None if the constraint should ignore the step.
 
-        Return None if the step is always allowed and never changes the history variables.
+        The summary is passed to your `update` method, which either records the step (for example, by counting the
+        crash) or forbids it. An ignored step is always allowed.
         """
 
     @abstractmethod
     def update(self, ghost: Any, label: Any) -> Value:
-        """Return the new value of the history variables, or FORBID to exclude the step.
+        """Update this constraint's record of past steps, such as a count of crashes, with one more step.
 
-        `ghost` is their value before the step, and `label` is the summary of the step that the `label` method returned.
+        Args:
+            ghost: The record so far, such as 2 after two crashes.
+            label: A summary of the new step, such as "crash". It comes from your `label` method.
+
+        Returns:
+            The new record, or FORBID to exclude the step from the search.
         """
 
     def observe(self, ghost: Any, pid: int, before: Any, input: Any, step: Step) -> Value:
@@ -131,14 +144,14 @@ class LabelledConstraint(ABC):
         return ghost if label is None else self.update(ghost, label)
 
     def forbids(self, ghost: Any, pid: int, before: Any, input: Any) -> bool:
-        """Return whether the constraint forbids an input, no matter how the process would respond to it.
+        """Return whether the constraint forbids an input, such as a third crash when only two are allowed.
 
-        When a process raises an exception, the checker calls this method to learn whether the input was allowed at all.
-        An exception caused by a forbidden input is not a violation.
+        The checker calls this method when a process raises an exception while handling the input. If the input is
+        forbidden, the exception is ignored. Otherwise it is reported as a violation.
 
-        Override this method if your `label` method reads its `step` argument even for forbidden inputs. The default
-        implementation asks `label` and `update`, but after an exception there is no step to read. If `label` tries to
-        read it, the input counts as allowed, and the exception is reported.
+        By default, your `label` and `update` methods decide. However, `label` cannot use its `step` argument (the
+        process's result), because the process returned nothing. If `label` tries to, the input counts as allowed.
+        Override this method if that would let a forbidden input through.
         """
         try:
             return self.observe(ghost, pid, before, input, UnknownStep(before)) is FORBID
@@ -185,7 +198,10 @@ def labelled(constraint: ActionConstraint) -> LabelledConstraint:
 
 @dataclass(frozen=True)
 class System:
-    """A closed system of processes that communicate over a network. Raises ModelError if a field is invalid."""
+    """The model to check: a fixed set of processes, and the network that connects them.
+
+    Raises ModelError if a field is invalid.
+    """
 
     processes: Sequence[Process]
     """The processes, indexed by pid. The same object may be used for several pids."""
@@ -193,31 +209,29 @@ class System:
     network: Network = Network.DUPLICATING
 
     lossy: bool = True
-    """Whether an UNORDERED or FIFO network may drop messages. A DUPLICATING network may always drop messages.
-
-    A FIFO network drops a message only when the message is at the head of its queue. This restriction hides no
-    behaviour, because the receiver cannot tell at which point in the queue a message was lost.
-    """
+    """Whether an UNORDERED or FIFO network can lose messages. A DUPLICATING network can lose them in either case."""
+    # A FIFO network drops only the message at the head of a queue. This restriction hides no behaviour, because the
+    # receiver cannot tell at which point in the queue a message was lost.
 
     constraint: ActionConstraint | None = None
 
     permute: Callable[[Any, tuple[int, ...]], Any] | None = None
-    """A function that renames processes. Provide it to enable symmetry reduction.
+    """A function that renames processes, for symmetry reduction: states that differ only by renaming are explored once.
 
-    `permute(value, permutation)` must return the value with each pid i replaced by `permutation[i]`. The value may be a
-    state, an input, a message, or the history variables.
+    `permute(value, permutation)` must return `value` with each process id i replaced by `permutation[i]`. It is called
+    on states, inputs, messages and history variables.
 
-    The checker then treats processes as interchangeable if they are the same object, as in `processes=[Server()] * 3`.
+    To mark processes as interchangeable, use the same object for all of them, as in `processes=[Server()] * 3`.
     """
 
     abstraction_key: Callable[[Any, Any], Value] | None = None
-    """A function that summarizes a process's state as a key, such as a server's log.
+    """A function that tells the "abstraction" search mode which states to merge, to save time.
 
-    The "abstraction" search mode saves time by merging states that have equal keys. A poor choice of key slows the
-    search down, but cannot cause a wrong verdict.
+    The function returns a key for a process's state, such as the process's log. States with equal keys are merged. A
+    poor choice of key slows the search down, but cannot cause a wrong verdict.
 
     The function is called as `abstraction_key(previous_key, state)`. The first argument is the key of the process's
-    previous state, or None at the start. If you use symmetry reduction, your `permute` function must accept keys too.
+    previous state, or None at the start. If you define `System.permute` to rename processes, it must also work on keys.
     """
 
     audit: bool = True
@@ -242,21 +256,23 @@ class System:
     """
 
     permute_outputs: Callable[[Any, tuple[int, ...]], Any] | None = None
-    """An optional function that renames the pids in a step's `outputs`, to speed up the "abstraction" search mode.
+    """An optional function that renames the processes in a step's outputs, to speed up symmetry reduction.
 
-    `permute_outputs(outputs, permutation)` returns the outputs with each pid i replaced by `permutation[i]`. It can
-    leave out anything that your properties do not read.
+    `permute_outputs(outputs, permutation)` must return the outputs with each process ID i replaced by `permutation[i]`.
+    The result can omit data that your properties never read.
 
-    The search uses the function to recognize steps that differ only in their pids. If all your properties of steps are
-    declared `symmetric`, it checks just one of those steps.
+    When several steps differ only in their process IDs, the checker can then test your properties on just one of the
+    steps. This requires the "abstraction" search mode, and `symmetric=True` on every property that checks steps.
     """
 
     clock: Clock | None = None
-    """Tells the checker which round (term, ballot or view) a process is in.
+    """A logical clock, which tells the checker which round (term, ballot or view) a process is in.
 
-    The "abstraction" search mode can then explore one round at a time. A clock requires a DUPLICATING network and an
-    `abstraction_key` function. That function should return the facts that later rounds rely on, such as a server's log.
-    It can leave out everything else.
+    With a clock, the "abstraction" search mode can explore one round at a time. The system must also have:
+
+    - `network=Network.DUPLICATING`, which is the default.
+    - An `abstraction_key` function. Make it return the part of a process's state that matters in later rounds, such as
+      a server's log.
     """
 
     @property

@@ -23,7 +23,7 @@ def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost
         result: The result of `check` or `simulate`.
         labels: How to display the processes, states and messages of a user-defined model. By default, they are shown
             in a compact, readable notation.
-        ghost: Whether to also show changes to the history variables of the system's `ActionConstraint`.
+        ghost: Whether to also show changes to history variables, such as a count of crashes (see `ActionConstraint`).
 
     Returns:
         The verdict, the statistics, the properties, and the steps of the counterexample if there is one. A report that

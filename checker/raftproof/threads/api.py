@@ -47,18 +47,20 @@ def judge_threads(
 ) -> ThreadsJudgement:
     """Test a Raft implementation that uses goroutines, by injecting reproducible random faults.
 
-    Each failing run is shrunk to a short schedule. If you press Ctrl-C, the function returns what it has found so far.
+    Each failing run is shrunk to a short sequence of steps that reproduces the failure. If you press Ctrl-C, the
+    function returns what it has found so far.
 
     Args:
         folder: The folder of a Go main package that calls simulation.Main; see docs/guides/threads.md.
-        effort: A multiplier for the test budget, which is measured in simulated work rather than seconds.
-        runs: A fixed number of runs, which overrides the budget.
+        effort: A multiplier for the amount of testing. For example, `effort=2` tests twice as much as the default.
+        runs: The number of simulated runs. This overrides `effort`.
         seed: Seed for the first run; later runs use `seed + 1`, `seed + 2`, and so on.
         servers: The cluster size. By default, clusters of 3, 4 and 5 servers are tested.
-        without: The kinds of faults to skip, chosen from "writes", "crashes", "snapshots", "pauses", "late-requests",
-            "held-replies" and "transfers".
+        without: The kinds of faults or inputs to leave out: "writes" (client commands), "crashes", "snapshots",
+            "pauses" (one goroutine stalls), "late-requests" (RPC requests arrive up to 2 s late), "held-replies"
+            (delays and stalls can last several terms) or "transfers" (leadership transfers).
         fail_fast: Stop after the first batch of runs that finds a violation.
-        max_seconds: The time limit. If it is reached without a finding, the verdict is inconclusive.
+        max_seconds: The time limit. If it expires before a failure is found, the verdict is inconclusive.
         workers: The number of processes. By default, one for each core.
         progress: Called with a status line while the suite runs.
 

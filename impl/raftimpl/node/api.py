@@ -340,8 +340,8 @@ class Node(Generic[Machine]):
 
         The read waits until every command that was committed before the call has been applied.
 
-        A read also tells you the outcome of a `propose` call on this node that timed out, was cancelled, or was cut off
-        by a restart. If the command has not been applied by the time the read returns, it never will be.
+        If a `propose` call on this node timed out, was cancelled, or was cut off by a restart, use a read to learn
+        whether its command took effect. By the time the read returns, that command has been applied or never will be.
 
         Args:
             function: The query to run, such as `lambda machine: machine.value`. It must not modify the state machine.
@@ -497,11 +497,13 @@ class Node(Generic[Machine]):
             raise OutcomeUnknownError(Reason.TIMED_OUT) from None
 
     def set_hooks(self, answer: Callable[[int], float | None], on_sync: Callable[[float], None]) -> None:
-        """Install two callbacks: one to answer `ask_leader` calls, and one to monitor disk latency.
+        """Install two callbacks: one to answer questions sent to the leader, and one to monitor disk latency.
+
+        Any node can call `ask_leader(question)` to get a value from the leader, such as the time left on a lease.
 
         Args:
-            answer: Called as `answer(question)` when any node calls `ask_leader(question)`. Return the answer, or None
-                to make `ask_leader` retry. During an election, the callback can run on a node that is not the leader.
+            answer: Called on the leader as `answer(question)`. Return the value, or None to make `ask_leader` retry.
+                During an election, the callback can also run on a node that is not the leader.
             on_sync: Called with the duration of each fsync, in seconds.
         """
         self.driver.answer = answer
@@ -514,8 +516,8 @@ class Node(Generic[Machine]):
         """The cluster's id, an unsigned 64-bit number that the first leader chooses at random.
 
         Until this node learns that id, the property returns a provisional id, derived from the initial members' names
-        and the `token` passed to `start`. Clusters created before this library introduced random ids keep their
-        provisional id permanently.
+        and the `token` passed to `start`. Early versions of this library did not choose a random id, so clusters
+        created with those versions keep the provisional id permanently.
         """
         members = self.configuration.members
         return members.unique_id or self.driver.replica.cluster_id or members.cluster_id

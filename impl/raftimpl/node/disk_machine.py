@@ -49,9 +49,9 @@ class DiskMachine(Protocol):
     def snapshot(self) -> Iterator[bytes]:
         """Yield a snapshot of the state, including the value of `applied_index`, in pieces of about a megabyte.
 
-        The node keeps calling `apply` between pieces, so read from a frozen view of the state, such as a database
-        transaction. When you yield the first piece, both this view and `applied_index` must reflect every command
-        applied so far. Later commands must not affect the snapshot.
+        The snapshot must include every command applied so far, and no later ones, although the node keeps calling
+        `apply` between pieces. So before you yield the first piece, make sure that the stored state and `applied_index`
+        are up to date, and open a frozen view to read from, such as a database transaction.
 
         While a snapshot is in progress, the node does not start another one or call `restore`. If this method raises an
         exception, the node logs a warning and tries again later.

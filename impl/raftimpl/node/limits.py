@@ -12,8 +12,8 @@ class Timing(NamedTuple):
         request_timeout: How long a request may take. A good value, as in etcd, is 5 seconds plus two election timeouts.
         work_slice: How long the state machine may work on a long task, such as a backlog of commands, before it pauses.
         work_pause: The length of that pause, during which the event loop serves other requests.
-        batch_interval: The minimum time between two log entries proposed by a busy node. Commands that arrive in the
-            meantime are batched into one entry. There is no delay if the node's earlier commands have all been applied.
+        batch_interval: How long a busy node collects commands before it proposes them as one log entry, counted from
+            its previous proposal. A node is busy until all the commands that it has proposed are applied.
     """
 
     heartbeat_interval: float = 0.1
@@ -41,8 +41,8 @@ class Limits(NamedTuple):
       in flight to each follower.
     - `inputs`: how many incoming messages and other events the node may handle with a single fsync.
     - `input_bytes`: the maximum total size of queued messages from other servers.
-    - `unapplied_rounds`, `unapplied_bytes`: how far the state machine may lag behind the commit index before the node
-      stops accepting new entries. Entries that were committed together count as one round.
+    - `unapplied_rounds`, `unapplied_bytes`: how many commits, and how many bytes, may be waiting for the state machine.
+      One commit can cover several entries. At either limit, the node stops accepting new entries.
 
     Log compaction:
 

@@ -41,8 +41,8 @@ class StateMachine(Protocol):
 
     - `compared_result(result)`: return the part of a result to compare, such as an error's code without its message.
     - `state_hash()`: return a hash of the state (bytes, a string or an int), so that the nodes compare their states
-      too. Equal states must have equal hashes, even in different processes. For a large state, you can instead yield
-      the state in pieces for the node to hash. Commands applied after the first piece must not affect later pieces.
+      too. Equal states must have equal hashes, even in different processes. If the state is large, yield it in pieces
+      instead, and the node hashes them. Commands may run between pieces, so yield from a frozen view of the state.
     - `comparison_version`: a string or a number. Change it when an upgrade of your code changes results or hashes.
       Nodes with different versions are not compared with each other.
 
@@ -89,9 +89,9 @@ class SteppedMachine(Protocol):
 
     - `result_type`: the type of your commands' results. The node stores results in order to answer retried commands,
       and needs the type to deserialize them.
-    - `compared_result(result)`: return the part of a result that must be equal on all nodes, whether or not a client is
-      waiting there. The nodes compare that part to detect replicas that have diverged. Without this method, results
-      are not compared.
+    - `compared_result(result)`: return the part of a result that the nodes should compare to detect diverged replicas.
+      Leave out anything that you compute only on the node that answers the client. Without this method, results are
+      not compared.
     """
 
     command_type: Any

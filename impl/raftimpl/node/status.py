@@ -28,8 +28,8 @@ class PeerStatus(NamedTuple):
             responded within the last election timeout. Followers do not check for responses, so they report a hung peer
             as reachable.
         lag: The number of log entries that the peer has not acknowledged, or None if this node is not the leader.
-        differs: Whether the peer's state machine is known to have diverged, either from this node's copy or from the
-            state that the majority agrees on.
+        differs: Whether checksums have shown that the peer's state machine differs from this node's, or from those of
+            a majority of the cluster.
     """
 
     id: int
@@ -55,8 +55,8 @@ class NodeStatus(NamedTuple):
         is_ready: Whether the node can serve requests: it knows a live leader, and a read or write has recently
             succeeded. The node makes periodic test reads, so it stays ready even without clients.
         peers: The other members, ordered by id.
-        error: A message if an error has stopped the node, or if its state machine disagrees with other nodes' copies
-            and may be the faulty one. Otherwise None.
+        error: An error message, or None. It is set if an error has stopped the node. It is also set if the nodes' state
+            machines disagree and this node's copy could be the wrong one.
         is_diverged: Whether this node's state machine is known to differ from the majority's. If so, the node refuses
             requests.
         warning: A message about a non-fatal problem, such as a failed snapshot or a slow state machine, or None.

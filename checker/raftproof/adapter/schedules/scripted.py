@@ -72,9 +72,9 @@ class ScriptedCluster(AdapterCluster):
     # Single requests
 
     def ask(self, do: Any, server: str, **fields: Any) -> None:
-        """Send a request to the adapter, such as `ask("propose", "1", value="a")`.
+        """Ask a server to do something. For example, `ask("propose", "1", value="a")` asks server "1" to propose "a".
 
-        `do` is the name of the request. It may also name a request that only your adapter implements.
+        `do` is the name of the request: either a standard request, or a custom one that your adapter implements.
         """
         data = fields.pop("value", None) or fields.pop("read", None)
         known: dict[str, Any] = {name: fields.pop(name) for name in ("member", "to", "crash_after") if name in fields}
@@ -82,9 +82,12 @@ class ScriptedCluster(AdapterCluster):
         self.execute(ClusterEvent(self.next_number, do, server, data=data, **known), fields)
 
     def execute(self, event: ClusterEvent, extra: Mapping[str, Any] | None = None) -> bool:
-        """Execute an event, or raise InconclusiveError if the event is not possible in the current state.
+        """Execute an event, such as a timeout or a message delivery, and return whether it ran.
 
-        Delivering a message to a crashed server is not an error: the message is lost.
+        If a message cannot be delivered, for example because its receiver has crashed, the result is False. Any other
+        impossible or unsupported event raises InconclusiveError.
+
+        `extra` holds additional fields to send with the event to the implementation under test.
         """
         is_executed = super().execute(event, extra)
         if not self.supports(event.do):
@@ -134,15 +137,15 @@ class ScriptedCluster(AdapterCluster):
     def campaign(self, server: str, group: Sequence[str]) -> bool:
         """Make `server` run for election, retrying a few times if necessary, and return whether it wins.
 
-        Only messages within `group` are delivered; all others stay in `waiting`. Delivery stops as soon as the server
-        wins, so the first messages that it sends as leader also stay in `waiting`.
+        Messages are delivered only between the servers in `group`, and only until `server` wins. All other messages,
+        including the new leader's first AppendEntries, stay in the cluster's `waiting` list.
         """
         return macro_steps.campaign(self, server, group)
 
     def elect(self, server: str, group: Sequence[str]) -> None:
         """Make `server` the leader, using votes from the servers in `group`.
 
-        This is like `campaign`, but raises InconclusiveError if `server` does not win.
+        Raises InconclusiveError if `server` has not won after a few attempts. To get False instead, use `campaign`.
         """
         if not self.campaign(server, group):
             raise InconclusiveError(f"server {server} is not elected after {macro_steps.ELECTION_ATTEMPTS} timeouts")
@@ -207,7 +210,10 @@ def scripted(
     pending_writes: bool = False,
     timeout: float = RESPONSE_TIMEOUT_S,
 ) -> Iterator[ScriptedCluster]:
-    """Start an adapter, yield a cluster to drive by hand, and stop the adapter when the `with` block ends.
+    """Start a cluster that you drive step by step, to test a Raft library in a scenario of your own.
+
+    The servers run in an adapter, a small program that lets raftproof control the library. The adapter is stopped when
+    the `with` block ends.
 
     Args:
         command: The command that starts the adapter.
@@ -215,8 +221,8 @@ def scripted(
         spares: The IDs of additional servers, which can join the cluster later.
         judged: Whether to check each step against the Raft specification. A safety violation is stored in
             `cluster.violation`. Deviations from the specification are stored in `cluster.validator.deviations`.
-        pending_writes: Whether disk writes are asynchronous. If so, writes stay pending until you let the cluster run,
-            for example with `cluster.settle`. To keep a server's writes pending even then, add the server to
+        pending_writes: Whether disk writes are asynchronous. If True, a write completes later, for example when you
+            call `cluster.settle` to deliver messages. To simulate a disk that hangs, add its server to the set
             `cluster.stalled`.
         timeout: How long to wait for each response from the adapter, in seconds.
 

@@ -82,8 +82,10 @@ class Simulation:
     """The number of random walks that the simulation started."""
 
     ended_early: int
-    """The number of random walks that ended early. A walk ends early if the state stops changing, or if the walk
-    reaches a state that violates the model's state constraint."""
+    """The number of random walks (simulated runs of the model) that ended early.
+
+    A walk ends early if its state stops changing, or goes outside the bounds set by the model's `constraint`.
+    """
 
     steps: int
     """The total number of events in all walks."""
@@ -100,11 +102,13 @@ class Simulation:
 
     properties: tuple[SimulatedProperty, ...]
     counterexample: Counterexample | None = None
-    """A shortened version of the random walk that violated a property. None if there is no violation, or if Ctrl-C
-    interrupted the simulation before the counterexample was built."""
+    """The random walk that violated a property, shortened to make it easier to read.
+
+    None if no violation was found, or if you pressed Ctrl-C before the counterexample was ready.
+    """
 
     deviation: Counterexample | None = None
-    """A behaviour that deviates from the model's specification; see `Result.deviation`."""
+    """A run in which the model takes a step that its specification forbids, or None; see `Result.deviation`."""
 
     walk: int | None = None
     """Which random walk found the violation: 1 for the first walk, 2 for the second, and so on."""
@@ -118,7 +122,10 @@ class Simulation:
     bounds: dict[str, Any] = field(default_factory=dict)
 
     state_constraint: str | None = None
-    """The name of the model's state constraint, or None. A walk ends as soon as it violates the constraint."""
+    """The name of the condition that bounds the model's states (like CONSTRAINT in TLC), or None if there is none.
+
+    Each random run of the simulation ends as soon as the condition is false.
+    """
 
     @property
     def steps_per_second(self) -> float:

@@ -40,12 +40,12 @@ def judge_trace(
         file: The trace file, with one JSON value per line and optionally gzipped, or "-" for stdin.
         format: "raftproof" for our own format, or "etcd" for traces from etcd's raft library. By default, the format is
             detected from the first line.
-        network: The kind of network, which determines the message faults that are allowed. Defaults to the network that
-            the trace declares, or else "duplicating".
+        network: The kind of network to assume. Defaults to the kind that the trace declares, or else "duplicating",
+            which may lose, duplicate and reorder messages.
         progress: Called regularly with the number of events checked and the elapsed seconds.
-        allow: The deviations from the specification to tolerate, such as "campaign-as-learner";
-            docs/reference/guards.md lists the names. To tolerate all the harmless deviations in one action of the
-            specification, pass the action's name, such as "Timeout".
+        allow: Which deviations from the specification to tolerate. For example, "campaign-as-learner" lets a non-voter
+            start an election. You can also name a kind of step, such as "Timeout", to tolerate all its harmless
+            deviations. docs/reference/guards.md lists the names, and says which deviations are harmless.
         strict: Whether to reject the trace at its first deviation, unless `allow` tolerates that deviation. Traces in
             the etcd format are always checked strictly.
         observe: Called as `observe(validator, line)` after each line is checked. `validator` is the object that does

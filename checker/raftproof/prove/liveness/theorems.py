@@ -179,17 +179,16 @@ def prove_liveness(
     This function is not thread-safe.
 
     Args:
-        rules: The class whose code is verified: `Raft` or a subclass. If the worker processes cannot unpickle your
-            class, pass a function that returns the class instead.
+        rules: The implementation to verify: the `Raft` class or a subclass. If you use `tasks` and your class cannot
+            be pickled, pass a function that returns the class.
         options: The solver's seed, and any additional checks to run.
         progress: Called after each theorem with the number of finished theorems, the total number of theorems, and the
             name of the theorem that has just finished.
-        tasks: Workers that prove the theorems in parallel.
+        tasks: Worker processes that prove the theorems in parallel.
 
     Returns:
-        One result per theorem. The proof stops at the first counterexample: a single step of the code that violates
-        one of the proof's lemmas. A counterexample is not always a bug, because the lemmas demand more than liveness
-        strictly requires.
+        One result per theorem. The proof stops at its first counterexample, which shows a step of the code that breaks
+        a lemma. Such a step is not always a bug, because the lemmas are stricter than liveness itself.
 
     Examples:
         >>> from raftproof.raft.mutants import mutant_named

@@ -185,7 +185,7 @@ class Deployment:
 
     @property
     def leaders(self) -> Servers:
-        """The servers that can become leader: voters that store data and have a non-zero weight."""
+        """The servers that can become leader: voters that store data and have a voting weight above 0."""
         return tuple(server for server in self.voters if server not in self.witnesses and self.weights.get(server, 1))
 
     @cached_property
@@ -228,8 +228,10 @@ class Deployment:
     def with_replaced(self, servers: Sequence[str], successors: Mapping[str, str] | None = None) -> "Deployment":
         """Return a copy of the deployment in which each of `servers` is replaced by a new server.
 
-        `successors` maps an old server to the name of its replacement. If a server is not in `successors`, its
-        replacement gets a numbered name. Raises UsageError if a server is unknown or a new name is already in use.
+        To name the new servers, pass `successors`, such as `{"old": "new"}`. By default, the numbering continues: in a
+        deployment of s0, s1 and s2, the first new server is s3.
+
+        Raises UsageError if a server is unknown or a new name is already in use.
         """
         successors = successors or {}
         used = set(self.domains_by_name)

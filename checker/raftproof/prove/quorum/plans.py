@@ -79,19 +79,19 @@ class ChangePlan(NamedTuple):
 
 @dataclass(frozen=True)
 class PlanResult:
-    """The result of `plan_change`.
+    """The result of `plan_change`, which searches for a plan: a sequence of steps that changes a cluster's members.
 
     Attributes:
         verdict: "proved" if a safe plan exists, "refuted" if none exists, and "inconclusive" if the search could not
-            decide. For a deployment read from `etcdctl member list`, the verdict is also "refuted" if etcd would refuse
+            decide. If the members were read from `etcdctl member list`, "refuted" can also mean that etcd would refuse
             every safe plan.
         survive: The failures that the cluster must survive at every stage of the change, such as losing any one zone.
-        plans: The plans that were tried, simplest first. If the cluster is unsafe even before the change, or would be
-            unsafe after it, `plans` instead has a single item that explains why.
-        has_no_order: True if every order of single-server changes was tried, and none was safe.
-        inconclusive_reason: If the verdict is "inconclusive", the reason why no further plans were tried.
-        temporary: The zones in which plans were allowed to add an extra server for the duration of the change. A zone
-            is listed once for each server allowed.
+        plans: The plans that were tried, simplest first. If the initial or the target cluster is itself unsafe, there
+            is just one item, whose `flaw` explains why.
+        has_no_order: True if adding and removing the servers one at a time is unsafe in every order.
+        inconclusive_reason: Why the search gave up, if the verdict is "inconclusive".
+        temporary: The zones that have room for a temporary server during the change. For example, `("east", "east")`
+            allows two temporary servers in the zone "east".
         etcd_refuses_all: True if safe plans exist, but each of them would be refused by at least one version of etcd.
     """
 
@@ -111,13 +111,20 @@ class PlanResult:
         return next((plan for plan in self.plans if plan.flaw is None), None)
 
     def etcd_requests(self, plan: ChangePlan | None) -> list[MemberRequest]:
-        """Return the etcd requests that carry out a safe plan. If etcd's API cannot express the plan, return []."""
+        """Return the etcd API requests that carry out `plan`, a plan for changing the cluster's membership.
+
+        The list is empty if the plan is None, is unsafe, or needs a change that etcd's API does not offer.
+        """
         if plan is None or plan.flaw:
             return []
         return member_requests(self.start, [stage.deployment for stage in plan.stages], self.end)
 
     def etcd_refusal(self, plan: ChangePlan | None) -> EtcdRefusal | None:
-        """Return the reason why etcd would refuse to carry out a safe plan, or None if etcd would not refuse."""
+        """Return why etcd would reject a step of this membership change, even though the plan is safe.
+
+        Returns None if etcd would accept every step. Also returns None for a plan that is unsafe, or that etcd's API
+        cannot express.
+        """
         return find_refusal(self.etcd_requests(plan), self.start)
 
     @property
@@ -148,19 +155,16 @@ def plan_change(
             name.
         end: The target deployment.
         survive: The failures that the cluster must survive at every stage of the change, such as "zone" (any one zone
-            fails) or "2 servers". By default, the cluster must stay as resilient as it is before and after the change:
-            if both `start` and `end` survive losing a server, so must every stage. The same goes for losing a rack, a
-            zone, a region, or a zone plus a server.
+            fails) or "2 servers". By default, each stage must survive whatever both `start` and `end` survive, out of
+            these five: losing a server, a rack, a zone, a region, or a zone plus a server.
         joint: Whether a plan may use joint consensus. Pass False for etcd, whose API supports only single-server
             changes.
-        temporary: The zones, existing or new, that have room for an extra server during the change. Such temporary
-            servers are a last resort, and the plan removes them again. List a zone twice to allow two servers there.
-            By default, every zone of `start` and `end` has room for one.
+        temporary: The zones in which the plan may add a temporary server, as a last resort. For example,
+            `["east", "east"]` allows two temporary servers in the zone "east", which may be a new zone. The default
+            allows one in each zone of `start` and `end`.
 
     Returns:
-        The verdict and the plans that were tried. The simplest plans add the new servers and then remove the old ones,
-        or the other way round. Other plans interleave additions and removals, use joint consensus, or use temporary
-        servers.
+        A result with the `verdict`, the safe `plan` if one was found, and all the `plans` that were tried.
 
     Raises:
         UsageError: An item of `survive` is invalid, `start` and `end` are the same, or a server is in a different zone

@@ -80,7 +80,9 @@ def smallest_deployment(
     read_rule: QuorumRule | None = None,
     write_rule: QuorumRule | None = None,
 ) -> SmallestResult:
-    """Find the smallest deployment that has overlapping quorums and survives the given failures.
+    """Find how many servers you need, and in how many zones, to survive the given failures.
+
+    The search considers only deployments whose quorums overlap, as safety requires.
 
     Args:
         survive: The failures to survive. For example, "zone+server" is the loss of a zone and of one more server.
@@ -93,8 +95,8 @@ def smallest_deployment(
         write_rule: The rule for writes in a leaderless store.
 
     Returns:
-        One placement of servers for each number of zones up to `max_zones`. Each placement uses as few servers as
-        possible, or has the verdict "refuted" if no number of servers is enough.
+        A result whose `placements` give the fewest servers needed with one zone, with up to two zones, and so on. If no
+        number of servers is enough for a given number of zones, that placement has the verdict "refuted".
 
     Raises:
         UsageError: A quorum rule or an item of `survive` is invalid.

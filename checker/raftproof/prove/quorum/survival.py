@@ -59,23 +59,30 @@ class SplitQuorums(NamedTuple):
 class DeploymentResult:
     """The result of `check_deployment`: whether a cluster's quorums overlap, and which outages the cluster survives.
 
-    Results are given separately for each ability of the cluster: electing a leader ("elect"), committing entries
-    ("commit") and keeping committed data ("durability"). Read and write quorums, if any, appear as "read" and "write".
+    An outage can cost the cluster any of three abilities: electing a leader ("elect"), committing entries ("commit")
+    and keeping committed data ("durability"). If you defined read and write quorums, "read" and "write" are abilities
+    too.
 
     Attributes:
-        required: The outages that you required the cluster to survive, such as losing any one zone.
-        verdict: "proved" if the quorums overlap and the cluster survives those outages, and "refuted" if not.
-            "vacuous" means that even all servers together do not form a quorum. "inconclusive" means that the search
-            reached its limit, so the other attributes are incomplete.
+        required: The outages that the cluster must survive, as `Loss` objects. For example, `Loss(zones=1)` means
+            that any one zone fails.
+        verdict: One of the following:
+
+            - "proved": the quorums overlap, and the cluster survives the required outages.
+            - "refuted": at least one of those checks failed.
+            - "vacuous": even all servers together do not form a quorum.
+            - "inconclusive": the search reached its limit, so the other attributes are incomplete.
         outcomes: The result of each individual check.
         counterexample: Two quorums that should overlap but do not, or None.
-        failures: For each outage and ability, the smallest example of what can go wrong. For instance,
+        failures: The smallest example of how each outage can take away each ability. For instance,
             `failures[Loss(zones=1)]["elect"]` names a zone whose failure prevents elections, or is None if there is
             no such zone.
         resilience: For each ability, the number of server failures tolerated. `resilience["commit"] == 2` means that
-            the cluster can still commit after any two servers fail, and -1 means that it cannot commit even now.
+            the cluster can still commit after any two servers fail. The value is -1 if the ability is already lost,
+            for example because you marked too many servers as down.
         availability: The probability that the cluster has each ability, given the failure probabilities that you
-            passed. `availability["serve"]` is the probability that the cluster can perform all its operations.
+            passed. One extra key, "serve", gives the probability that all operations (such as electing and committing)
+            work at the same time.
     """
 
     deployment: Deployment
@@ -91,8 +98,9 @@ class DeploymentResult:
     def tolerated_failures(self) -> int | None:
         """The number of servers that can fail without stopping the cluster or losing committed data.
 
-        These failures are in addition to any servers that are already down. The value is -1 if too many servers are
-        down already or a quorum is impossible, and None if `check_deployment` reached its search limit.
+        For example, a cluster of five servers tolerates 2 failures, or 1 if a server is already down. The value is -1
+        if the cluster already lacks a quorum or may have lost data. It is None if `check_deployment` gave up before it
+        found the answer.
         """
         is_complete = self.resilience.keys() == fatal_sets(self.deployment).keys()
         return min(self.resilience.values()) if is_complete else None
@@ -151,8 +159,8 @@ def check_deployment(
             the deployment's availability.
 
     Returns:
-        The verdict, and which failures the deployment survives. Besides the failures in `survive`, the result covers
-        losing a server, losing a zone, and losing both at once.
+        The verdict, and which failures the deployment survives. Even if you omit `survive`, the result covers
+        "server", "rack", "zone", "region" and "zone+server", where these apply to the deployment.
 
     Raises:
         UsageError: An entry of `survive` or a probability is invalid.

@@ -45,7 +45,7 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
 
     @property
     def total(self) -> int:
-        """The total weight of the servers and nested quorum systems that this system consists of."""
+        """The total number of votes. A nested group of servers counts as a single voter with its own weight."""
         return sum(weight for weight, _ in self.parts)
 
     @property
@@ -73,10 +73,10 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
         return self.given(servers, True) is ALWAYS
 
     def given(self, servers: Collection[str], are_in: bool) -> "QuorumSystem":
-        """Return a quorum system that describes which votes are still needed after `servers` have voted.
+        """Return the votes that are still needed after `servers` have voted, as a new quorum system.
 
-        For example, if this system requires a majority of "a", "b" and "c", then `given({"a"}, True)` requires either
-        "b" or "c". Pass True as `are_in` if all of `servers` voted yes, or False if they all voted no.
+        `are_in` is True if they all voted yes, or False if they all voted no. For example, if this system requires a
+        majority of "a", "b" and "c", then `given({"a"}, True)` requires either "b" or "c".
 
         If the vote is already decided, the result is one of two constants: `ALWAYS` if a quorum has been reached, or
         `NEVER` if a quorum has become impossible.

@@ -61,7 +61,7 @@ def html_report(
         system: The model that was checked.
         properties: The properties that were checked. If a step violates an invariant, the page says so at that step.
         counterexample: The counterexample from a `check` or `simulate` result.
-        draw: Renders a process's state as a string or as named values; see `explorer`.
+        draw: A function that takes a process's state, and returns the string or dict to display for it.
 
     Returns:
         The text of an HTML file that needs no server and no network.

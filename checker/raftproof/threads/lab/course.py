@@ -103,11 +103,12 @@ class CourseFailure:
 
 @dataclass(frozen=True)
 class CourseJudgement(SuiteJudgement[CourseFailure]):
-    """The result of running a Raft lab's own tests with `run_course_tests`. `checked` is the number of test runs.
+    """The result of `run_course_tests`, which runs the official tests of the MIT Raft lab.
 
     Attributes:
+        checked: The total number of test runs.
         runs: Maps the name of each test to its results, one per run. The results do not include the printed output.
-        log: The output that the test printed, if only one run was made in total. Otherwise empty.
+        log: The printed output, if you ran a single test once. Otherwise empty.
     """
 
     runs: Mapping[str, Sequence[CourseRun]] = field(default_factory=dict)
